@@ -22,8 +22,9 @@ test-slow: $(VENV)/.installed
 	$(PYTEST) -m slow
 
 # A cross-section of the tests for use while editing: every mechanism, the driver and the commands.
-QUICK := structure/test_imports.py interface topologies plugin check sweep runner/test_outcome.py \
-	mechanisms/test_families.py node/test_agent.py node/test_recovery.py released/test_former_interface.py
+QUICK := structure/test_imports.py interface topologies runner/pytest_plugin runner/check runner/sweep \
+	runner/show/test_outcome.py mechanisms/test_families.py node/driver/test_agent.py node/driver/test_recovery.py \
+	released/test_former_interface.py
 test-quick: $(VENV)/.installed
 	$(PYTEST) -m 'not processes and not broker and not slow' $(addprefix tests/,$(QUICK))
 
@@ -35,7 +36,7 @@ simulate: $(VENV)/.installed
 # Run the demo on a Docker engine and kill one agent. Without an engine the tests are skipped.
 test-docker: $(VENV)/.installed
 	@if docker version >/dev/null 2>&1; then $(MAKE) images; fi
-	$(if $(BROKER),VICINAL_BROKER_IMAGE=$(BROKER)) $(BIN)/python -m pytest -m docker tests/compose
+	$(if $(BROKER),VICINAL_BROKER_IMAGE=$(BROKER)) $(BIN)/python -m pytest -m docker tests/runner/deploy
 
 # Test deployments on a temporary cluster; docker/cluster.sh lists the requirements. The cluster has no registry, so
 # the images BROKER and NATS are loaded with ours. NATS is tested only if NATS_CHART names a copy of its chart.
@@ -48,11 +49,11 @@ test-kubernetes: $(VENV)/.installed images
 	saved=$$(mktemp) && trap 'rm $$saved' EXIT && \
 	docker save vicinal-agent:$(VERSION) vicinal-recorder:$(VERSION) vicinal-pause $(BROKERS) >$$saved && \
 	VICINAL_BROKER_IMAGE=$(BROKER) VICINAL_NATS_IMAGE=$(NATS) \
-	    docker/cluster.sh $$saved $(BIN)/python -m pytest -m kubernetes tests/compose/test_cluster.py
+	    docker/cluster.sh $$saved $(BIN)/python -m pytest -m kubernetes tests/runner/deploy/test_cluster.py
 
 # Run on three network namespaces while one is disconnected or killed. This needs Linux and root.
 test-machines: $(VENV)/.installed
-	$(BIN)/python -m pytest -m machines tests/workers
+	$(BIN)/python -m pytest -m machines tests/runner/dask
 
 lint: $(VENV)/.installed
 	$(BIN)/ruff check .

@@ -15,7 +15,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from benchmarks.rounds import Meter
-from vicinal.runner.launch.launch import Settings, run_processes
+from vicinal.runner._launch.broker_run import LaunchSettings, run_processes
 from vicinal.topologies import load_scenario
 
 SCENARIO = "apex-voting-31"
@@ -39,7 +39,7 @@ def measure(rounds: int, lag: int | None) -> tuple[float, float]:
         protocol = EXCHANGED
     meter = Meter(len(parts))
     with tempfile.TemporaryDirectory() as directory:
-        settings = Settings(None, None, Path(directory), meter.watch, print, protocol=protocol)
+        settings = LaunchSettings(None, None, Path(directory), meter.watch, print, protocol=protocol)
         asyncio.run(run_processes(loaded, parts, "bench", settings))
     if len(meter.samples) < 3:
         raise SystemExit(f"too few samples ({len(meter.samples)}): ask for more --rounds")

@@ -36,7 +36,7 @@ from benchmarks.jobs import (
     struck,
 )
 from vicinal.runner import RunFailed
-from vicinal.runner.launch import faults, launch
+from vicinal.runner._launch import broker_run, fault_injector
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -87,18 +87,18 @@ async def kill_broker(k: int) -> dict[str, Any]:
             {"kind": "broker-kill", "at": round(at, 3), "down": 0.3, "forget": n == forget}
             for n, at in enumerate(times)
         ]
-        real = launch.EmbeddedBroker.restart
+        real = broker_run.EmbeddedBroker.restart
 
         async def restart(self: Any, **how: Any) -> Any:
             address = await real(self, **how)
             observer.broker_is_back()
             return address
 
-        launch.EmbeddedBroker.restart = restart  # type: ignore[method-assign]
+        broker_run.EmbeddedBroker.restart = restart  # type: ignore[method-assign]
         try:
             result = await play(observer.watch, observer.warn, *LONGEST, *BACK, events(*kills))
         finally:
-            launch.EmbeddedBroker.restart = real  # type: ignore[method-assign]
+            broker_run.EmbeddedBroker.restart = real  # type: ignore[method-assign]
         return {
             "same": facts(result) == await reference(*LONGEST) and len(observer.back) == 3,
             "seconds": result.seconds,
@@ -113,23 +113,23 @@ async def lose(loss: float, both_ways: bool, k: int) -> dict[str, Any]:
     """Compare a run in which the proxy drops PUBLISH packets with a lossless run through the proxy."""
     still = await play(ignore, ignore, "faults.loss=1e-12", f"faults.seed={k}")
     counts: dict[str, int] = {}
-    real = faults.LinkFaultModel.__init__
+    real = fault_injector.LinkFaultModel.__init__
 
     def upwards(self: Any, *how: Any) -> None:
         real(self, *how)
         self.upwards = both_ways
 
-    real_close = faults.Chaos.close
+    real_close = fault_injector.FaultInjector.close
 
     async def close(self: Any) -> None:
         counts.update(self.proxy.counts)
         await real_close(self)
 
-    faults.LinkFaultModel.__init__, faults.Chaos.close = upwards, close  # type: ignore[method-assign]
+    fault_injector.LinkFaultModel.__init__, fault_injector.FaultInjector.close = upwards, close  # type: ignore[method-assign]
     try:
         result = await play(ignore, ignore, f"faults.loss={loss}", f"faults.seed={k}")
     finally:
-        faults.LinkFaultModel.__init__, faults.Chaos.close = real, real_close  # type: ignore[method-assign]
+        fault_injector.LinkFaultModel.__init__, fault_injector.FaultInjector.close = real, real_close  # type: ignore[method-assign]
     return {
         "same": facts(still) == facts(result) == await reference(),
         "seconds": result.seconds,

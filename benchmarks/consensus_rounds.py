@@ -32,7 +32,7 @@ from vicinal.node.consensus.ratio import ratio
 from vicinal.node.consensus.spanning_tree import tree_sum
 from vicinal.node.consensus.survey import survey
 from vicinal.node.protocol import lockstep
-from vicinal.topologies.generators import agent_ids
+from vicinal.topologies._graphs.generators import numbered_agent_ids
 
 if TYPE_CHECKING:
     from vicinal.node.protocol import Protocol, Say
@@ -96,7 +96,7 @@ def network(name: str) -> Hears:
             graph = nx.convert_node_labels_to_integers(nx.grid_2d_graph(32, 32), ordering="sorted")
         case _:
             raise ValueError(f"unknown graph {name!r}")
-    ids = agent_ids(len(graph))
+    ids = numbered_agent_ids(len(graph))
     return {ids[i]: [ids[j] for j in sorted(graph[i])] for i in sorted(graph)}
 
 

@@ -20,12 +20,12 @@ from tests.mechanisms.convex import instances
 from tests.mechanisms.convex.reference import solve_centrally
 from vicinal.interface.game import FinishedRun
 from vicinal.interface.registry import block_of
-from vicinal.mechanisms.convex._search import Task
-from vicinal.mechanisms.convex._solver import prepare
-from vicinal.mechanisms.convex.judge import judge, list_checks
+from vicinal.mechanisms.convex._evaluation.judge import evaluate_run, list_checks
+from vicinal.mechanisms.convex._protocol.clarabel_solver import prepare_quadratic_solver
+from vicinal.mechanisms.convex._protocol.price_search import PriceSearchTask
 from vicinal.node.protocol import lockstep
 from vicinal.topologies import ScenarioError
-from vicinal.topologies.from_python import load
+from vicinal.topologies._python_api.from_python import scenario_from_arguments
 
 
 def timed(function, *arguments):
@@ -34,16 +34,18 @@ def timed(function, *arguments):
 
 
 def run_in_lockstep(game):
-    return lockstep.play(block_of(game.parts("benchmark")), lambda round_, messages: None).results
+    return lockstep.run_block(block_of(game.parts("benchmark")), lambda round_, messages: None).results
 
 
 def play(environment, rule, tolerance=1e-6):
     """Solve a scheduling problem with all agents in one process, and return the checked result with its CPU
     time. The time excludes loading and checking.
     """
-    game = load(instances.scenario(environment, rule, stopping={"tolerance": tolerance})).game()
+    game = scenario_from_arguments(
+        instances.scenario(environment, rule, stopping={"tolerance": tolerance})
+    ).game()
     results, seconds = timed(run_in_lockstep, game)
-    numbers = judge(FinishedRun(game, (), {agent: vars(result) for agent, result in results.items()}))
+    numbers = evaluate_run(FinishedRun(game, (), {agent: vars(result) for agent, result in results.items()}))
     root = results[min(results)]
     depth = nx.eccentricity(game.graph, min(results))
     found = SimpleNamespace(
@@ -148,7 +150,7 @@ def random(arguments):
         overload = 0.0 if math.isfinite(best) else solve_centrally(environment, overload=True)
         if math.isinf(overload):  # some device cannot meet its own constraints
             try:
-                load(instances.scenario(instances.in_units(environment, power, money)))
+                scenario_from_arguments(instances.scenario(instances.in_units(environment, power, money)))
             except ScenarioError:
                 counts["refused", True] += 1
                 continue
@@ -172,7 +174,7 @@ def plain_admm(programs, upper, penalty):
     """Yield the agents' power schedules after each iteration of textbook ADMM for the sharing problem. Each
     iteration corresponds to one pass up and down the agents' spanning tree.
     """
-    solvers = [prepare(program, penalty * np.eye(len(program.q))) for program in programs]
+    solvers = [prepare_quadratic_solver(program, penalty * np.eye(len(program.q))) for program in programs]
     uses, dual, shift = np.zeros((len(programs), len(programs[0].q))), 0.0, 0.0
     while True:
         uses = np.array(
@@ -225,7 +227,7 @@ def rivals(arguments):
             f"{run.rounds} rounds, {run.seconds:.2f} s,",
             f"error {max(abs(run.cost / best - 1), run.violation):.0e}",
         )
-    programs = [Task.from_input(run.game.rules, own).program for own in run.game.private.values()]
+    programs = [PriceSearchTask.from_input(run.game.rules, own).program for own in run.game.private.values()]
 
     def converge(method, most):
         for count, uses in enumerate(method, 1):

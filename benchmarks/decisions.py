@@ -15,7 +15,7 @@ from pathlib import Path
 import numpy as np
 
 import vicinal
-from vicinal.runner.commands import _decide
+from vicinal._cli import decide_command
 
 
 def probabilistic_serial(utilities: np.ndarray, capacities: list[int]) -> np.ndarray:
@@ -85,12 +85,12 @@ def write_random(folder: Path, decision: str, agents: int, seed: int) -> list[Pa
 def main() -> None:
     """Run one vote, assignment or matching, and print its measurements as JSON."""
     parser = argparse.ArgumentParser(description=__doc__)
-    _decide.add_arguments(parser)
+    decide_command.add_arguments(parser)
     chosen, start = parser.parse_args(), time.process_time()
     with tempfile.TemporaryDirectory() as folder:
         if (agents := str(chosen.files[0])).isdecimal():
             chosen.files = write_random(Path(folder), chosen.decision, int(agents), chosen.seed or 0)
-        loaded = _decide.load(chosen)
+        loaded = decide_command.build_scenario(chosen)
         result = vicinal.run(loaded, lockstep=True, plot=False, out=Path(folder) / "run")
     found = {"passed": result.passed, "cpu_seconds": round(time.process_time() - start)}
     found |= {key: result.numbers[key] for key in ("delta", "regret", "bound")}

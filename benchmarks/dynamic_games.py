@@ -6,8 +6,8 @@ Games for which the solver misses its tolerance with ``unexpected = "keep"`` are
 
 import sys
 
-from tests.mechanisms.dynamic_games import drawn_game, terms
-from vicinal.mechanisms.dynamic.solver import Solver
+from tests.mechanisms.dynamic.games import sample_game, terms
+from vicinal.mechanisms.dynamic._protocol.solver import DynamicGameSolver
 
 
 def main() -> None:
@@ -15,10 +15,13 @@ def main() -> None:
     games 0-9, and change over time in games 10-19.
     """
     for number in map(int, sys.argv[1:]) if sys.argv[1:] else range(20):
-        game = drawn_game(number % 10, moving=number >= 10)
+        game = sample_game(number % 10, moving=number >= 10)
         for rule in ("keep", "solved"):
             settings = terms(unexpected=rule, relative=True)
-            residual = Solver(game, settings).solve_policy().measure_equilibrium_error().residual / game.scale
+            residual = (
+                DynamicGameSolver(game, settings).solve_policy().measure_equilibrium_error().residual
+                / game.scale
+            )
             print(f"game {number}, {rule}: residual {residual:.1e}", flush=True)
             if residual <= settings.tolerance:
                 break

@@ -9,12 +9,12 @@ import numpy as np
 
 from vicinal.node.protocol import Heard, Say
 from vicinal.node.protocol.block import Block, BlockMessages, MemberMessages
-from vicinal.node.protocol.segments import Edges
+from vicinal.node.protocol.segments import IncomingEdges
 
 if TYPE_CHECKING:
     from collections.abc import Generator, Mapping
 
-    from vicinal.node.protocol.part import AgentConfig
+    from vicinal.node.protocol.agent_config import AgentConfig
 
 NUMBERS = 33
 
@@ -43,7 +43,7 @@ def in_arrays(parts: Mapping[str, AgentConfig], protocol: object) -> Block:
     """Run the neighbour averaging of ``exchange`` for all agents of one process at once, with one array row
     per agent. Numbers are added in the same order as in ``exchange``.
     """
-    edges = Edges({i: part.hears for i, part in parts.items()})
+    edges = IncomingEdges({i: part.hears for i, part in parts.items()})
     x = np.array([np.full(NUMBERS, float(len(i))) for i in parts])
     places, shares = np.arange(x.size).reshape(x.shape)[edges.owner].ravel(), 1.0 + edges.sizes[:, None]
     spoken = BlockMessages(

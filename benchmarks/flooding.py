@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any
 from benchmarks.jobs import AGENTS, PLAIN, SCENARIO
 from vicinal.broker import topics
 from vicinal.broker.mqtt import make_transport
-from vicinal.runner.launch import launch
+from vicinal.runner._launch import broker_run
 from vicinal.topologies import load_scenario
 
 if TYPE_CHECKING:
@@ -73,12 +73,12 @@ async def exchange(rounds: int, flooded: bool) -> dict[str, Any]:
     began: list[float] = []
     flooding: list[asyncio.Task[None]] = []
 
-    class Hosts(launch.Hosts):
+    class Hosts(broker_run.HostProcesses):
         def __init__(self, *how: Any) -> None:
             super().__init__(*how)
             made["hosts"] = self
 
-    class Broker(launch.EmbeddedBroker):
+    class Broker(broker_run.EmbeddedBroker):
         def __init__(self, grants: Any, **how: Any) -> None:
             super().__init__(grants, **how)
             made["broker"], made["grants"] = self, {grant.user: grant for grant in grants}
@@ -94,16 +94,16 @@ async def exchange(rounds: int, flooded: bool) -> dict[str, Any]:
                 flooding.append(asyncio.create_task(flooder, name="flood"))
         memory.append(resident(made["hosts"].pids[AGENTS.index("a01")]))
 
-    real = launch.Hosts, launch.EmbeddedBroker
-    launch.Hosts, launch.EmbeddedBroker = Hosts, Broker  # type: ignore[misc]
+    real = broker_run.HostProcesses, broker_run.EmbeddedBroker
+    broker_run.HostProcesses, broker_run.EmbeddedBroker = Hosts, Broker  # type: ignore[misc]
     try:
         with tempfile.TemporaryDirectory() as directory:
-            settings = launch.Settings(
+            settings = broker_run.LaunchSettings(
                 None, None, Path(directory), watch, print, protocol="benchmarks.exchange:exchange"
             )
-            reports, seconds, launched = await launch.run_processes(loaded, parts, "flood", settings)
+            reports, seconds, launched = await broker_run.run_processes(loaded, parts, "flood", settings)
     finally:
-        launch.Hosts, launch.EmbeddedBroker = real  # type: ignore[misc]
+        broker_run.HostProcesses, broker_run.EmbeddedBroker = real  # type: ignore[misc]
         for task in flooding:
             task.cancel()
             with contextlib.suppress(asyncio.CancelledError):

@@ -9,17 +9,19 @@ from typing import Any
 import networkx as nx
 
 from vicinal.interface.registry import block_of
-from vicinal.mechanisms.consensus._mixing import second_eigenvalue
+from vicinal.mechanisms.consensus._scenario.mixing import second_eigenvalue
 from vicinal.node.protocol import lockstep
-from vicinal.topologies.from_python import load
+from vicinal.topologies._python_api.from_python import scenario_from_arguments
 
 
 def count_rounds(graph: nx.Graph, **keys: Any) -> int:
     """Return the rounds of a whole run, including discovery and stopping."""
     mechanism = {"name": "consensus", "primitive": "metropolis", **keys}
     stopping = {"stopping.tolerance": 1e-9, "stopping.rule": "windows"}
-    configs = load(graph, mechanism=mechanism, overrides=stopping, seed=0).parts("benchmark")
-    ended = lockstep.play(block_of(configs), lambda round_, messages: None)
+    configs = scenario_from_arguments(graph, mechanism=mechanism, overrides=stopping, seed=0).parts(
+        "benchmark"
+    )
+    ended = lockstep.run_block(block_of(configs), lambda round_, messages: None)
     mean = sum(config.private["value"][0] for config in configs.values()) / len(configs)
     assert all(abs(result.value[0] - mean) <= 1e-9 for result in ended.results.values())
     return ended.rounds

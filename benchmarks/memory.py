@@ -24,7 +24,7 @@ import vicinal
 from benchmarks.growth import JOBS
 from benchmarks.wide import PROBLEMS
 from vicinal.broker import codec
-from vicinal.topologies import from_python
+from vicinal.topologies._python_api import from_python
 
 if TYPE_CHECKING:
     from vicinal.topologies import LoadedScenario
@@ -64,7 +64,7 @@ class Case(NamedTuple):
             given = given | self.overrides
         else:
             given = [*given, *(f"{key}={value}" for key, value in self.overrides.items())]
-        return from_python.load(arguments.pop("source"), overrides=given, **arguments)
+        return from_python.scenario_from_arguments(arguments.pop("source"), overrides=given, **arguments)
 
 
 CASES = [
@@ -179,12 +179,12 @@ def measure(index: int) -> dict[str, int]:
 
 def format_row(case: Case, measured: dict[str, int]) -> str:
     """Return the table row that compares a case's measurements with its estimate."""
-    from vicinal.runner._limits import Execution, estimate
+    from vicinal.runner._limits import ExecutionMode, estimate_run_memory
     from vicinal.topologies._sizes import measure_size
 
     loaded = case.load()
-    execution = Execution("processes", 2) if case.mode == "hosts" else Execution(case.mode)
-    found = estimate(loaded.spec, measure_size(loaded.graph, loaded.private), execution)
+    execution = ExecutionMode("processes", 2) if case.mode == "hosts" else ExecutionMode(case.mode)
+    found = estimate_run_memory(loaded.spec, measure_size(loaded.graph, loaded.private), execution)
     memory = measured["memory"]
     cells = [f"{size / MIB:,.0f}" for size in (memory, found.expected, found.least)]
     cells.append(f"{found.expected / memory:.2f}")

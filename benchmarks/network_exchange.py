@@ -14,7 +14,7 @@ import tempfile
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from vicinal.mechanisms.network.agent.protocol import network
+from vicinal.mechanisms.network._protocol.agent.protocol import run_network_agent
 from vicinal.node.protocol import lockstep
 from vicinal.runner import run
 from vicinal.topologies import load_scenario
@@ -75,7 +75,7 @@ def measure(
         path.write_text(scenario(mechanism, agents, pattern, exchange))
         parts = load_scenario(path).parts("exchange")
     hears = {i: part.hears for i, part in parts.items()}
-    ended = lockstep.run({i: network(part) for i, part in parts.items()}, hears, observe)
+    ended = lockstep.run({i: run_network_agent(part) for i, part in parts.items()}, hears, observe)
     depth = next(iter(ended.results.values())).depth
     return depth, words, numbers, {i: result.allocation for i, result in ended.results.items()}
 

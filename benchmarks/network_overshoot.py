@@ -4,7 +4,7 @@
 
 Bundled scenarios, cut short while prices still move, alternate with random ones on the virtual network.
 Messages are lost, duplicated, delayed and reordered. Agents are killed (one with state loss), paused and
-disconnected. Whenever an agent's usage changes, ``CapacityInUse`` adds up the load of every link. Results
+disconnected. Whenever an agent's usage changes, ``CapacityMonitor`` adds up the load of every link. Results
 must be bit-identical to lockstep.
 """
 
@@ -16,13 +16,13 @@ import sys
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from vicinal.mechanisms.network import simulated as networks
-from vicinal.mechanisms.network.agent.facts import contract_of
-from vicinal.mechanisms.network.agent.protocol import network
-from vicinal.mechanisms.network.judging.capacity_in_use import CapacityInUse
+from vicinal.mechanisms.network._evaluation.capacity_in_use import CapacityMonitor
+from vicinal.mechanisms.network._experiments import workloads as networks
+from vicinal.mechanisms.network._protocol.agent.local_problem import build_contract
+from vicinal.mechanisms.network._protocol.agent.protocol import run_network_agent
 from vicinal.node.protocol import lockstep
-from vicinal.node.protocol.part import AgentConfig
-from vicinal.runner.commands.simulate.instances import TOPOLOGIES
+from vicinal.node.protocol.agent_config import AgentConfig
+from vicinal.runner._simulate.instances import TOPOLOGIES
 from vicinal.runner.testing import Network
 from vicinal.topologies import load_scenario
 
@@ -64,7 +64,7 @@ class Row:
     fullest: float = 0.0
     over: int = 0
 
-    def add(self, rounds: int, faults: int, ledger: CapacityInUse) -> None:
+    def add(self, rounds: int, faults: int, ledger: CapacityMonitor) -> None:
         """Add one run to the totals."""
         self.runs, self.rounds, self.faults = self.runs + 1, self.rounds + rounds, self.faults + faults
         self.instants, self.over = self.instants + ledger.changes, self.over + ledger.over
@@ -80,7 +80,7 @@ def parts_of(name: str, seed: int) -> dict[str, AgentConfig]:
     mechanism, _, topology = name.partition(", ")
     rng = random.Random(f"{name} {seed}")
     graph = TOPOLOGIES[topology](rng)
-    rules, told = networks.draw(mechanism, graph, rng)
+    rules, told = networks.sample_network_problem(mechanism, graph, rng)
     return {
         i: AgentConfig(
             agent=i,
@@ -102,9 +102,9 @@ def play(parts: Mapping[str, AgentConfig], seed: int, row: Row) -> None:
         vicinal.broker.virtual.Stalled: if the run does not end.
     """
     rules = next(iter(parts.values())).contract
-    contracts = {i: contract_of(i, rules, part.utility) for i, part in parts.items()}
+    contracts = {i: build_contract(i, rules, part.utility) for i, part in parts.items()}
     worlds: list[Network] = []
-    ledger = CapacityInUse(contracts, lambda: worlds[0].agents if worlds else {})
+    ledger = CapacityMonitor(contracts, lambda: worlds[0].agents if worlds else {})
     # Make one agent lose its state, which restarts the computation. Do so early in the run, because a restart
     # is impossible once some agents have finished.
     forgets = random.Random(seed).choice(sorted(parts))
@@ -115,7 +115,7 @@ def play(parts: Mapping[str, AgentConfig], seed: int, row: Row) -> None:
     # Compare the results with a fault-free run. Avoid the helper ``assert_equals_lockstep``: its extra run
     # would also be counted in the measured capacity usage.
     hears = {i: part.hears for i, part in parts.items()}
-    expected = lockstep.run({i: network(part) for i, part in parts.items()}, hears)
+    expected = lockstep.run({i: run_network_agent(part) for i, part in parts.items()}, hears)
     assert results == expected.results, f"seed {seed}: other results than in lockstep"
     row.add(expected.rounds, len(worlds[0].trace.faults), ledger)
 

@@ -11,20 +11,9 @@ from typing import TYPE_CHECKING, Any
 
 from rich.console import Console
 
-from benchmarks.jobs import (
-    AGENTS,
-    BACK,
-    Observer,
-    calm,
-    events,
-    facts,
-    ignore,
-    play,
-    reference,
-    struck,
-)
-from vicinal.runner.launch import faults
-from vicinal.runner.show.progress import Progress
+from benchmarks.jobs import AGENTS, BACK, Observer, calm, events, facts, ignore, play, reference, struck
+from vicinal.runner._launch import fault_injector
+from vicinal.runner._show.progress import RunProgressDisplay
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
@@ -65,7 +54,10 @@ def _clocks() -> Iterator[dict[str, float]]:
     its fault schedule starts (key ``began``).
     """
     clocks: dict[str, float] = {}
-    real_init, real_begin = faults.Chaos.__init__, faults.Chaos.start_injecting
+    real_init, real_begin = (
+        fault_injector.FaultInjector.__init__,
+        fault_injector.FaultInjector.start_injecting,
+    )
 
     def init(self: Any, *how: Any) -> None:
         # Use the creation of the fault injector as the run's launch time. Before that, the run only creates
@@ -77,11 +69,14 @@ def _clocks() -> Iterator[dict[str, float]]:
         real_begin(self, *how)
         clocks["began"] = time.monotonic()
 
-    faults.Chaos.__init__, faults.Chaos.start_injecting = init, begin  # type: ignore[method-assign]
+    fault_injector.FaultInjector.__init__, fault_injector.FaultInjector.start_injecting = init, begin  # type: ignore[method-assign]
     try:
         yield clocks
     finally:
-        faults.Chaos.__init__, faults.Chaos.start_injecting = real_init, real_begin  # type: ignore[method-assign]
+        fault_injector.FaultInjector.__init__, fault_injector.FaultInjector.start_injecting = (
+            real_init,
+            real_begin,
+        )  # type: ignore[method-assign]
 
 
 async def partition(lasts: float, k: int) -> dict[str, Any]:
@@ -114,7 +109,7 @@ async def down(k: int) -> dict[str, Any]:
     """Kill one agent and pause another, and time how soon the progress display reports each as down."""
     first, _ = await calm()
     at = round(first + random.Random(k).uniform(0.5, 1.5), 3)
-    screen = Progress(Console(file=io.StringIO()), AGENTS, quiet=True)
+    screen = RunProgressDisplay(Console(file=io.StringIO()), AGENTS, quiet=True)
     named: dict[str, float] = {}
     shown: list[str] = []
     both = asyncio.Event()

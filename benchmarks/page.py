@@ -31,7 +31,7 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from vicinal.runner import run
-from vicinal.runner.record import parquet as record
+from vicinal.runner._record import parquet as record
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -67,7 +67,7 @@ class Phase:
 
 def command(*arguments: str) -> list[str]:
     """Return the command line that runs vicinal from this checkout."""
-    return [sys.executable, "-P", "-m", "vicinal.runner.commands.cli", *arguments]
+    return [sys.executable, "-P", "-m", "vicinal._cli.entry_point", *arguments]
 
 
 @contextlib.contextmanager
@@ -209,7 +209,7 @@ def cost(seconds: float, times: int, kinds: list[str]) -> None:
         finally:
             running.send_signal(signal.SIGTERM)
             running.wait()
-        found = record.read(run_dir)
+        found = record.read_record(run_dir)
     mine = (found.agent == 0) & (found.name == found.names.index("residual"))
     clock = np.sort(found.time[mine])
     rates: dict[str, list[float]] = {kind: [] for kind in kinds}
@@ -250,7 +250,7 @@ def opening(rounds: int, times: int) -> None:
             out=run_dir,
             plot=False,
         )
-        rows = len(record.read(run_dir))
+        rows = len(record.read_record(run_dir))
         served, drawn = [], []
         for _ in range(times):
             began = time.monotonic()

@@ -17,8 +17,8 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
-from vicinal.runner.launch.launch import Settings, run_processes
-from vicinal.runner.launch.parties import BLOCK
+from vicinal.runner._launch.broker_run import LaunchSettings, run_processes
+from vicinal.runner._launch.host_groups import VECTORISED_FACTORY
 from vicinal.topologies import load_scenario
 
 SCENARIOS = {"tree": "binary-tree-31", "er": "erdos-renyi-31"}
@@ -101,7 +101,7 @@ def measure(
     }
     meter = Meter(len(parts))
     with tempfile.TemporaryDirectory() as directory:
-        settings = Settings(
+        settings = LaunchSettings(
             hosts,
             None,
             Path(directory),
@@ -109,7 +109,7 @@ def measure(
             print,
             protocol="benchmarks.exchange:exchange",
             word=WORD,
-            block="benchmarks.exchange:in_arrays" if arrays else BLOCK,
+            block="benchmarks.exchange:in_arrays" if arrays else VECTORISED_FACTORY,
         )
         reports, _seconds, launched_at = asyncio.run(run_processes(loaded, parts, "bench", settings))
     if len(meter.samples) < 3:

@@ -82,7 +82,7 @@ def measured(n: int, tree: str, options: list[str]) -> tuple[dict[str, Any], flo
     """
     with tempfile.TemporaryDirectory() as directory:
         command = [
-            *(sys.executable, "-m", "vicinal.runner.commands.cli", "run", SCENARIO, "--json", "--quiet"),
+            *(sys.executable, "-m", "vicinal._cli.entry_point", "run", SCENARIO, "--json", "--quiet"),
             *("--out", str(Path(directory) / "run")),
             *("--set", f"topology={TREES[tree].format(n=n)}"),
             *("--set", f"environment.capacities=[{n}.0]"),
@@ -186,13 +186,13 @@ def _row(n: int, seconds: float, result: dict[str, Any], growth: float, *columns
 
 def profile(n: int, tree: str) -> None:
     """Profile a lockstep run and print the most expensive functions."""
-    from vicinal.runner.virtual.lockstep import run_stepped
+    from vicinal.runner._virtual.lockstep import run_scenario_in_lockstep
     from vicinal.topologies import load_scenario
 
     overrides = [f"topology={TREES[tree].format(n=n)}", f"environment.capacities=[{n}.0]"]
     parts = load_scenario(SCENARIO, [*overrides, "record.every=0"]).parts("profile")
     profiler = cProfile.Profile()
-    profiler.runcall(run_stepped, parts)
+    profiler.runcall(run_scenario_in_lockstep, parts)
     print(f"\nprofile of {n:,} agents in lockstep, by time in the function itself")
     pstats.Stats(profiler).sort_stats("tottime").print_stats(20)
 

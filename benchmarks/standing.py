@@ -24,13 +24,13 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from vicinal.broker._standing import MemberTopics, owner_user
+from vicinal._cli.exit_handling import await_until_signal
+from vicinal._standing.operator.create_folder import create_network_folder
+from vicinal._standing.operator.network_folder import NetworkFolder
+from vicinal._standing.service.owner_messages import decision_to_json
+from vicinal._standing.service.statement import LedgerStatement, open_ledgers
+from vicinal._standing.topics import MemberTopics, owner_user
 from vicinal.broker.mqtt import make_transport
-from vicinal.runner._standing.messages import decision_data
-from vicinal.runner._standing.statement import Statement, open_ledgers
-from vicinal.runner.commands._standing.create import create
-from vicinal.runner.commands._standing.folder import NetworkFolder
-from vicinal.runner.commands.ending import until_signal
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator
@@ -68,7 +68,7 @@ class Network:
             "decisions": {"interval": interval, "guard": interval / 2, "grace": interval / 4, "step": 0.001},
         }
         (root / "garage.json").write_text(json.dumps(file))
-        create(root / "garage.json", root / "network", "127.0.0.1", None, None)
+        create_network_folder(root / "garage.json", root / "network", "127.0.0.1", None, None)
         self.folder = NetworkFolder.open(root / "network")
         for k, member in enumerate(names):
             (root / f"{member}.toml").write_text(f'family = "quadratic"\ntheta = -0.5\nsigma = {6 + k % 5}\n')
@@ -147,8 +147,8 @@ class Network:
     def audit(self) -> dict[str, Any]:
         """Compare the agents' ledgers of decisions with each other and with the entries that they printed."""
         with open_ledgers([self.root / member for member in self.members]) as ledgers:
-            statement = Statement(ledgers)
-            stored = {(each.number, member): decision_data(each) for member, each in statement.read()}
+            statement = LedgerStatement(ledgers)
+            stored = {(each.number, member): decision_to_json(each) for member, each in statement.read()}
         lost = 0
         for number, entries in self.printed.items():
             for member, entry in entries.items():
@@ -279,7 +279,7 @@ def main() -> None:
     parser.add_argument("--idle-interval", type=float, default=30.0)
     parser.add_argument("--server", choices=("nats", "mosquitto"), default="nats")
     parser.add_argument("--graph", choices=("chords", "tree"), default="chords")
-    asyncio.run(until_signal(measure(parser.parse_args())))
+    asyncio.run(await_until_signal(measure(parser.parse_args())))
 
 
 if __name__ == "__main__":

@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from vicinal.node._standing.decision import Decision
-    from vicinal.runner.virtual._standing import VirtualStandingNetwork
+    from vicinal._standing.member.decision import Decision
+    from vicinal._standing.study.network import VirtualStandingNetwork
 
 
 class Audit:

@@ -20,13 +20,13 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from benchmarks.standing_audit import Audit
-from vicinal.runner.virtual._standing import VirtualStandingNetwork
-from vicinal.topologies._network_file import NetworkFile, parse_network
+from vicinal._standing.files.network import NetworkFile, parse_network
+from vicinal._standing.study.network import VirtualStandingNetwork
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
 
-    from vicinal.node._standing.decision import Decision
+    from vicinal._standing.member.decision import Decision
 
 # The kinds of network that successive seeds cycle through. Kinds that are faster to simulate are listed more
 # often.
@@ -196,7 +196,9 @@ class Trial:
 
     def _check_results(self) -> Iterator[str]:
         for name in self._shares:
-            last = self.network.sites[name].ledger.get(self.network.config.decision_number_at(self.network.now))
+            last = self.network.sites[name].ledger.get(
+                self.network.config.decision_number_at(self.network.now)
+            )
             if last is None or last.status != "confirmed" or last.members != len(self._shares):
                 yield f"progress: {name} has not recovered: {last and last.reason}"
         for group in self._audit.list_confirmed():

@@ -4,8 +4,8 @@ covers only the first few of these problems.
 Usage: python -m benchmarks.standing_mechanisms
 """
 
-from tests.mechanisms.standing.test_accuracy import check_goods, check_links
-from tests.mechanisms.standing.test_horizon import check_night
+from tests.standing.adapters.test_accuracy import check_goods, check_links
+from tests.standing.adapters.test_horizon import check_night
 
 
 def main() -> None:

@@ -122,7 +122,7 @@ def scale(agents: int) -> str:
     parts = scenario.parts("benchmark")
     pairs = sum(len(part.utility["needs"]) for part in parts.values())
     began = time.process_time()
-    ended = lockstep.play(block_of(parts), lambda round_, spoken: None)
+    ended = lockstep.run_block(block_of(parts), lambda round_, spoken: None)
     seconds = time.process_time() - began
     rounds = next(iter(ended.results.values())).play_rounds
     each = 1e6 * seconds / pairs / ended.rounds

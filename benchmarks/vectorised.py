@@ -1,8 +1,9 @@
 """Independent NumPy versions of minimum consensus, ratio consensus and flow updating. They count the rounds
 to convergence for many random patterns of message loss at once.
 
-They follow the formulas and share no code with ``vicinal.node.consensus``. ``tests/consensus/test_rounds.py``
-checks that both agree under the same losses. A grid of 1,024 agents takes seconds here instead of minutes.
+They follow the formulas and share no code with ``vicinal.node.consensus``.
+``tests/node/consensus/test_rounds.py`` checks that both agree under the same losses. A grid of 1,024 agents
+takes seconds here instead of minutes.
 
 Arrays have the axes (loss pattern, agent, slot). Slot k is an agent's link to its k-th neighbour in order of
 id. Sums over slots use the same order as the protocols.

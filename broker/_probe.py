@@ -13,22 +13,24 @@ from vicinal.broker.mqtt import make_transport
 from vicinal.broker.transport import BrokerError, BrokerRefused, BrokerUnreachable, Will
 
 if TYPE_CHECKING:
-    from vicinal.broker.mqtt import Client
+    from vicinal.broker.mqtt import ClientLibrary
     from vicinal.broker.transport import Address
 
 # Seconds to keep waiting for a large test message once a small message sent after it has arrived. The wait is
 # needed because some brokers reorder messages.
-REORDERING = 0.1
+REORDERING_GRACE = 0.1
 
 
-class _Session:
+class _ProbeSession:
     """One test connection, which records the payloads that it receives."""
 
     def __init__(self, probe: BrokerProbe, will: Will | None = None) -> None:
         self.lost = False
         self._timeout, self._received, self._changed = probe.timeout, set[bytes](), asyncio.Event()
         name = f"runner-{secrets.token_hex(8)}"
-        self.transport = make_transport(probe.client, probe.address, name, self._receive, self._on_connection_lost, will)
+        self.transport = make_transport(
+            probe.client, probe.address, name, self._receive, self._on_connection_lost, will
+        )
 
     async def __aenter__(self) -> Self:
         await self.transport.open(self._timeout)
@@ -63,13 +65,13 @@ class BrokerProbe:
     """
 
     address: Address
-    client: Client
+    client: ClientLibrary
     topic: str
     timeout: float
 
     async def delivers_messages(self) -> bool:
         """Return whether a small message reaches a subscriber."""
-        async with _Session(self) as session:
+        async with _ProbeSession(self) as session:
             await session.transport.subscribe([self.topic], self.timeout)
             session.transport.publish(self.topic, b"?")
             return await session.wait_for_payload(b"?")
@@ -80,7 +82,7 @@ class BrokerProbe:
         Raises:
             BrokerRefused: if the broker disconnects the publisher.
         """
-        async with _Session(self) as session:
+        async with _ProbeSession(self) as session:
             await session.transport.subscribe([self.topic], self.timeout)
             session.transport.publish(self.topic, b"retained", retain=True)
             if not await session.wait_for_payload(b"retained") and session.lost:
@@ -105,11 +107,11 @@ class BrokerProbe:
         refuses connections that have a last will.
         """
         try:
-            async with _Session(self, Will(self.topic, b"will")) as session:
+            async with _ProbeSession(self, Will(self.topic, b"will")) as session:
                 await session.transport._abort()
         except BrokerError:
             # Connect again without a last will. If that also fails, the will did not cause the error.
-            async with _Session(self):
+            async with _ProbeSession(self):
                 raise BrokerRefused(
                     f"{self.address}: refuses a connection that has a retained last will; allow last wills "
                     f"on topics such as {self.topic}"
@@ -117,7 +119,7 @@ class BrokerProbe:
 
     async def _take_retained(self, payload: bytes) -> bool:
         """Return whether a new subscriber receives this payload, and delete the retained message."""
-        async with _Session(self) as session:
+        async with _ProbeSession(self) as session:
             try:
                 await session.transport.subscribe([self.topic], self.timeout)
                 return await session.wait_for_payload(payload)
@@ -138,7 +140,7 @@ class BrokerProbe:
         return None if await self._delivers_size(size) else low
 
     async def _delivers_size(self, size: int) -> bool:
-        async with _Session(self) as session:
+        async with _ProbeSession(self) as session:
             await session.transport.subscribe([self.topic], self.timeout)
             # Send a small marker after the test message. If only the marker arrives, the broker has silently
             # dropped the test message, and there is no need to wait for the timeout.
@@ -148,20 +150,20 @@ class BrokerProbe:
                 raise BrokerUnreachable(
                     f"{self.address}: no answer within {self.timeout:g} s to a message of {size:,} bytes"
                 )
-            return await session.wait_for_payload(bytes(size), REORDERING)
+            return await session.wait_for_payload(bytes(size), REORDERING_GRACE)
 
     async def find_connection_limit(self, count: int) -> int | None:
         """Return how many simultaneous connections the broker accepts, if that is fewer than ``count``.
 
         Return None if it accepts all of them, or all that can be opened within the timeout.
         """
-        sessions: list[_Session] = []
+        sessions: list[_ProbeSession] = []
         deadline = time.monotonic() + self.timeout
         try:
             # Open the connections one at a time, so that a rate limit is not mistaken for a limit on their
             # number.
             while len(sessions) < count and time.monotonic() < deadline:
-                sessions.append(session := _Session(self))
+                sessions.append(session := _ProbeSession(self))
                 await session.transport.open(self.timeout)
         except BrokerError:
             if len(sessions) == 1:

@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from vicinal.broker.transport import Transport
 
 # The number of SUBSCRIBE packets sent before waiting for their acknowledgements.
-WINDOW = 8
+MAX_PENDING_SUBSCRIBES = 8
 
 
 async def subscribe_in_batches(
@@ -28,8 +28,8 @@ async def subscribe_in_batches(
     size = transport._filters_per_packet or max(1, len(topics))
     batches = [topics[first : first + size] for first in range(0, len(topics), size)]
     codes: list[int] = []
-    for first in range(0, len(batches), WINDOW):
-        window = map(send, batches[first : first + WINDOW])
+    for first in range(0, len(batches), MAX_PENDING_SUBSCRIBES):
+        window = map(send, batches[first : first + MAX_PENDING_SUBSCRIBES])
         for answer in await asyncio.gather(*window, return_exceptions=True):
             if isinstance(answer, BaseException):
                 raise answer

@@ -22,7 +22,7 @@ from vicinal.broker.transport import PACKET_LIMIT
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
-    from vicinal.broker.cluster import Member
+    from vicinal.broker.cluster import ClusterServer
 
 # The broker disconnects a client that sends a payload of more than this many bytes. The agents' own size
 # limit is lower, so a moderately oversized message is only dropped and counted by its receiver.
@@ -150,7 +150,7 @@ def observer_grant(run: str) -> Grant:
     return Grant("observer", new_password(), (), (topics.all_telemetry(run), topics.all_status(run)))
 
 
-def reporting(grant: Grant, run: str, agents: Iterable[str]) -> Grant:
+def allow_reporting(grant: Grant, run: str, agents: Iterable[str]) -> Grant:
     """Extend a broker user's permissions so that it may publish the progress and results of these agents.
 
     This is needed only without a runner, which collects reports over sockets. A report contains the agent's
@@ -190,7 +190,7 @@ def nats_config(
     *,
     files: tuple[str, str] | None = None,
     ca: str | None = None,
-    member: Member | None = None,
+    member: ClusterServer | None = None,
 ) -> str:
     """Return the configuration of a nats-server that has an MQTT listener and admits only these users.
 
@@ -216,14 +216,14 @@ server_name: {server_name(member)}
 listen: "127.0.0.1:-1"
 mqtt {{ listen: "{host}:{port}"{tls_section(files)}{replicas} }}
 {together}\
-jetstream {{ store_dir: {_quoted(store_dir)}, max_memory_store: 64MB, max_file_store: 1GB }}
+jetstream {{ store_dir: {_quote_for_nats(store_dir)}, max_memory_store: 64MB, max_file_store: 1GB }}
 max_payload: {PAYLOAD_LIMIT}
 {nats_users(grants)}"""
 
 
 def nats_users(grants: Sequence[Grant]) -> str:
     """Return the authorization section of a nats-server's configuration."""
-    users = ",\n".join(_nats_user(grant) for grant in grants)
+    users = ",\n".join(_format_nats_user(grant) for grant in grants)
     return f"""\
 # The default of 2 s would drop a client if it, or the server, stalls before authentication.
 authorization {{ timeout: {AUTH_TIMEOUT}, users: [
@@ -285,20 +285,20 @@ def mosquitto_passwords(grants: Sequence[Grant]) -> str:
     return "\n".join(lines) + "\n"
 
 
-def _nats_user(grant: Grant) -> str:
+def _format_nats_user(grant: Grant) -> str:
     permissions = {
-        "publish": _nats_allow(grant.publish),
-        "subscribe": _nats_allow(grant.subscribe),
+        "publish": _format_nats_permissions(grant.publish),
+        "subscribe": _format_nats_permissions(grant.subscribe),
     }
     user = {"user": grant.user, "password": grant.password, "permissions": permissions}
-    return _quoted(user)
+    return _quote_for_nats(user)
 
 
-def _nats_allow(filters: Sequence[str]) -> dict[str, list[str]]:
+def _format_nats_permissions(filters: Sequence[str]) -> dict[str, list[str]]:
     # NATS treats an empty allow list as unrestricted access, so deny explicitly.
     return {"allow": [s for f in filters for s in nats_subjects(f)]} if filters else {"deny": [">"]}
 
 
-def _quoted(value: object) -> str:
+def _quote_for_nats(value: object) -> str:
     """Quote a value for the NATS configuration format, which accepts JSON except for Unicode escapes."""
     return json.dumps(value, ensure_ascii=False)

@@ -27,13 +27,7 @@ from paho.mqtt.enums import ConnackCode, MQTTErrorCode
 
 from vicinal.broker import tls
 from vicinal.broker._subscribing import subscribe_in_batches
-from vicinal.broker.transport import (
-    WRITE_LIMIT,
-    BrokerRefused,
-    BrokerUnreachable,
-    OnMessage,
-    Transport,
-)
+from vicinal.broker.transport import WRITE_LIMIT, BrokerRefused, BrokerUnreachable, OnMessage, Transport
 
 if TYPE_CHECKING:
     import ssl
@@ -47,19 +41,19 @@ if TYPE_CHECKING:
 # The MQTT keep-alive in seconds. The broker publishes the last will after 1.5 times this much silence.
 KEEPALIVE = 30
 # The CONNACK code "server unavailable" in MQTT 3.1.1, and the MQTT 5 code into which paho translates it.
-_UNAVAILABLE = (3, 0x88)
+_SERVER_UNAVAILABLE_CODES = (3, 0x88)
 # Bytes added to each message's size when measuring the send queue, so that the queue's limit also applies to
 # empty messages.
-OVERHEAD = 100
+MESSAGE_OVERHEAD_BYTES = 100
 # The timeout in seconds for each step of closing: sending the pending messages, and then sending DISCONNECT.
 # It expires if the broker has stopped reading.
 CLOSE_TIMEOUT = 5.0
 # Seconds between checks of the keep-alive and of the socket's error state.
-_CHECK_EVERY = 0.5
+_CHECK_INTERVAL = 0.5
 
 # Silence aiomqtt and paho, because this adapter raises their errors as exceptions.
-_QUIET = logging.getLogger(f"{__name__}.aiomqtt")
-_QUIET.setLevel(logging.CRITICAL)
+_SILENT_LOGGER = logging.getLogger(f"{__name__}.aiomqtt")
+_SILENT_LOGGER.setLevel(logging.CRITICAL)
 
 
 class AiomqttTransport(Transport):
@@ -69,35 +63,39 @@ class AiomqttTransport(Transport):
     handler, closes the connection and triggers ``on_lost``.
     """
 
-    _client: _Client | None = None
+    _client: _AiomqttClient | None = None
     _sender: asyncio.Task[None] | None = None
     _watcher: asyncio.Task[None] | None = None
     _lost = False
 
     async def open(self, timeout: float = 5.0) -> None:
         """Connect, allowing ``timeout`` seconds each for the TCP connection and for CONNACK."""
-        client = _Client(self, timeout)
+        client = _AiomqttClient(self, timeout)
         try:
             await client.__aenter__()
             self._client = client
         except aiomqtt.exceptions.MqttConnectError as error:
             refused = BrokerRefused(f"{self.address}, user {self.address.user!r}: {error}")
-            refused.transient = error.rc in _UNAVAILABLE
+            refused.transient = error.rc in _SERVER_UNAVAILABLE_CODES
             raise refused from None
         except aiomqtt.MqttError as error:
             # aiomqtt wraps the underlying error in its own exception.
             cause = error.__context__ or error
-            bad = tls.explained(cause, self.address) if self.address.tls else None
+            bad = tls.explain_tls_error(cause, self.address) if self.address.tls else None
             hangs_up = isinstance(cause, ConnectionResetError) or "before CONNACK" in str(error)
-            hint = tls.HANGS_UP if self.address.tls and hangs_up else ""
+            hint = tls.DISCONNECT_HINT if self.address.tls and hangs_up else ""
             raise bad or BrokerUnreachable(f"{self.address}: {error} (within {timeout:g} s){hint}") from None
         finally:
             if self._client is None:
                 await client.break_connection()
         self._outbox: asyncio.Queue[tuple[str, bytes, bool] | None] = asyncio.Queue()
         self._waiting = 0  # bytes in the outbox
-        self._sender = asyncio.create_task(self._send_queued_messages(client), name=f"{self.client_id}-sender")
-        self._watcher = asyncio.create_task(self._watch_for_disconnect(client), name=f"{self.client_id}-watcher")
+        self._sender = asyncio.create_task(
+            self._send_queued_messages(client), name=f"{self.client_id}-sender"
+        )
+        self._watcher = asyncio.create_task(
+            self._watch_for_disconnect(client), name=f"{self.client_id}-watcher"
+        )
 
     async def subscribe(self, topics: Sequence[str], timeout: float = 5.0) -> None:
         """Subscribe to topics at QoS 0, and wait until the broker has acknowledged all of them."""
@@ -114,7 +112,7 @@ class AiomqttTransport(Transport):
 
     def publish(self, topic: str, payload: bytes, *, retain: bool = False) -> None:
         """Queue a message for sending. Count it as dropped if the connection is down or the queue is full."""
-        size = len(topic) + len(payload) + OVERHEAD
+        size = len(topic) + len(payload) + MESSAGE_OVERHEAD_BYTES
         if self._client is None or self._lost or self._waiting + size > WRITE_LIMIT:
             self.dropped += 1
             return
@@ -150,16 +148,16 @@ class AiomqttTransport(Transport):
             self._client.shut_down_socket()
             await asyncio.wait({self._watcher}, timeout=CLOSE_TIMEOUT)
 
-    async def _send_queued_messages(self, client: _Client) -> None:
+    async def _send_queued_messages(self, client: _AiomqttClient) -> None:
         while (message := await self._outbox.get()) is not None:
             topic, payload, retain = message
             try:
                 await client.publish(topic, payload, qos=0, retain=retain, timeout=math.inf)
             except aiomqtt.MqttError:
                 self.dropped += 1  # the watcher task reports the lost connection
-            self._waiting -= len(topic) + len(payload) + OVERHEAD
+            self._waiting -= len(topic) + len(payload) + MESSAGE_OVERHEAD_BYTES
 
-    async def _watch_for_disconnect(self, client: _Client) -> None:
+    async def _watch_for_disconnect(self, client: _AiomqttClient) -> None:
         try:
             # This loop only waits for the disconnect. It receives no messages, because they are passed
             # directly to a callback.
@@ -182,7 +180,7 @@ class AiomqttTransport(Transport):
                 self.on_lost(f"{self.address}: {cause or error}")
 
 
-def _secured(address: Address, timeout: float, sock: socket.socket) -> ssl.SSLSocket:
+def _wrap_in_tls(address: Address, timeout: float, sock: socket.socket) -> ssl.SSLSocket:
     """Wrap a connected socket in TLS. Unlike paho's version, close the socket if the handshake fails."""
     secured = tls.context(address).wrap_socket(
         sock, server_hostname=address.host, do_handshake_on_connect=False
@@ -196,7 +194,7 @@ def _secured(address: Address, timeout: float, sock: socket.socket) -> ssl.SSLSo
     return secured
 
 
-class _Client(aiomqtt.Client):
+class _AiomqttClient(aiomqtt.Client):
     """An aiomqtt client that passes incoming messages straight to a callback. It also cleans up if the
     broker never sends CONNACK.
 
@@ -221,7 +219,7 @@ class _Client(aiomqtt.Client):
             tls_context=tls.context(address) if address.tls else None,
             socket_options=((socket.IPPROTO_TCP, socket.TCP_NODELAY, 1),),
             queue_type=self._create_callback_queue(owner.on_message),
-            logger=_QUIET,
+            logger=_SILENT_LOGGER,
         )
         # aiomqtt connects in a thread that cannot be cancelled, so the thread needs its own timeout.
         self._client.connect_timeout = timeout
@@ -229,7 +227,7 @@ class _Client(aiomqtt.Client):
         self._client._reconnect_on_failure = False
         self._client._handle_connack = partial(self._check_version, self._client._handle_connack)  # type: ignore[method-assign]
         if address.tls:
-            self._client._ssl_wrap_socket = partial(_secured, address, timeout)  # type: ignore[method-assign]
+            self._client._ssl_wrap_socket = partial(_wrap_in_tls, address, timeout)  # type: ignore[method-assign]
 
     def _check_version(self, handle_connack: Callable[[], Any]) -> Any:
         """Report a CONNACK that refuses the protocol version, for which paho calls no callback."""
@@ -284,7 +282,7 @@ class _Client(aiomqtt.Client):
         error.
         """
         while self._client.loop_misc() == MQTTErrorCode.MQTT_ERR_SUCCESS:
-            await asyncio.sleep(_CHECK_EVERY)
+            await asyncio.sleep(_CHECK_INTERVAL)
             sock = self._client.socket()
             if isinstance(sock, socket.socket) and sock.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR):
                 self._client._loop_rc_handle(MQTTErrorCode.MQTT_ERR_CONN_LOST)

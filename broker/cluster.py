@@ -16,18 +16,18 @@ if TYPE_CHECKING:
 
 # The maximum number of replicas of retained messages. The number is set explicitly. Otherwise NATS would
 # choose it when the first client connects, possibly before all servers are up.
-_MOST_REPLICAS = 3
+_MAX_REPLICAS = 3
 # The timeout in seconds for requests to JetStream, the storage layer of NATS (default 5). A request that is
 # lost during a leader election, at start-up or after a crash, delays a connecting client by this long.
-ASK_AGAIN = 1
+REQUEST_RETRY_SECONDS = 1
 # The log text that shows that the cluster has elected a leader.
-LED = "metadata leader"
+LEADER_ELECTED_TEXT = "metadata leader"
 # The timeout for TLS handshakes and for authentication between servers, in seconds. NATS defaults to 2.
-PATIENCE = 60
+HANDSHAKE_TIMEOUT = 60
 
 
 @dataclass(frozen=True, slots=True)
-class Identity:
+class TlsCredentials:
     """A server's TLS credentials.
 
     Attributes:
@@ -41,7 +41,7 @@ class Identity:
 
 
 @dataclass(frozen=True, slots=True)
-class Member:
+class ClusterServer:
     """One server of a cluster.
 
     Attributes:
@@ -57,10 +57,10 @@ class Member:
     @property
     def replicas(self) -> int:
         """The number of servers that store each retained message."""
-        return min(_MOST_REPLICAS, len(self.places))
+        return min(_MAX_REPLICAS, len(self.places))
 
 
-def server_name(member: Member | None) -> str:
+def server_name(member: ClusterServer | None) -> str:
     """Return a server name that is unique within the cluster."""
     return "vicinal" if member is None else f"vicinal-{member.number}"
 
@@ -74,35 +74,37 @@ def tls_section(files: tuple[str, str] | None) -> str:
     if files is None:
         return ""
     certificate, key = map(json.dumps, files)
-    return f", tls {{ cert_file: {certificate}, key_file: {key}, timeout: {PATIENCE} }}"
+    return f", tls {{ cert_file: {certificate}, key_file: {key}, timeout: {HANDSHAKE_TIMEOUT} }}"
 
 
-def mqtt_section(member: Member) -> str:
+def mqtt_section(member: ClusterServer) -> str:
     """Return the cluster settings of the MQTT listener."""
-    return f', stream_replicas: {member.replicas}, js_api_timeout: "{ASK_AGAIN}s"'
+    return f', stream_replicas: {member.replicas}, js_api_timeout: "{REQUEST_RETRY_SECONDS}s"'
 
 
-def cluster_section(member: Member, files: tuple[str, str] | None, ca: str | None) -> str:
+def cluster_section(member: ClusterServer, files: tuple[str, str] | None, ca: str | None) -> str:
     """Return the settings that connect a server to its cluster, with mutual TLS if it has a certificate."""
     host, port = member.places[member.number]
     others = [place for k, place in enumerate(member.places) if k != member.number]
-    routes = [f"nats://route:{member.password}@{_bracketed(there)}:{number}" for there, number in others]
+    routes = [
+        f"nats://route:{member.password}@{_bracket_ipv6_host(there)}:{number}" for there, number in others
+    ]
     tls = ""
     if files is not None:
         certificate, key, authority = map(json.dumps, (*files, ca))
         tls = (
             f"  tls {{ cert_file: {certificate}, key_file: {key}, ca_file: {authority}, "
-            f"timeout: {PATIENCE} }}\n"
+            f"timeout: {HANDSHAKE_TIMEOUT} }}\n"
         )
     return f"""\
 cluster {{
   name: vicinal
-  listen: "{_bracketed(host)}:{port}"
-  authorization {{ user: route, password: {json.dumps(member.password)}, timeout: {PATIENCE} }}
+  listen: "{_bracket_ipv6_host(host)}:{port}"
+  authorization {{ user: route, password: {json.dumps(member.password)}, timeout: {HANDSHAKE_TIMEOUT} }}
   routes: {json.dumps(routes)}
 {tls}}}
 """
 
 
-def _bracketed(host: str) -> str:
+def _bracket_ipv6_host(host: str) -> str:
     return f"[{host}]" if ":" in host else host

@@ -30,20 +30,20 @@ SIZE_LIMIT = 1 << 20
 AGAIN_LIMIT = 2 * SIZE_LIMIT + 16
 # The possible first bytes of a retransmission, which is a MessagePack array of two or three values. An
 # ordinary message is an array of nine values, so it starts with a different byte.
-_AGAIN = (b"\x92", b"\x93")
+_RETRANSMISSION_MARKERS = (b"\x92", b"\x93")
 # The counters in a message header must stay below this limit. They count an agent's restarts (incarnation),
 # the computation's restarts (epoch) and rounds. Even a counter taken from a nanosecond clock fits until the
 # year 2116.
 COUNT_LIMIT = 1 << 62
-_ARRAY = 1  # MessagePack extension code: ndim (u8), dims (u32 each), then the values
+_ARRAY_EXTENSION_CODE = 1  # MessagePack extension code: ndim (u8), dims (u32 each), then the values
 _MAX_DIMS = 4
 _SEQUENCES = (tuple, list)
 _FLOAT = np.dtype("<f8")
 # The maximum nesting depth of a message; the built-in protocols use five levels. Deeper values are rejected
 # before any code traverses them, because Python's stack overflows at about 300 levels.
 NEST_LIMIT = 64
-_FEW = 500  # up to this array size, inspecting exponent bytes is faster than np.isfinite
-_every = np.logical_and.reduce  # equivalent to ndarray.all, but a microsecond faster
+_SMALL_ARRAY_SIZE = 500  # up to this array size, inspecting exponent bytes is faster than np.isfinite
+_all_true = np.logical_and.reduce  # equivalent to ndarray.all, but a microsecond faster
 
 
 class Malformed(Exception):
@@ -128,7 +128,7 @@ def encode(src: Prefix, epoch: int, round: int, kind: str, body: object, told: o
             exceeds NEST_LIMIT or SIZE_LIMIT.
         TypeError: for values that ``pack`` does not support.
     """
-    if not (finite(body) and (told is None or finite(told))):
+    if not (is_all_finite(body) and (told is None or is_all_finite(told))):
         raise ValueError("a number in the message is not finite")
     message: bytes = src.head + _LOCAL.packer.pack((epoch, round, kind, body, told))[1:]
     if len(message) > SIZE_LIMIT:
@@ -136,7 +136,7 @@ def encode(src: Prefix, epoch: int, round: int, kind: str, body: object, told: o
     return message
 
 
-def encode_again(asks: bool, payloads: Sequence[bytes]) -> bytes:
+def encode_retransmission(asks: bool, payloads: Sequence[bytes]) -> bytes:
     """Bundle earlier messages into one retransmission; ``decode_all`` is the inverse.
 
     Args:
@@ -176,7 +176,7 @@ def decode(payload: bytes) -> Message:
     ):
         raise Malformed("header", f"header of unexpected types: {reprlib.repr(values[:7])}")
     try:
-        sound = finite(body) and (told is None or finite(told))
+        sound = is_all_finite(body) and (told is None or is_all_finite(told))
     except ValueError as error:
         raise Malformed("undecodable", f"{error} (from {src!r:.80}, round {round_})") from None
     if not sound:
@@ -193,7 +193,7 @@ def decode_all(payload: bytes) -> tuple[tuple[Message, ...], bool]:
     Raises:
         Malformed: for any invalid payload. No other exception is raised.
     """
-    if payload[:1] not in _AGAIN:
+    if payload[:1] not in _RETRANSMISSION_MARKERS:
         return (decode(payload),), False
     values = unpack(payload, AGAIN_LIMIT)
     if type(values) is not tuple or type(values[0]) is not bool or {*map(type, values[1:])} != {bytes}:
@@ -204,7 +204,7 @@ def decode_all(payload: bytes) -> tuple[tuple[Message, ...], bool]:
     return messages, values[0]
 
 
-def finite(value: Any, nest: int = NEST_LIMIT) -> bool:
+def is_all_finite(value: Any, nest: int = NEST_LIMIT) -> bool:
     """Return whether every number in a value is finite.
 
     Raises:
@@ -215,12 +215,12 @@ def finite(value: Any, nest: int = NEST_LIMIT) -> bool:
         raise ValueError(f"values nested deeper than {NEST_LIMIT}")
     kind = type(value)
     if kind is np.ndarray:
-        if value.size <= _FEW and value.dtype is _FLOAT:
+        if value.size <= _SMALL_ARRAY_SIZE and value.dtype is _FLOAT:
             # The last byte of each float64 holds its sign and seven bits of its exponent.
             highest = value.tobytes()[7::8]
             if 0x7F not in highest and 0xFF not in highest:
                 return True  # No exponent is near its maximum, so all numbers are below 2^1009 and finite.
-        return bool(_every(np.isfinite(value), axis=None))
+        return bool(_all_true(np.isfinite(value), axis=None))
     if kind is tuple or isinstance(value, _SEQUENCES):
         # Most bodies are short tuples of strings and numbers, so check those inline, without recursion.
         for item in value:
@@ -228,7 +228,9 @@ def finite(value: Any, nest: int = NEST_LIMIT) -> bool:
             if kind is float:
                 if item - item != 0.0:
                     return False
-            elif kind is not str and kind is not int and item is not None and not finite(item, nest - 1):
+            elif (
+                kind is not str and kind is not int and item is not None and not is_all_finite(item, nest - 1)
+            ):
                 return False
         return True
     if isinstance(value, float):
@@ -238,55 +240,62 @@ def finite(value: Any, nest: int = NEST_LIMIT) -> bool:
         # collision attacks.
         if wrong := [key for key in value if not isinstance(key, str | bytes)]:
             raise TypeError(f"cannot encode a dict with the key {wrong[0]!r:.100}; expected str or bytes")
-        return all(finite(item, nest - 1) for item in value.values())
+        return all(is_all_finite(item, nest - 1) for item in value.values())
     return True
 
 
-def largest(value: Any) -> float:
+def largest_magnitude(value: Any) -> float:
     """Return the largest absolute number in a decoded value, or 0 if it holds no number."""
     kind = type(value)
     if kind is np.ndarray:
         return float(np.abs(value).max()) if value.size else 0.0
     if kind is tuple:
-        return max(map(largest, value), default=0.0)
+        return max(map(largest_magnitude, value), default=0.0)
     if kind is dict:
-        return max(map(largest, value.values()), default=0.0)
+        return max(map(largest_magnitude, value.values()), default=0.0)
     return abs(float(value)) if kind is float or kind is int else 0.0
 
 
 def _pack_array(value: object) -> msgpack.ExtType:
     if type(value) is np.ndarray and value.dtype == _FLOAT and value.ndim <= _MAX_DIMS:
         # Bypass the ExtType constructor, whose argument checks take as long as the packing itself.
-        return tuple.__new__(msgpack.ExtType, (_ARRAY, _array_head(value.shape) + value.tobytes()))
+        return tuple.__new__(
+            msgpack.ExtType, (_ARRAY_EXTENSION_CODE, _encode_array_header(value.shape) + value.tobytes())
+        )
     raise TypeError(f"cannot encode {type(value).__name__}: {value!r:.100}")
 
 
-class _Local(threading.local):
+class _ThreadLocalPacker(threading.local):
     """One cached packer per thread. Creating a packer costs as much as packing a short message."""
 
     def __init__(self) -> None:
         self.packer = msgpack.Packer(default=_pack_array)
 
 
-_LOCAL = _Local()
+_LOCAL = _ThreadLocalPacker()
 
 
 @functools.lru_cache(maxsize=256)
-def _array_head(shape: tuple[int, ...]) -> bytes:
+def _encode_array_header(shape: tuple[int, ...]) -> bytes:
     return struct.pack(f"<B{len(shape)}I", len(shape), *shape)
 
 
 def _unpack_array(code: int, data: bytes) -> NDArray[np.float64]:
-    if code != _ARRAY or not data or (ndim := data[0]) > _MAX_DIMS or len(data) < (start := 1 + 4 * ndim):
+    if (
+        code != _ARRAY_EXTENSION_CODE
+        or not data
+        or (ndim := data[0]) > _MAX_DIMS
+        or len(data) < (start := 1 + 4 * ndim)
+    ):
         raise Malformed("undecodable", f"extension value {code} of {len(data)} bytes is not an array")
-    shape, size = _array_shape(data[:start])
+    shape, size = _decode_array_header(data[:start])
     if size != len(data):
         raise Malformed("undecodable", f"array of shape {shape} in {len(data)} bytes")
     return np.ndarray(shape, _FLOAT, data, start)
 
 
 @functools.lru_cache(maxsize=256)
-def _array_shape(head: bytes) -> tuple[tuple[int, ...], int]:
+def _decode_array_header(head: bytes) -> tuple[tuple[int, ...], int]:
     """Decode an array header. Return the shape and the total size of header and values in bytes."""
     shape = struct.unpack_from(f"<{head[0]}I", head, 1)
     return shape, len(head) + 8 * math.prod(shape)

@@ -18,9 +18,9 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Literal, Self
 
 from vicinal.broker import access, mqtt
-from vicinal.broker.cluster import LED
-from vicinal.broker.guarded import GuardedServer
-from vicinal.broker.processors import processors
+from vicinal.broker._guarded_server import GuardedServer
+from vicinal.broker._system.processors import count_usable_processors
+from vicinal.broker.cluster import LEADER_ELECTED_TEXT
 from vicinal.broker.transport import Address, BrokerError, BrokerRefused, BrokerUnreachable
 
 if TYPE_CHECKING:
@@ -28,19 +28,19 @@ if TYPE_CHECKING:
     from pathlib import Path
     from types import TracebackType
 
-    from vicinal.broker.cluster import Identity, Member
+    from vicinal.broker.cluster import ClusterServer, TlsCredentials
 
 Server = Literal["nats", "mosquitto"]
 
 # Seconds between connection attempts while the server starts, which takes about 30 ms.
-_ASK_AGAIN = 0.003
+_CONNECT_RETRY_SECONDS = 0.003
 # Seconds to wait for the server to start. With 100,000 permissions it takes half a second, or twenty seconds
 # on an overloaded machine.
 START_TIMEOUT = 60.0
 # The subdirectory for a nats-server's persistent store.
-_STORE = "jetstream"
+_STORE_DIRECTORY = "jetstream"
 # The number of start attempts, since another program may take a free port before the server binds it.
-_ATTEMPTS = 5
+_MAX_START_ATTEMPTS = 5
 
 
 class PortInUse(BrokerError):
@@ -66,8 +66,8 @@ class EmbeddedBroker:
         port: int = 0,
         host: str = "127.0.0.1",
         *,
-        identity: Identity | None = None,
-        member: Member | None = None,
+        identity: TlsCredentials | None = None,
+        member: ClusterServer | None = None,
     ) -> None:
         if server != "nats" and (identity or member):
             raise BrokerError(f"the embedded {server} supports neither TLS nor clusters; expected nats")
@@ -93,21 +93,21 @@ class EmbeddedBroker:
                 seconds. The text includes the end of the server's log.
         """
         binary = find_server(self._server)
-        for attempts_left in reversed(range(_ATTEMPTS)):
-            address = Address(self._host, _available(self._host, self._port))
+        for attempts_left in reversed(range(_MAX_START_ATTEMPTS)):
+            address = Address(self._host, find_free_port(self._host, self._port))
             if self._identity is not None:
                 address = replace(address, tls=True, ca=self._identity.ca)
             run = GuardedServer(address, self._avoid)
             try:
                 if self._kept is not None and self._kept.exists():
-                    shutil.move(self._kept, run.directory / _STORE)
-                await run.start(self._write_config(binary, run), GOMAXPROCS=_go_threads())
+                    shutil.move(self._kept, run.directory / _STORE_DIRECTORY)
+                await run.start(self._write_config(binary, run), GOMAXPROCS=choose_gomaxprocs())
                 await self._wait_until_ready(run, timeout)
             except BaseException as error:
                 taken = isinstance(error, BrokerError) and "address already in use" in run.log.lower()
                 await run.stop_and_clean_up()
                 if taken and self._port:
-                    raise _in_use(run.address) from None
+                    raise _port_in_use_error(run.address) from None
                 if taken and attempts_left:
                     continue
                 if run.unstored.done() and attempts_left and isinstance(error, BrokerError):
@@ -137,7 +137,7 @@ class EmbeddedBroker:
         before = self._started
         self._port = before.address.port
         await before.kill_server()
-        self._kept = before.directory / _STORE if keep_store else None
+        self._kept = before.directory / _STORE_DIRECTORY if keep_store else None
         try:
             return await self.start()
         finally:
@@ -217,20 +217,20 @@ class EmbeddedBroker:
         if self._server == "nats":
             files = ca = None
             if self._identity is not None:
-                files, ca = _written(self._identity, run.directory), self._identity.ca
-            store = str(run.directory / _STORE)
+                files, ca = _write_tls_files(self._identity, run.directory), self._identity.ca
+            store = str(run.directory / _STORE_DIRECTORY)
             text = access.nats_config(
                 self._grants, host, port, store, files=files, ca=ca, member=self._member
             )
-            _write_private(config, text)
+            _write_private_file(config, text)
             return [binary, "--config", str(config)]
         acl, passwords = run.directory / "secret-acl", run.directory / "secret-passwords"
         text = access.mosquitto_config(host, port, str(acl), str(passwords))
         if os.geteuid() == 0:
             text += "user root\n"  # Mosquitto's default user cannot read the private directory
-        _write_private(config, text)
-        _write_private(acl, access.mosquitto_acl(self._grants))
-        _write_private(passwords, access.mosquitto_passwords(self._grants))
+        _write_private_file(config, text)
+        _write_private_file(acl, access.mosquitto_acl(self._grants))
+        _write_private_file(passwords, access.mosquitto_passwords(self._grants))
         return [binary, "-c", str(config)]
 
     async def _wait_until_ready(self, run: GuardedServer, timeout: float) -> None:
@@ -255,17 +255,17 @@ class EmbeddedBroker:
 
     async def _connect_probe_user(self, run: GuardedServer, timeout: float) -> None:
         """Retry connecting until the server accepts the probe user."""
-        while self._member is not None and LED not in run.log:  # noqa: ASYNC110  # no event to await
-            await asyncio.sleep(_ASK_AGAIN)
+        while self._member is not None and LEADER_ELECTED_TEXT not in run.log:  # noqa: ASYNC110  # no event to await
+            await asyncio.sleep(_CONNECT_RETRY_SECONDS)
         probe = replace(run.address, user=self._probe.user, password=self._probe.password)
         while True:
-            transport = mqtt.make_transport("gmqtt", probe, secrets.token_hex(8), _ignore)
+            transport = mqtt.make_transport("gmqtt", probe, secrets.token_hex(8), _ignore_message)
             try:
                 await transport.open(timeout)
             except (BrokerUnreachable, BrokerRefused):
                 # Either the server is not ready, or another program has taken the port. In the second case
                 # the server exits and reports it.
-                await asyncio.sleep(_ASK_AGAIN)
+                await asyncio.sleep(_CONNECT_RETRY_SECONDS)
             else:
                 return await transport.close()
 
@@ -292,7 +292,7 @@ def find_server(server: Server) -> str:
     return found
 
 
-def _available(host: str, port: int) -> int:
+def find_free_port(host: str, port: int) -> int:
     """Check that a port is free and return it. Port 0 selects any free port."""
     with socket.socket(socket.AF_INET6 if ":" in host else socket.AF_INET) as sock:
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
@@ -300,37 +300,37 @@ def _available(host: str, port: int) -> int:
             sock.bind((host, port))
         except OSError as error:
             if error.errno == errno.EADDRINUSE:
-                raise _in_use(Address(host, port)) from None
+                raise _port_in_use_error(Address(host, port)) from None
             raise BrokerError(f"cannot listen on {host}, port {port}: {error.strerror}") from None
         return int(sock.getsockname()[1])
 
 
-def _in_use(address: Address) -> PortInUse:
+def _port_in_use_error(address: Address) -> PortInUse:
     return PortInUse(f"port {address.port} on {address.host} is in use by another program")
 
 
-def _written(identity: Identity, directory: Path) -> tuple[str, str]:
+def _write_tls_files(identity: TlsCredentials, directory: Path) -> tuple[str, str]:
     """Write the certificate and key to temporary files for the server's start, and return their paths."""
     paths = directory / "secret-certificate", directory / "secret-key"
     for path, content in zip(paths, (identity.certificate, identity.key), strict=True):
-        _write_private(path, content.decode("ascii"))
+        _write_private_file(path, content.decode("ascii"))
     return str(paths[0]), str(paths[1])
 
 
-def _write_private(path: Path, text: str) -> None:
+def _write_private_file(path: Path, text: str) -> None:
     # Create the file with mode 0600, so that it is never readable by other users.
     with open(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb") as file:
         file.write(os.fsencode(text))  # keep paths in the file system's encoding
 
 
-def _go_threads() -> str:
+def choose_gomaxprocs() -> str:
     """Return GOMAXPROCS for a nats-server: half the processors, leaving the rest to the agents.
 
     With 31 agents on 2 processors, one thread instead of two reduced context switches and CPU per message. It
     gave 384 instead of 305 rounds/s on a random graph, and 1,050 instead of 840 on a tree.
     """
-    return str(max(1, processors() // 2))
+    return str(max(1, count_usable_processors() // 2))
 
 
-def _ignore(topic: str, payload: bytes) -> None:
+def _ignore_message(topic: str, payload: bytes) -> None:
     """Ignore a message. The readiness probe subscribes to no topics."""

@@ -26,8 +26,8 @@ from gmqtt.mqtt.protocol import MQTTProtocol
 from vicinal.broker import tls
 from vicinal.broker._subscribing import subscribe_in_batches
 from vicinal.broker.transport import (
+    MAX_PACKETS_PER_TURN,
     PACKET_LIMIT,
-    TURN,
     WRITE_LIMIT,
     BrokerRefused,
     BrokerUnreachable,
@@ -43,13 +43,13 @@ if TYPE_CHECKING:
 # The MQTT keep-alive in seconds. The broker publishes the last will after 1.5 times this much silence.
 KEEPALIVE = 30
 # The CONNACK code of a broker that is starting or stopping. The client should retry later.
-_UNAVAILABLE = 3
+_SERVER_UNAVAILABLE_CODE = 3
 # Seconds to wait for a clean disconnect if the broker has stopped reading.
 CLOSE_TIMEOUT = 5.0
 
 # Silence gmqtt's logger, because this adapter raises its errors as exceptions.
-_QUIET = logging.getLogger(f"{__name__}.gmqtt")
-_QUIET.setLevel(logging.CRITICAL)
+_SILENT_LOGGER = logging.getLogger(f"{__name__}.gmqtt")
+_SILENT_LOGGER.setLevel(logging.CRITICAL)
 
 
 class GmqttTransport(Transport):
@@ -59,20 +59,20 @@ class GmqttTransport(Transport):
     handler, closes the connection and triggers ``on_lost``.
     """
 
-    _client: _Client | None = None
-    _link: _Link | None = None  # the open connection
+    _client: _GmqttClient | None = None
+    _link: _MqttStreamProtocol | None = None  # the open connection
 
     async def open(self, timeout: float = 5.0) -> None:
         """Connect, and wait up to ``timeout`` seconds for the broker to accept the connection."""
-        client = _Client(self)
+        client = _GmqttClient(self)
         secured = tls.context(self.address) if self.address.tls else False
-        hint = tls.HANGS_UP if self.address.tls else ""
+        hint = tls.DISCONNECT_HINT if self.address.tls else ""
         try:
             async with asyncio.timeout(timeout):
                 await client.connect(self.address.host, self.address.port, secured, KEEPALIVE, MQTTv311)
             if (reason := client.link.lost) is not None:
                 # A broker's rejection of the client certificate arrives only after the TLS handshake.
-                bad = tls.explained(reason, self.address) if self.address.tls else None
+                bad = tls.explain_tls_error(reason, self.address) if self.address.tls else None
                 raise bad or BrokerUnreachable(
                     f"{self.address}: connection lost before CONNACK: {reason}{hint}"
                 )
@@ -81,12 +81,12 @@ class GmqttTransport(Transport):
         except TimeoutError:
             raise BrokerUnreachable(f"{self.address}: no answer within {timeout:g} s") from None
         except OSError as error:
-            bad = tls.explained(error, self.address) if self.address.tls else None
+            bad = tls.explain_tls_error(error, self.address) if self.address.tls else None
             hint = hint if isinstance(error, ConnectionResetError) else ""
             raise bad or BrokerUnreachable(f"{self.address}: {error}{hint}") from None
         except MQTTConnectError as error:
             refused = BrokerRefused(f"{self.address}, user {self.address.user!r}: {error.message}")
-            refused.transient = error._code == _UNAVAILABLE
+            refused.transient = error._code == _SERVER_UNAVAILABLE_CODE
             raise refused from None
         finally:
             if self._link is None:
@@ -149,8 +149,8 @@ class GmqttTransport(Transport):
             self.on_lost(f"{self.address}: {reason}")
 
 
-class _Client(gmqtt.Client):  # type: ignore[misc]  # gmqtt ships no types
-    """A gmqtt client that uses ``_Link`` as its connection and never reconnects.
+class _GmqttClient(gmqtt.Client):  # type: ignore[misc]  # gmqtt ships no types
+    """A gmqtt client that uses ``_MqttStreamProtocol`` as its connection and never reconnects.
 
     Attributes:
         link: the connection, which exists even before it is established.
@@ -160,12 +160,12 @@ class _Client(gmqtt.Client):  # type: ignore[misc]  # gmqtt ships no types
     def __init__(self, owner: GmqttTransport) -> None:
         will = owner.will
         message = gmqtt.Message(will.topic, will.payload, qos=0, retain=True) if will is not None else None
-        super().__init__(owner.client_id, clean_session=True, will_message=message, logger=_QUIET)
+        super().__init__(owner.client_id, clean_session=True, will_message=message, logger=_SILENT_LOGGER)
         if owner.address.user is not None:
             self.set_auth_credentials(owner.address.user, owner.address.password)
         self.awaited: dict[int, asyncio.Future[Sequence[int]]] = {}
-        self.on_subscribe = _Client._on_suback
-        self.link = _Link(self, owner.on_message)
+        self.on_subscribe = _GmqttClient._on_suback
+        self.link = _MqttStreamProtocol(self, owner.on_message)
 
     def _on_suback(self, mid: int, codes: Sequence[int], properties: object) -> None:
         answer = self.awaited.get(mid)
@@ -183,17 +183,19 @@ class _Client(gmqtt.Client):  # type: ignore[misc]  # gmqtt ships no types
         """Disable gmqtt's automatic reconnection, as the ``Transport`` interface requires."""
 
 
-class _Connection(MQTTConnection):  # type: ignore[misc]  # gmqtt ships no types
+class _GmqttConnection(MQTTConnection):  # type: ignore[misc]  # gmqtt ships no types
     """A gmqtt connection that is aborted when its keep-alive expires."""
 
     async def close(self) -> None:
         """Abort the connection. gmqtt's version waits for a stalled broker to drain the write buffer."""
         if self._protocol.lost is None:
             silent = time.monotonic() - self._last_data_in >= 2 * self.keepalive
-            self._protocol._fail_connection("keep-alive timeout" if silent else "the client closed the connection")
+            self._protocol._fail_connection(
+                "keep-alive timeout" if silent else "the client closed the connection"
+            )
 
 
-class _Link(MQTTProtocol):  # type: ignore[misc]  # gmqtt ships no types
+class _MqttStreamProtocol(MQTTProtocol):  # type: ignore[misc]  # gmqtt ships no types
     """The asyncio protocol for one MQTT connection.
 
     Attributes:
@@ -202,7 +204,7 @@ class _Link(MQTTProtocol):  # type: ignore[misc]  # gmqtt ships no types
         on_lost: called with the reason when the connection ends.
     """
 
-    def __init__(self, client: _Client, on_message: OnMessage) -> None:
+    def __init__(self, client: _GmqttClient, on_message: OnMessage) -> None:
         super().__init__(
             connection_state=client._connection_state, id_generator=client._package_handler.id_generator
         )
@@ -230,7 +232,7 @@ class _Link(MQTTProtocol):  # type: ignore[misc]  # gmqtt ships no types
         self._transport = transport
         if (sock := transport.get_extra_info("socket")) is not None:
             sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        _Connection(transport, self, True, KEEPALIVE, self._client._package_handler, _QUIET)
+        _GmqttConnection(transport, self, True, KEEPALIVE, self._client._package_handler, _SILENT_LOGGER)
 
     def data_received(self, data: bytes) -> None:
         self._connection._last_data_in = time.monotonic()
@@ -270,8 +272,8 @@ class _Link(MQTTProtocol):  # type: ignore[misc]  # gmqtt ships no types
             self._transport.resume_reading()
 
     def _dispatch_packets(self, data: bytes) -> None:
-        """Pass complete MQTT packets to their handlers, at most ``TURN`` of them per call. Buffer the
-        remaining bytes for a later call.
+        """Pass complete MQTT packets to their handlers, at most ``MAX_PACKETS_PER_TURN`` of them per call.
+        Buffer the remaining bytes for a later call.
         """
         if self._incomplete:
             self._incomplete += data
@@ -280,7 +282,7 @@ class _Link(MQTTProtocol):  # type: ignore[misc]  # gmqtt ships no types
                 return
             data = bytes(self._incomplete)
             self._incomplete.clear()
-        on_message, left = self._on_message, TURN
+        on_message, left = self._on_message, MAX_PACKETS_PER_TURN
         start, end = 0, len(data)
         self._expected = 0
         while end - start >= 2:
@@ -348,7 +350,7 @@ class _Link(MQTTProtocol):  # type: ignore[misc]  # gmqtt ships no types
             self._room = WRITE_LIMIT - self._transport.get_write_buffer_size()
             if not self._reading:
                 self._loop.call_soon(self.flush)
-        head = _publish_head(topic, len(payload), retain)
+        head = _encode_publish_header(topic, len(payload), retain)
         room = self._room - len(head) - len(payload)
         if room < 0:
             return False
@@ -399,7 +401,7 @@ class _Link(MQTTProtocol):  # type: ignore[misc]  # gmqtt ships no types
 
 # Cache the headers, since most messages of a run share a few topics and lengths.
 @functools.lru_cache(maxsize=4096)
-def _publish_head(topic: str, payload_size: int, retain: bool) -> bytes:
+def _encode_publish_header(topic: str, payload_size: int, retain: bool) -> bytes:
     """Return the header of a QoS 0 PUBLISH packet, including the topic."""
     name = topic.encode()
     size = 2 + len(name) + payload_size

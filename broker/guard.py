@@ -25,22 +25,22 @@ import sys
 import time
 
 # Seconds between SIGTERM and SIGKILL when stopping the server.
-GRACE = 3.0
+KILL_GRACE_SECONDS = 3.0
 # The size in bytes at which the server's log is rotated, keeping one old file. The limit is needed because
 # the log may be stored in memory and grows with every denied publish.
 LOG_LIMIT = 4_000_000
 # The prefixes of the log messages in which nats-server reports that it cannot write to disk. In a log line,
 # the message follows the process id and time. Clients cannot forge these prefixes, because any message that
 # quotes a client starts with the client's address.
-_UNSTORED = (
+_STORE_FAILURE_MARKERS = (
     b"[ERR] JetStream failed to store ",
     b"[WRN] Stream create failed for ",
     b"[WRN] Filesystem permission denied while writing ",
 )
 # nats-server logs a line with both of these fragments when its storage layer (JetStream) cannot create a
 # consumer's files. The first fragment alone would also match unrelated failures.
-_CONSUMER = b"[WRN] Consumer create failed for ", b": error creating store for consumer: "
-_LONGEST = 100_000  # the maximum number of bytes buffered per log line
+_CONSUMER_FAILURE_MARKERS = b"[WRN] Consumer create failed for ", b": error creating store for consumer: "
+_MAX_LINE_BYTES = 100_000  # the maximum number of bytes buffered per log line
 
 
 class ServerLog:
@@ -69,11 +69,13 @@ class ServerLog:
         self.over = not text
         self._append_to_log(text)
         *lines, self._rest = (self._rest + text).split(b"\n")
-        self._rest = self._rest[:_LONGEST]
+        self._rest = self._rest[:_MAX_LINE_BYTES]
         for line in lines:
             said = line.split(b" ", 3)[-1]
-            if said.startswith(_UNSTORED) or (said.startswith(_CONSUMER[0]) and _CONSUMER[1] in said):
-                _tell("unstored " + said.decode(errors="replace")[:1000])
+            if said.startswith(_STORE_FAILURE_MARKERS) or (
+                said.startswith(_CONSUMER_FAILURE_MARKERS[0]) and _CONSUMER_FAILURE_MARKERS[1] in said
+            ):
+                _report_to_owner("unstored " + said.decode(errors="replace")[:1000])
         return bool(text)
 
     def _append_to_log(self, text: bytes) -> None:
@@ -95,37 +97,37 @@ def main(directory: str, command: list[str]) -> None:
     os.set_blocking(waker, False)
     signal.set_wakeup_fd(waker)
     for number in (signal.SIGCHLD, signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
-        signal.signal(number, _noted)
+        signal.signal(number, _ignore_signal)
     pid = 0
     try:
         log = ServerLog(os.path.join(directory, "log"))
-        _wait_for_turns()
-        pid = _start(command, log.sink)
+        _disable_wakeup_preemption()
+        pid = _start_server(command, log.sink)
         os.close(log.sink)
-        _tell(f"pid {pid}")
+        _report_to_owner(f"pid {pid}")
         while pid:
             ready, _, _ = select.select([0, wake] if log.over else [0, wake, log.source], [], [])
             if log.source in ready:
                 log.read_chunk()
-            asked = 0 in ready or bool(set(_signals(wake)) - {signal.SIGCHLD})
-            code = _stop(pid, wake, log) if asked else _ended(pid)
+            asked = 0 in ready or bool(set(_read_pending_signals(wake)) - {signal.SIGCHLD})
+            code = _stop_server(pid, wake, log) if asked else _poll_server_exit(pid)
             if code is not None:
                 pid = 0
                 while log.read_chunk():
                     pass
-                _tell(f"exit {code}")
+                _report_to_owner(f"exit {code}")
         while os.read(0, 64):  # keep the log readable until the owner closes standard input
             pass
     except OSError as error:
-        _tell(f"error {command[0]}: {error.strerror}")
+        _report_to_owner(f"error {command[0]}: {error.strerror}")
     finally:
         if pid:
             os.kill(pid, signal.SIGKILL)
             os.waitpid(pid, 0)
-        _remove(directory)
+        _remove_directory(directory)
 
 
-def _wait_for_turns() -> None:
+def _disable_wakeup_preemption() -> None:
     """Keep the broker server from preempting the agents' processes when it wakes up.
 
     This selects Linux's SCHED_BATCH scheduling policy, which the server inherits.
@@ -140,7 +142,7 @@ def _wait_for_turns() -> None:
                 os.sched_setscheduler(0, os.SCHED_BATCH, os.sched_param(0))
 
 
-def _start(command: list[str], output: int) -> int:
+def _start_server(command: list[str], output: int) -> int:
     return os.posix_spawn(
         command[0],
         command,
@@ -153,40 +155,40 @@ def _start(command: list[str], output: int) -> int:
     )
 
 
-def _stop(pid: int, wake: int, log: ServerLog) -> int:
+def _stop_server(pid: int, wake: int, log: ServerLog) -> int:
     os.kill(pid, signal.SIGTERM)
-    end = time.monotonic() + GRACE
-    while (code := _ended(pid)) is None:
+    end = time.monotonic() + KILL_GRACE_SECONDS
+    while (code := _poll_server_exit(pid)) is None:
         listened = [wake] if log.over else [wake, log.source]
         ready, _, _ = select.select(listened, [], [], max(0.0, end - time.monotonic()))
         if time.monotonic() >= end:
             os.kill(pid, signal.SIGKILL)
-            end += GRACE
+            end += KILL_GRACE_SECONDS
         # Keep draining the pipe, or a server that logs a lot during shutdown would block.
         if log.source in ready:
             log.read_chunk()
-        _signals(wake)
+        _read_pending_signals(wake)
     return code
 
 
-def _ended(pid: int) -> int | None:
+def _poll_server_exit(pid: int) -> int | None:
     done, status = os.waitpid(pid, os.WNOHANG)
     return os.waitstatus_to_exitcode(status) if done else None
 
 
-def _signals(wake: int) -> bytes:
+def _read_pending_signals(wake: int) -> bytes:
     try:
         return os.read(wake, 64)
     except BlockingIOError:
         return b""
 
 
-def _tell(line: str) -> None:
+def _report_to_owner(line: str) -> None:
     with contextlib.suppress(BrokenPipeError):  # the owning process has already died
         os.write(1, f"{line}\n".encode())
 
 
-def _remove(directory: str) -> None:
+def _remove_directory(directory: str) -> None:
     # Ignore errors, since the owning process may be removing the same files.
     for path, folders, files in os.walk(directory, topdown=False):
         for name in files:
@@ -199,7 +201,7 @@ def _remove(directory: str) -> None:
         os.rmdir(directory)
 
 
-def _noted(number: int, frame: object) -> None:
+def _ignore_signal(number: int, frame: object) -> None:
     """Handle a signal by doing nothing. The handler exists because Python reports a signal through
     ``signal.set_wakeup_fd`` only if it has a handler.
     """

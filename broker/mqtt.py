@@ -7,16 +7,16 @@ from typing import TYPE_CHECKING, Literal
 if TYPE_CHECKING:
     from vicinal.broker.transport import Address, OnLost, OnMessage, Transport, Will
 
-Client = Literal["gmqtt", "aiomqtt"]
+ClientLibrary = Literal["gmqtt", "aiomqtt"]
 
 
-def module_of(client: Client) -> str:
+def adapter_module_name(client: ClientLibrary) -> str:
     """Return the name of the adapter module for a client library, so that it can be preloaded."""
     return f"vicinal.broker.{client}_client"
 
 
 def make_transport(
-    client: Client,
+    client: ClientLibrary,
     address: Address,
     client_id: str,
     on_message: OnMessage,

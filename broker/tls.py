@@ -30,10 +30,10 @@ _ALERTS = {
     "handshake failure": "the broker refuses the handshake; it may ask for a client certificate",
 }
 # The OpenSSL X509_V_ERR_* codes for an unknown certificate authority.
-_UNTRUSTED = {2, 18, 19, 20, 21}
+_UNKNOWN_CA_CODES = {2, 18, 19, 20, 21}
 # The hint shown when the broker closes a connection without replying. It is needed because the TLS alert that
 # gives the real reason is often lost.
-HANGS_UP = (
+DISCONNECT_HINT = (
     "; a broker hangs up like this if the port does not speak TLS or if it wants a client certificate (cert "
     "and key) and received none"
 )
@@ -48,13 +48,15 @@ def context(address: Address) -> ssl.SSLContext:
         BadCertificate: naming the file that cannot be used.
     """
     files = {"ca": address.ca, "cert": address.cert, "key": address.key}
-    stamps = tuple(_stamp(name, path) for name, path in files.items() if path is not None)
-    return _context(address.ca, address.cert, address.key, stamps)
+    stamps = tuple(_file_stamp(name, path) for name, path in files.items() if path is not None)
+    return _build_context(address.ca, address.cert, address.key, stamps)
 
 
 # Cache contexts, so that a process with many connections rereads certificate files only if they change.
 @functools.lru_cache(maxsize=8)
-def _context(ca: str | None, cert: str | None, key: str | None, stamps: tuple[int, ...]) -> ssl.SSLContext:
+def _build_context(
+    ca: str | None, cert: str | None, key: str | None, stamps: tuple[int, ...]
+) -> ssl.SSLContext:
     try:
         made = ssl.create_default_context(cafile=ca)
     except ssl.SSLError:
@@ -75,7 +77,7 @@ def _context(ca: str | None, cert: str | None, key: str | None, stamps: tuple[in
                 f"cert = {cert}, key = {key}: not a certificate and its private key; expected PEM, and no "
                 "passphrase"
             ) from None
-        begin, end = _validity(Path(cert).read_text("ascii", "replace"))
+        begin, end = _certificate_validity_period(Path(cert).read_text("ascii", "replace"))
         today = datetime.datetime.now(datetime.UTC)
         if not begin <= today <= end:
             raise BadCertificate(
@@ -85,10 +87,10 @@ def _context(ca: str | None, cert: str | None, key: str | None, stamps: tuple[in
     return made
 
 
-def explained(error: BaseException | str, address: Address) -> BadCertificate | None:
+def explain_tls_error(error: BaseException | str, address: Address) -> BadCertificate | None:
     """Translate a TLS failure into a readable BadCertificate. Return None for other errors."""
     if isinstance(error, ssl.SSLCertVerificationError):
-        return BadCertificate(f"{address}: {_verification(error, address)}")
+        return BadCertificate(f"{address}: {_explain_verification_error(error, address)}")
     text = str(error).lower().replace("_", " ")
     if "wrong version number" in text or "record layer failure" in text:
         return BadCertificate(f"{address}: does not speak TLS; expected a TLS port, or mqtt:// for this one")
@@ -101,10 +103,10 @@ def explained(error: BaseException | str, address: Address) -> BadCertificate | 
     return None
 
 
-def _verification(error: ssl.SSLCertVerificationError, address: Address) -> str:
+def _explain_verification_error(error: ssl.SSLCertVerificationError, address: Address) -> str:
     message = error.verify_message.rstrip(".")
     authority = f"ca = {address.ca}" if address.ca is not None else "an authority that this system trusts"
-    if error.verify_code in _UNTRUSTED:
+    if error.verify_code in _UNKNOWN_CA_CODES:
         hint = "" if address.ca is not None else "; name its authority with ca"
         return f"the broker's certificate is not signed by {authority}: {message}{hint}"
     if "mismatch" in message.lower():
@@ -114,7 +116,7 @@ def _verification(error: ssl.SSLCertVerificationError, address: Address) -> str:
     return f"the broker's certificate is refused: {message}; expected one signed by {authority}"
 
 
-def _stamp(name: str, path: str) -> int:
+def _file_stamp(name: str, path: str) -> int:
     try:
         with Path(path).open("rb") as file:
             return os.fstat(file.fileno()).st_mtime_ns
@@ -122,7 +124,7 @@ def _stamp(name: str, path: str) -> int:
         raise BadCertificate(f"{name} = {path}: {error.strerror}; expected a PEM file") from None
 
 
-def _validity(pem: str) -> tuple[datetime.datetime, datetime.datetime]:
+def _certificate_validity_period(pem: str) -> tuple[datetime.datetime, datetime.datetime]:
     """Return the validity period of the first certificate in a PEM file that OpenSSL has already loaded.
 
     Python's ``ssl`` module exposes this only for a peer's certificate. RFC 5280, section 4.1: Certificate ::=
@@ -130,21 +132,21 @@ def _validity(pem: str) -> tuple[datetime.datetime, datetime.datetime]:
     """
     begin, end = _CERTIFICATE
     der = ssl.PEM_cert_to_DER_cert(begin + pem.partition(begin)[2].partition(end)[0] + end)
-    inside = _parts(_parts(der)[0][1])[0][1]
+    inside = _split_der_values(_split_der_values(der)[0][1])[0][1]
     # A certificate's validity period is its third DER field of type SEQUENCE, after the algorithm and the
     # issuer. The version and the serial number have other types.
-    times = _parts([value for tag, value in _parts(inside) if tag == _SEQUENCE][2])
-    first, last = (_time(tag, value.decode("ascii")) for tag, value in times)
+    times = _split_der_values([value for tag, value in _split_der_values(inside) if tag == _SEQUENCE][2])
+    first, last = (_parse_der_time(tag, value.decode("ascii")) for tag, value in times)
     return first, last
 
 
-def _time(tag: int, text: str) -> datetime.datetime:
+def _parse_der_time(tag: int, text: str) -> datetime.datetime:
     if tag == _UTC_TIME:  # a two-digit year means 1950 to 2049
         text = ("20" if int(text[:2]) < 50 else "19") + text
     return datetime.datetime.strptime(text, "%Y%m%d%H%M%SZ").replace(tzinfo=datetime.UTC)
 
 
-def _parts(der: bytes) -> list[tuple[int, bytes]]:
+def _split_der_values(der: bytes) -> list[tuple[int, bytes]]:
     """Split concatenated DER values into (tag, content) pairs."""
     found, at = [], 0
     while at < len(der):

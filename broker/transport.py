@@ -24,7 +24,7 @@ WRITE_LIMIT = 8 * 1024 * 1024
 PACKET_LIMIT = 8 * 1024 * 1024
 # The maximum number of messages that one connection dispatches per event loop iteration (a few milliseconds
 # of work). It keeps a flooded connection from starving timers, the control socket and other connections.
-TURN = 256
+MAX_PACKETS_PER_TURN = 256
 
 
 class BrokerError(Exception):
@@ -95,16 +95,18 @@ class Address:
     def place(self) -> dict[str, Any]:
         """Return the address and TLS settings as JSON data, without user and password."""
         others = {"others": [list(other) for other in self.others]} if self.others else {}
-        return {**{name: getattr(self, name) for name in _PLACE}, **others}
+        return {**{name: getattr(self, name) for name in _ADDRESS_FIELDS}, **others}
 
     @classmethod
     def at(cls, place: Mapping[str, Any], user: str | None, password: str | None) -> Address:
         """Build an address from a user's credentials and the JSON data that ``Address.place`` returned."""
         others = tuple((str(host), int(port)) for host, port in place.get("others", ()))
-        return cls(user=user, password=password, others=others, **{name: place[name] for name in _PLACE})
+        return cls(
+            user=user, password=password, others=others, **{name: place[name] for name in _ADDRESS_FIELDS}
+        )
 
 
-_PLACE = ("host", "port", "tls", "ca", "cert", "key")
+_ADDRESS_FIELDS = ("host", "port", "tls", "ca", "cert", "key")
 
 
 def parse_url(url: str, *, ca: str | None = None, cert: str | None = None, key: str | None = None) -> Address:

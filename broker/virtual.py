@@ -30,10 +30,10 @@ def uniform_delay(low: float = DEFAULT_DELAY[0], high: float = DEFAULT_DELAY[1])
     if not 0 <= low <= high:
         raise ValueError(f"expected 0 <= low <= high, got [{low}, {high}]")
 
-    def fate(rng: random.Random, src: str, dst: str, topic: str, now: float) -> Sequence[float]:
+    def sample_delays(rng: random.Random, src: str, dst: str, topic: str, now: float) -> Sequence[float]:
         return (rng.uniform(low, high),)
 
-    return fate
+    return sample_delays
 
 
 class Stalled(Exception):
@@ -121,7 +121,7 @@ class VirtualNetwork:
             seen.add(client)
             yield client
         for pattern, client in self._filters:
-            if client not in seen and _matches(pattern, levels):
+            if client not in seen and _matches_topic_filter(pattern, levels):
                 seen.add(client)
                 yield client
 
@@ -130,7 +130,7 @@ class VirtualNetwork:
             pattern = topic.split("/")
             if "+" in pattern or "#" in pattern:
                 self._filters.append((pattern, client))
-                matching = [t for t in self._retained if _matches(pattern, t.split("/"))]
+                matching = [t for t in self._retained if _matches_topic_filter(pattern, t.split("/"))]
             else:
                 readers = self._exact.setdefault(topic, [])
                 if client not in readers:
@@ -183,7 +183,7 @@ class VirtualClient:
                 self._network._publish(self.name, self.will.topic, self.will.payload, retain=True)
 
 
-def _matches(pattern: Sequence[str], levels: Sequence[str]) -> bool:
+def _matches_topic_filter(pattern: Sequence[str], levels: Sequence[str]) -> bool:
     for k, level in enumerate(pattern):
         if level == "#":
             return True

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     from vicinal.interface._chart import PeriodChart
-    from vicinal.interface._comparison import relative, relative_difference
+    from vicinal.interface._comparison import relative_difference, relative_error
     from vicinal.interface.checks import (
         CONTRACTION,
         DEVIATION,
@@ -45,14 +45,14 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.apex.generic.budgeting import Budgeting
     from vicinal.mechanisms.apex.generic.mechanism import ApexMechanism
     from vicinal.mechanisms.apex.generic.problem import ApexObjective
-    from vicinal.mechanisms.fair.general.mechanism import FairSharing
+    from vicinal.mechanisms.fair.custom_sharing import FairSharing
     from vicinal.mechanisms.testing import check_scenario
     from vicinal.node.consensus.survey import survey
     from vicinal.node.protocol import AgentConfig, AgentId, Heard, Protocol, Routes, Say, shapes, together
     from vicinal.node.protocol.block import vectorised
-    from vicinal.runner.judge.components import Component
-    from vicinal.runner.judge.recorded_run import RecordedRun
-    from vicinal.runner.judge.result import Result
+    from vicinal.runner._judge.components import Component
+    from vicinal.runner._judge.recorded_run import RecordedRun
+    from vicinal.runner._judge.result import Result
     from vicinal.topologies.model import Scenario
 
 __all__ = [
@@ -110,8 +110,8 @@ __all__ = [
     "inapplicable",
     "invalid",
     "measured",
-    "relative",
     "relative_difference",
+    "relative_error",
     "shapes",
     "shown",
     "survey",
@@ -136,7 +136,7 @@ _EXPORTS = {
         "shown",
         "unchecked",
     ),
-    "interface._comparison": ("relative", "relative_difference"),
+    "interface._comparison": ("relative_error", "relative_difference"),
     "interface.deviations": ("DeviationModel",),
     "interface.direct": ("DirectMechanism",),
     "interface.environment": ("Environment",),
@@ -160,13 +160,13 @@ _EXPORTS = {
     "mechanisms.apex.generic.budgeting": ("Budgeting",),
     "mechanisms.apex.generic.mechanism": ("ApexMechanism",),
     "mechanisms.apex.generic.problem": ("ApexObjective",),
-    "mechanisms.fair.general.mechanism": ("FairSharing",),
+    "mechanisms.fair.custom_sharing": ("FairSharing",),
     "mechanisms.testing": ("check_scenario",),
     "node.consensus.survey": ("survey",),
     "node.protocol": ("AgentConfig", "AgentId", "Heard", "Protocol", "Routes", "Say", "shapes", "together"),
-    "runner.judge.components": ("Component",),
-    "runner.judge.recorded_run": ("RecordedRun",),
-    "runner.judge.result": ("Result",),
+    "runner._judge.components": ("Component",),
+    "runner._judge.recorded_run": ("RecordedRun",),
+    "runner._judge.result": ("Result",),
     "topologies.model": ("Scenario",),
 }
 

@@ -7,7 +7,7 @@ import reprlib
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from vicinal.interface._comparison import relative
+from vicinal.interface._comparison import relative_error
 from vicinal.interface.checks import Check, measured
 
 if TYPE_CHECKING:
@@ -15,8 +15,8 @@ if TYPE_CHECKING:
 
     from vicinal.interface.game import Results
 
-REPORTED = "reported-results"
-_ROUNDING = 1e-9
+REPORTED_RESULTS_CHECK = "reported-results"
+_FIELD_TOLERANCE = 1e-9
 
 
 class ExpectedField(NamedTuple):
@@ -32,14 +32,16 @@ class ExpectedField(NamedTuple):
     source: str = ""  # for error messages: the result fields from which ``value`` was computed, if any
 
 
-def compare_fields(results: Results, fields: Iterable[ExpectedField], flaw: str | None = None) -> Check:
+def compare_result_fields(
+    results: Results, fields: Iterable[ExpectedField], flaw: str | None = None
+) -> Check:
     """Compare the agents' results with the expected ``fields``, and return the outcome as a ``Check``. On
     failure, its message names the agents and fields that differ.
     """
     wrong = [
         one
         for one in fields
-        if _difference(results[one.agent].get(one.field), one.value, one.scale) > _ROUNDING
+        if _relative_error(results[one.agent].get(one.field), one.value, one.scale) > _FIELD_TOLERANCE
     ]
     flaws = [flaw] if flaw else []
     count = len(wrong) + len(flaws)
@@ -50,19 +52,23 @@ def compare_fields(results: Results, fields: Iterable[ExpectedField], flaw: str 
         others = ", ".join(one.agent for one in more[:10]) + (" ..." if more[10:] else "")
         also = f" (also wrong: {others})" if more else ""
         flaws.append(f"{first.agent} reports {name} = {got}, expected {expected}{source}{also}")
-    reason = f"fields of agents' results that differ from their recomputed value by more than {_ROUNDING:g}"
-    return measured(REPORTED, float(count), 0.0, f"{reason}, relative", "; ".join(flaws) or None)
+    reason = (
+        f"fields of agents' results that differ from their recomputed value by more than {_FIELD_TOLERANCE:g}"
+    )
+    return measured(
+        REPORTED_RESULTS_CHECK, float(count), 0.0, f"{reason}, relative", "; ".join(flaws) or None
+    )
 
 
-def _difference(actual: Any, expected: Any, scale: float) -> float:
+def _relative_error(actual: Any, expected: Any, scale: float) -> float:
     if isinstance(expected, Mapping):
         if not isinstance(actual, Mapping) or actual.keys() != expected.keys():
             return math.inf
-        return max((_difference(actual[key], x, scale) for key, x in expected.items()), default=0.0)
+        return max((_relative_error(actual[key], x, scale) for key, x in expected.items()), default=0.0)
     if isinstance(expected, list | tuple):
         if not isinstance(actual, list | tuple) or len(actual) != len(expected):
             return math.inf
-        return max((_difference(a, x, scale) for a, x in zip(actual, expected, strict=True)), default=0.0)
+        return max((_relative_error(a, x, scale) for a, x in zip(actual, expected, strict=True)), default=0.0)
     if isinstance(expected, float) and isinstance(actual, int | float):
-        return relative(actual - expected, expected, scale)
+        return relative_error(actual - expected, expected, scale)
     return 0.0 if actual == expected else math.inf

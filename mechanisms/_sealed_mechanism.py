@@ -7,10 +7,10 @@ from __future__ import annotations
 from collections import Counter
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from vicinal.interface.direct import DirectMechanism, _instantiate
+from vicinal.interface.direct import DirectMechanism, instantiate_mechanism
 from vicinal.interface.errors import invalid
 from vicinal.interface.mechanism import ProtocolGuarantees
-from vicinal.node.consensus.sealed import drawn_secret, sealed
+from vicinal.node.consensus.sealed import derive_secret, sealed
 from vicinal.node.protocol.errors import AgentError
 
 if TYPE_CHECKING:
@@ -39,10 +39,10 @@ class SealedMechanism(DirectMechanism[T]):
             raise invalid(f"mechanism.{key}", f"got {getattr(self, key)!r}", expected)
 
     def _prepare_inputs(self, spec: Scenario, inputs: dict[str, PrivateInput]) -> dict[str, PrivateInput]:
-        configured = _instantiate(self.rules(spec))
+        configured = instantiate_mechanism(self.rules(spec))
         assert isinstance(configured, SealedMechanism)
         configured._validate({i: inputs[i]["value"] for i in sorted(inputs)})
-        return {i: {**own, "secret": drawn_secret(spec.seed, i)} for i, own in inputs.items()}
+        return {i: {**own, "secret": derive_secret(spec.seed, i)} for i, own in inputs.items()}
 
     def _exchange(
         self, name: str, value: object, routes: Routes, accepts: Callable[[Any], bool]
@@ -58,7 +58,7 @@ class SealedMechanism(DirectMechanism[T]):
         return opened.values
 
 
-def require_agreement(digests: Mapping[str, object], what: str) -> None:
+def require_matching_digests(digests: Mapping[str, object], what: str) -> None:
     """Raise an error that names the agents whose digest differs from the most common one."""
     usual = Counter(digests.values()).most_common(1)[0][0]
     if odd := [i for i, digest in digests.items() if digest != usual]:

@@ -8,7 +8,7 @@ fork and exit there; all messages are JSON lines. When the runner closes CONTROL
 terminates every host by process id and removes the temporary folders. It never sees an agent's configuration,
 which the runner sends over the host's own socket.
 
-``python -m vicinal.node --part FILE`` instead runs a single host; see ``vicinal.node.process.standalone``.
+``python -m vicinal.node --part FILE`` instead runs a single host; see ``vicinal.node._process.standalone``.
 """
 
 from __future__ import annotations
@@ -26,14 +26,14 @@ import sys
 import time
 from typing import TYPE_CHECKING, Any
 
-from vicinal.broker._platform import NEEDS_POSIX, is_posix
+from vicinal.broker._system.portability import NEEDS_POSIX, is_posix
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
 # Seconds that the agents' host processes get to shut down before they are killed.
-GRACE = 3.0
-_HANDLED = {signal.SIGTERM, signal.SIGCHLD} if is_posix() else set()
+SHUTDOWN_GRACE_SECONDS = 3.0
+_HANDLED_SIGNALS = {signal.SIGTERM, signal.SIGCHLD} if is_posix() else set()
 
 
 def main(control_fd: int, host_fds: list[int], played: Sequence[str] = ()) -> int:
@@ -47,11 +47,11 @@ def main(control_fd: int, host_fds: list[int], played: Sequence[str] = ()) -> in
     gc.disable()  # Imports leave hardly any garbage, so the garbage collector can be off while they run.
     import resource
 
-    from vicinal.broker.mqtt import module_of
-    from vicinal.node.process import runner_line
+    from vicinal.broker.mqtt import adapter_module_name
+    from vicinal.node._process import control_socket
 
-    runner_line.loop_factory()
-    _import([module_of("gmqtt"), *played])
+    control_socket.uvloop_factory()
+    _preload_modules([adapter_module_name("gmqtt"), *played])
     gc.enable()
 
     control = socket.socket(fileno=control_fd)
@@ -65,17 +65,17 @@ def main(control_fd: int, host_fds: list[int], played: Sequence[str] = ()) -> in
     def fork(index: int) -> None:
         fd = waiting.pop(index)
         # Block signals until the forked child has installed its own handlers.
-        signal.pthread_sigmask(signal.SIG_BLOCK, _HANDLED)
+        signal.pthread_sigmask(signal.SIG_BLOCK, _HANDLED_SIGNALS)
         pid = os.fork()
         if pid == 0:
             for other in (wake, waker, *waiting.values()):
                 os.close(other)
             control.close()
-            os._exit(_be_host(runner_line.main, fd))
-        signal.pthread_sigmask(signal.SIG_UNBLOCK, _HANDLED)
+            os._exit(_run_host_process(control_socket.main, fd))
+        signal.pthread_sigmask(signal.SIG_UNBLOCK, _HANDLED_SIGNALS)
         os.close(fd)
         children[pid] = index
-        _tell(control, {"type": "forked", "host": index, "pid": pid})
+        _send_to_runner(control, {"type": "forked", "host": index, "pid": pid})
 
     for index in list(waiting):
         fork(index)
@@ -84,14 +84,14 @@ def main(control_fd: int, host_fds: list[int], played: Sequence[str] = ()) -> in
     signal.signal(signal.SIGTERM, lambda number, frame: control.shutdown(socket.SHUT_RD))
     while True:
         # Reap before waiting, since a child may have exited before the SIGCHLD handler was installed.
-        _reap(children, control)
+        _reap_children(children, control)
         ready, _, _ = select.select([control.fileno(), wake], [], [], 1.0)
         if wake in ready:
             os.read(wake, 4096)
         if control.fileno() in ready:
-            orders, fds = _asked(control)
+            orders, fds = _read_runner_commands(control)
             if not orders:
-                code = _end(children, control)
+                code = _wait_or_kill_children(children, control)
                 for folder in temporary:
                     shutil.rmtree(folder, ignore_errors=True)
                 return code
@@ -102,10 +102,10 @@ def main(control_fd: int, host_fds: list[int], played: Sequence[str] = ()) -> in
                 else:
                     temporary += order.get("temporary", ())
                     resource.setrlimit(resource.RLIMIT_NOFILE, order["files"])
-                    _import(order["played"])
+                    _preload_modules(order["played"])
 
 
-def _import(modules: Sequence[str]) -> None:
+def _preload_modules(modules: Sequence[str]) -> None:
     for module in modules:
         before = set(sys.modules)
         try:
@@ -119,14 +119,14 @@ def _import(modules: Sequence[str]) -> None:
     gc.freeze()
 
 
-def _be_host(play: Callable[[socket.socket], int], fd: int) -> int:
+def _run_host_process(play: Callable[[socket.socket], int], fd: int) -> int:
     # Reset the signal handlers inherited from the fork server. Ignore Ctrl-C: the runner handles it by
     # closing the control socket, which shuts this process down cleanly.
     signal.set_wakeup_fd(-1)
     signal.signal(signal.SIGCHLD, signal.SIG_DFL)
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     signal.signal(signal.SIGTERM, signal.SIG_DFL)
-    signal.pthread_sigmask(signal.SIG_UNBLOCK, _HANDLED)
+    signal.pthread_sigmask(signal.SIG_UNBLOCK, _HANDLED_SIGNALS)
     try:
         return play(socket.socket(fileno=fd))
     except BaseException:
@@ -140,33 +140,33 @@ def _be_host(play: Callable[[socket.socket], int], fd: int) -> int:
         sys.stderr.flush()
 
 
-def _reap(children: dict[int, int], control: socket.socket) -> None:
+def _reap_children(children: dict[int, int], control: socket.socket) -> None:
     while children:
         pid, status = os.waitpid(-1, os.WNOHANG)
         if not pid:
             return
         index = children.pop(pid)
-        _tell(
+        _send_to_runner(
             control,
             {"type": "exited", "host": index, "pid": pid, "code": os.waitstatus_to_exitcode(status)},
         )
 
 
-def _end(children: dict[int, int], control: socket.socket) -> int:
+def _wait_or_kill_children(children: dict[int, int], control: socket.socket) -> int:
     """Wait for the agents' host processes to exit once the runner is gone. Kill any that take too long."""
-    deadline = time.monotonic() + GRACE
+    deadline = time.monotonic() + SHUTDOWN_GRACE_SECONDS
     while children and time.monotonic() < deadline:
-        _reap(children, control)
+        _reap_children(children, control)
         time.sleep(0.02)
     for pid in children:
         os.kill(pid, signal.SIGKILL)
     while children:
-        _reap(children, control)
+        _reap_children(children, control)
         time.sleep(0.005)
     return 0
 
 
-def _asked(control: socket.socket) -> tuple[list[Any], list[int]]:
+def _read_runner_commands(control: socket.socket) -> tuple[list[Any], list[int]]:
     """Read the runner's commands from the control socket, with the file descriptors attached to them. Both
     lists are empty if the runner has exited.
     """
@@ -177,7 +177,7 @@ def _asked(control: socket.socket) -> tuple[list[Any], list[int]]:
     return [json.loads(line) for line in data.splitlines()], list(fds)
 
 
-def _tell(control: socket.socket, message: dict[str, object]) -> None:
+def _send_to_runner(control: socket.socket, message: dict[str, object]) -> None:
     with contextlib.suppress(OSError):  # the runner has already exited
         control.sendall(json.dumps(message).encode() + b"\n")
 
@@ -190,10 +190,10 @@ if __name__ == "__main__":
         if "--faults" in sys.argv:
             # With --faults, the agents run in another process, which this one only supervises. So do not
             # import the numerical libraries here.
-            from vicinal.node.process import fault_target
+            from vicinal.node._process import fault_target
 
             sys.exit(fault_target.main(sys.argv[1:]))
-        from vicinal.node.process import standalone
+        from vicinal.node._process import standalone
 
         sys.exit(standalone.main(sys.argv[1:]))
     control, *fds = [int(word) for word in sys.argv[1:] if word.isdigit()]

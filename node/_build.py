@@ -6,7 +6,17 @@ import functools
 import hashlib
 from pathlib import Path
 
-_SUBPACKAGES = ("_compat", "broker", "interface", "mechanisms", "node", "runner", "topologies")
+_SUBPACKAGES = (
+    "_cli",
+    "_compat",
+    "_standing",
+    "broker",
+    "interface",
+    "mechanisms",
+    "node",
+    "runner",
+    "topologies",
+)
 
 
 @functools.cache
@@ -29,7 +39,7 @@ def hash_sources(package: Path) -> str:
     return digest.hexdigest()[:12]
 
 
-def describe_mismatch(expected: object) -> str | None:
+def describe_build_mismatch(expected: object) -> str | None:
     """Return an error message if a configuration was written by a different build of vicinal, and None
     otherwise.
 

@@ -13,20 +13,20 @@ from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     from vicinal._compat.results import RunResult as RunResult
-    from vicinal.node._standing.decision import Decision as Decision
-    from vicinal.node._standing.schedule import Schedule as Schedule
+    from vicinal._standing.member.decision import Decision as Decision
+    from vicinal._standing.member.schedule import Schedule as Schedule
+    from vicinal._standing.service.api import StandingAgent as StandingAgent
+    from vicinal._standing.service.api import join as join
     from vicinal.runner._compare import compare as compare
-    from vicinal.runner._standing.api import StandingAgent as StandingAgent
-    from vicinal.runner._standing.api import join as join
+    from vicinal.runner._judge.result import Result as Result
+    from vicinal.runner._show.figures.python_api import plot as plot
+    from vicinal.runner._sweep.python_api import plot_sweep as plot_sweep
+    from vicinal.runner._sweep.python_api import sweep as sweep
     from vicinal.runner.api import open_run as open_run
     from vicinal.runner.api import run as run
     from vicinal.runner.api import run_async as run_async
-    from vicinal.runner.commands.sweep._python import plot_sweep as plot_sweep
-    from vicinal.runner.commands.sweep._python import sweep as sweep
     from vicinal.runner.errors import RunFailed as RunFailed
     from vicinal.runner.errors import UserError as UserError
-    from vicinal.runner.judge.result import Result as Result
-    from vicinal.runner.show.figures.python import plot as plot
 
 # The first release named this package `runner`, without the `vicinal.` prefix. Keep that import working.
 if __name__ == "runner":
@@ -35,19 +35,19 @@ if __name__ == "runner":
     stand_in(__name__)
 
 _HOME = {
-    "join": "vicinal.runner._standing.api",
-    "StandingAgent": "vicinal.runner._standing.api",
-    "Decision": "vicinal.node._standing.decision",
-    "Schedule": "vicinal.node._standing.schedule",
-    "Result": "vicinal.runner.judge.result",
+    "join": "vicinal._standing.service.api",
+    "StandingAgent": "vicinal._standing.service.api",
+    "Decision": "vicinal._standing.member.decision",
+    "Schedule": "vicinal._standing.member.schedule",
+    "Result": "vicinal.runner._judge.result",
     "RunFailed": "vicinal.runner.errors",
     "RunResult": "vicinal._compat.results",
     "UserError": "vicinal.runner.errors",
     "open_run": "vicinal.runner.api",
     "compare": "vicinal.runner._compare",
-    "sweep": "vicinal.runner.commands.sweep._python",
-    "plot_sweep": "vicinal.runner.commands.sweep._python",
-    "plot": "vicinal.runner.show.figures.python",
+    "sweep": "vicinal.runner._sweep.python_api",
+    "plot_sweep": "vicinal.runner._sweep.python_api",
+    "plot": "vicinal.runner._show.figures.python_api",
     "run": "vicinal.runner.api",
     "run_async": "vicinal.runner.api",
 }

@@ -14,19 +14,20 @@ import pyarrow as pa
 
 from vicinal.interface import plugins
 from vicinal.interface._hints import suggest_mechanism
-from vicinal.runner._frames import choose_library, convert_table
-from vicinal.runner._progress import count_runs
+from vicinal.runner._show.frame_libraries import arrow_to_frame, choose_frame_library
+from vicinal.runner._show.python_progress import show_finished_runs
 from vicinal.runner.api import run
 from vicinal.runner.errors import RunFailed, UserError
-from vicinal.topologies import LoadedScenario, ScenarioError, from_python
+from vicinal.topologies import LoadedScenario, ScenarioError
+from vicinal.topologies._python_api import from_python
+from vicinal.topologies._sections.overrides import to_builtin_types
 from vicinal.topologies.model import Scenario
-from vicinal.topologies.overrides import plain
 
 if TYPE_CHECKING:
     from vicinal.interface.environment import Environment
-    from vicinal.runner.judge.result import Result
-    from vicinal.runner.show.frame import Library
-    from vicinal.topologies.overrides import Overrides
+    from vicinal.runner._judge.result import Result
+    from vicinal.runner._show.data_frame import FrameLibrary
+    from vicinal.topologies._sections.overrides import Overrides
 
 _COLUMNS = {
     "mechanism": pa.string(),
@@ -52,7 +53,7 @@ def compare(
     lockstep: bool = False,
     out: str | Path | None = None,
     progress: bool | None = None,
-    library: Library | None = None,
+    library: FrameLibrary | None = None,
 ) -> Any:
     """Run several mechanisms on one problem over the simulated network, and return a data frame with one row
     per mechanism.
@@ -73,16 +74,16 @@ def compare(
     Raises:
         UserError: if a mechanism is unknown, or none accepts the problem.
     """
-    chosen_library, entries = choose_library(library), _label_mechanisms(mechanisms)
+    chosen_library, entries = choose_frame_library(library), _label_mechanisms(mechanisms)
     given = {"utilities": utilities, "capacities": capacities, "environment": environment}
     given |= {"overrides": overrides, "seed": seed}
     translate = _shares_one_capacity(source, given) and any(map(_reads_utilities, entries.values()))
     base = None
     if translate:
-        problems = {label: _translate(source, entry, given) for label, entry in entries.items()}
-        problems |= _refuse_dropped_bounds(problems)
+        problems = {label: _build_capacity_scenario(source, entry, given) for label, entry in entries.items()}
+        problems |= _refuse_ignored_bounds(problems)
     else:
-        base, problems = _swap_mechanisms(source, entries, given, named=mechanisms is not None)
+        base, problems = _copy_scenario_per_mechanism(source, entries, given, named=mechanisms is not None)
     accepted = {label: found for label, found in problems.items() if not isinstance(found, str)}
     informed = [
         found
@@ -95,29 +96,34 @@ def compare(
         raise UserError("\n".join(["no mechanism accepts this problem:", *reasons]))
     for note in dict.fromkeys(note for found in informed for note in found.notes):
         labels = ", ".join(label for label, found in accepted.items() if note in found.notes)
-        logging.getLogger("vicinal").warning("%s: %s", labels, note.removeprefix(f"{from_python.PLACE}: "))
+        logging.getLogger("vicinal").warning(
+            "%s: %s", labels, note.removeprefix(f"{from_python.PSEUDO_PATH}: ")
+        )
     for label in accepted:
         if out is not None and (Path(out) / _folder_name(label)).exists():
             raise UserError(f"{out}: contains a run of {label} already; choose another folder")
     rows: dict[str, dict[str, Any]] = {label: {"reason": found} for label, found in problems.items()}
-    with tempfile.TemporaryDirectory() as scratch, count_runs(len(accepted), progress=progress) as advance:
+    with (
+        tempfile.TemporaryDirectory() as scratch,
+        show_finished_runs(len(accepted), progress=progress) as advance,
+    ):
         for label, loaded in accepted.items():
             valued = (base or informed[0]) if loaded.environment.allocates_without_utilities else loaded
             run_dir = Path(out or scratch) / _folder_name(label)
-            rows[label] = _run_one(label, loaded, valued, run_dir, lockstep=lockstep)
+            rows[label] = _run_mechanism(label, loaded, valued, run_dir, lockstep=lockstep)
             advance(label)
     order = sorted(rows, key=lambda label: mechanisms is None and "passed" not in rows[label])
     table = pa.Table.from_pylist(
         [{"mechanism": label, **rows[label]} for label in order], pa.schema(_COLUMNS)
     )
-    return convert_table(table, chosen_library)
+    return arrow_to_frame(table, chosen_library)
 
 
 def _folder_name(label: str) -> str:
     return label.replace("/", "_")
 
 
-def _name_of(entry: object) -> str:
+def _mechanism_name(entry: object) -> str:
     return str(entry.get("name") if isinstance(entry, Mapping) else getattr(entry, "__name__", entry))
 
 
@@ -126,76 +132,84 @@ def _label_mechanisms(mechanisms: Sequence[object] | Mapping[str, object] | None
         entries = {str(label): entry for label, entry in mechanisms.items()}
     else:
         if mechanisms is None:
-            mechanisms = plugins.names()
+            mechanisms = plugins.mechanism_names()
         listed = [mechanisms] if isinstance(mechanisms, str) else list(mechanisms)
-        entries = {_name_of(entry): entry for entry in listed}
+        entries = {_mechanism_name(entry): entry for entry in listed}
         if len(entries) < len(listed):
             raise UserError("mechanisms: a name appears twice; pass a dict with a label for each variant")
     if not entries:
         raise UserError("mechanisms: empty; expected at least one, or None for all")
     for entry in entries.values():
-        name = _name_of(entry)
-        if isinstance(entry, str | Mapping) and ":" not in name and name not in plugins.names():
-            known = ", ".join(plugins.names())
+        name = _mechanism_name(entry)
+        if isinstance(entry, str | Mapping) and ":" not in name and name not in plugins.mechanism_names():
+            known = ", ".join(plugins.mechanism_names())
             raise UserError(f"mechanisms: got {name!r}; expected one of {known}{suggest_mechanism(name)}")
     return entries
 
 
-def _kinds_of(entry: object) -> tuple[str, ...] | None:
+def _supported_environments(entry: object) -> tuple[str, ...] | None:
     """Return the kinds of environment (problem types) that a mechanism supports. Return None if the kinds are
     unknown until the mechanism's module is loaded.
     """
-    name = _name_of(entry)
-    return getattr(plugins.family(name) if name in plugins.names() else entry, "environments", None)
+    name = _mechanism_name(entry)
+    return getattr(
+        plugins.load_mechanism(name) if name in plugins.mechanism_names() else entry, "environments", None
+    )
 
 
-def _environment_of(entry: object) -> Environment:
-    return plugins.environment((_kinds_of(entry) or (plugins.USUAL,))[0])
+def _default_environment(entry: object) -> Environment:
+    return plugins.environment((_supported_environments(entry) or (plugins.DEFAULT_PLUGIN_NAME,))[0])
 
 
 def _reads_utilities(entry: object) -> bool:
-    kind = _environment_of(entry)
+    kind = _default_environment(entry)
     return kind.capacity_sharing_settings is not None and not kind.allocates_without_utilities
 
 
 def _is_scenario(source: object) -> bool:
     if isinstance(source, Mapping):
-        return bool(from_python._SECTIONS & set(source))
+        return bool(from_python.SECTIONS & set(source))
     return isinstance(source, str | Path | Scenario | LoadedScenario)
 
 
 def _shares_one_capacity(source: object, given: Mapping[str, object]) -> bool:
     if _is_scenario(source) or given["environment"] or given["utilities"] is None:
         return False
-    amounts = plain(given["capacities"])
+    amounts = to_builtin_types(given["capacities"])
     return amounts is not None and (not isinstance(amounts, list | dict) or len(amounts) == 1)
 
 
-def _load(source: Any, **arguments: Any) -> LoadedScenario | str:
+def _load_source(source: Any, **arguments: Any) -> LoadedScenario | str:
     try:
-        return from_python.load(
+        return from_python.scenario_from_arguments(
             source, **{key: value for key, value in arguments.items() if value is not None}
         )
     except ScenarioError as error:
-        return str(error).partition("\n")[0].removeprefix(f"{getattr(source, 'path', from_python.PLACE)}: ")
+        return (
+            str(error)
+            .partition("\n")[0]
+            .removeprefix(f"{getattr(source, 'path', from_python.PSEUDO_PATH)}: ")
+        )
 
 
-def _translate(source: object, entry: object, given: Mapping[str, object]) -> LoadedScenario | str:
+def _build_capacity_scenario(
+    source: object, entry: object, given: Mapping[str, object]
+) -> LoadedScenario | str:
     """Build the scenario for one mechanism (``entry``) of a comparison in which the agents share one
     resource of limited capacity.
 
     If the mechanism cannot solve that problem, return a message with the reason instead.
     """
-    kind = _environment_of(entry)
+    kind = _default_environment(entry)
     if kind.capacity_sharing_settings is None:
         return f'solves another kind of problem (environment.kind = "{kind.kind}")'
     arguments = {**given, "environment": {"kind": kind.kind, **kind.capacity_sharing_settings}}
     if kind.allocates_without_utilities:
         del arguments["utilities"]
-    return _load(source, mechanism=entry, **arguments)
+    return _load_source(source, mechanism=entry, **arguments)
 
 
-def _refuse_dropped_bounds(problems: _Problems) -> _Problems:
+def _refuse_ignored_bounds(problems: _Problems) -> _Problems:
     """Find the mechanisms that ignore the agents' minimum or maximum allocations. Comparing them with
     mechanisms that obey these bounds would be unfair.
 
@@ -213,7 +227,7 @@ def _refuse_dropped_bounds(problems: _Problems) -> _Problems:
     return refused
 
 
-def _swap_mechanisms(
+def _copy_scenario_per_mechanism(
     source: object, entries: Mapping[str, object], given: Mapping[str, Any], *, named: bool
 ) -> tuple[LoadedScenario, _Problems]:
     """Load a scenario and make a copy of it for each mechanism to compare. Return the original and the
@@ -222,11 +236,11 @@ def _swap_mechanisms(
     arguments = {key: value for key, value in given.items() if value is not None}
     if named and not _is_scenario(source):
         arguments["mechanism"] = next(iter(entries.values()))
-    base = from_python.load(source, **arguments)
+    base = from_python.scenario_from_arguments(source, **arguments)
     kind = base.spec.environment.kind
     problems: _Problems = {}
     for label, entry in entries.items():
-        kinds = _kinds_of(entry) or (kind,)
+        kinds = _supported_environments(entry) or (kind,)
         if entry == arguments.get("mechanism", base.spec.mechanism.name):
             problems[label] = base  # The scenario already uses this mechanism, so keep its settings.
         elif kind not in kinds:
@@ -234,13 +248,13 @@ def _swap_mechanisms(
                 f'solves another kind of problem (environment.kind = "{kinds[0]}", not "{kind}")'
             )
         else:
-            found = problems[label] = _load(base, mechanism=entry)
+            found = problems[label] = _load_source(base, mechanism=entry)
             if not isinstance(found, str):
                 found.graph.graph |= base.graph.graph | found.graph.graph | {"notes": base.notes}
     return base, problems
 
 
-def _run_one(
+def _run_mechanism(
     label: str, loaded: LoadedScenario, valued: LoadedScenario, out: Path, *, lockstep: bool
 ) -> dict[str, object]:
     def warn(text: str) -> None:
@@ -254,10 +268,10 @@ def _run_one(
         return {"reason": str(error).removeprefix(f"{loaded.path}: ")}
     except RunFailed as error:
         return {"passed": False, "reason": str(error)}
-    return _measure(result, loaded, valued)
+    return _compute_metrics(result, loaded, valued)
 
 
-def _measure(result: Result, loaded: LoadedScenario, valued: LoadedScenario) -> dict[str, object]:
+def _compute_metrics(result: Result, loaded: LoadedScenario, valued: LoadedScenario) -> dict[str, object]:
     """Compute one run's metrics, such as welfare and payments, for the table that compares mechanisms.
 
     If the run's own scenario defines no utilities, the welfare uses those of the scenario ``valued``.
@@ -273,7 +287,9 @@ def _measure(result: Result, loaded: LoadedScenario, valued: LoadedScenario) -> 
         # The Gini index needs each agent's utility for the allocation. Omit the index if this type of problem
         # cannot compute those utilities.
         with contextlib.suppress(NotImplementedError):
-            row["gini"] = _gini(list(valued.environment.utilities_of_allocation(valued.game(), amounts).values()))
+            row["gini"] = _gini_index(
+                list(valued.environment.utilities_of_allocation(valued.game(), amounts).values())
+            )
     return row | {
         "welfare": welfare,
         "rounds": result.rounds,
@@ -283,7 +299,7 @@ def _measure(result: Result, loaded: LoadedScenario, valued: LoadedScenario) -> 
     }
 
 
-def _gini(values: Sequence[float]) -> float | None:
+def _gini_index(values: Sequence[float]) -> float | None:
     """Return the Gini index, which measures the inequality of ``values``. Return None if all values are zero,
     or if one is negative by more than a rounding error.
     """

@@ -7,21 +7,21 @@ import threading
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from vicinal.runner.judge.components import MembershipLog
-from vicinal.runner.judge.facts import RunReports
-from vicinal.runner.record import directory
+from vicinal.runner._judge.components import MembershipLog
+from vicinal.runner._judge.run_statistics import RunReports
+from vicinal.runner._record import directory
 
 if TYPE_CHECKING:
     from collections.abc import Callable
     from pathlib import Path
 
     from vicinal.broker.transport import Address
+    from vicinal.runner._record.parquet import Record
     from vicinal.runner.api import Options
-    from vicinal.runner.record.parquet import Record
     from vicinal.topologies import LoadedScenario
 
 
-async def execute(
+async def execute_scenario(
     loaded: LoadedScenario,
     run_id: str,
     run_dir: Path,
@@ -39,15 +39,15 @@ async def execute(
         "hosts": chosen.hosts,
         "own_broker": broker is None,
     }
-    with directory.traced(run_dir, chosen.warn):
-        directory.describe(run_dir, loaded, run_id, asked)
-        directory.announce(run_dir)
+    with directory.record_failure_on_error(run_dir, chosen.warn):
+        directory.write_scenario_and_metadata(run_dir, loaded, run_id, asked)
+        directory.mark_run_live(run_dir)
         if lockstep or chosen.virtual:
-            return await _play_here(loaded, run_id, run_dir, chosen, lockstep=lockstep)
-        return await _play(loaded, run_id, run_dir, broker, chosen)
+            return await _run_in_this_process(loaded, run_id, run_dir, chosen, lockstep=lockstep)
+        return await _run_over_broker(loaded, run_id, run_dir, broker, chosen)
 
 
-async def _play_here(
+async def _run_in_this_process(
     loaded: LoadedScenario, run_id: str, run_dir: Path, chosen: Options, *, lockstep: bool
 ) -> RunReports:
     """Run the agents in a thread of this process, so that the main thread still handles signals."""
@@ -56,10 +56,10 @@ async def _play_here(
     merged: list[Record] = []
     play: Callable[[], tuple[dict[str, dict[str, Any]], float]]
     if lockstep:
-        from vicinal.runner.virtual.lockstep import run_stepped
+        from vicinal.runner._virtual.lockstep import run_scenario_in_lockstep
 
         play = partial(
-            run_stepped,
+            run_scenario_in_lockstep,
             parts,
             record_in,
             chosen.watch,
@@ -69,8 +69,8 @@ async def _play_here(
             warn=chosen.warn,
         )
     else:
-        from vicinal.runner.record.events import Journal
-        from vicinal.runner.virtual.virtual_time import run_virtual
+        from vicinal.runner._record.events import RunEventLog
+        from vicinal.runner._virtual.virtual_time import run_virtual
 
         play = partial(
             run_virtual,
@@ -83,7 +83,7 @@ async def _play_here(
             stopped=stop.is_set,
             warn=chosen.warn,
             roll=roll,
-            happens=Journal(run_dir, chosen.warn).log_virtual_fault,
+            happens=RunEventLog(run_dir, chosen.warn).log_virtual_fault,
         )
     playing = asyncio.create_task(asyncio.to_thread(play))
     try:
@@ -100,15 +100,15 @@ async def _play_here(
     )
 
 
-async def _play(
+async def _run_over_broker(
     loaded: LoadedScenario, run_id: str, run_dir: Path, broker: Address | None, chosen: Options
 ) -> RunReports:
     """Run the agents in separate processes, over a broker."""
     parts = loaded.parts(run_id)
-    from vicinal.runner.launch.launch import Settings, run_processes
+    from vicinal.runner._launch.broker_run import LaunchSettings, run_processes
 
     roll = MembershipLog()
-    settings = Settings(
+    settings = LaunchSettings(
         chosen.hosts, broker, run_dir, chosen.watch, chosen.warn, import_path=loaded.import_path, roll=roll
     )
     reports, seconds, launched_at = await run_processes(loaded, parts, run_id, settings)

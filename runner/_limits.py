@@ -9,14 +9,14 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from vicinal.broker._memory import OVERRIDE, format_size
+from vicinal.broker._system.memory import MEMORY_LIMIT_VARIABLE, format_size
 from vicinal.broker.codec import SIZE_LIMIT
 from vicinal.interface import plugins
 from vicinal.interface._overrides import PROTOCOL_MEMBERS, is_outdated
 from vicinal.interface.errors import ScenarioError
 from vicinal.interface.footprint import Footprint
+from vicinal.runner._record.batch import MAX_COLUMNS
 from vicinal.runner.errors import UserError
-from vicinal.runner.record.batch import MAX_COLUMNS
 from vicinal.topologies import _sizes
 
 if TYPE_CHECKING:
@@ -32,8 +32,8 @@ MIB = 1 << 20
 # Simulated runs with at least this many agents skip the simulated network and step the agents in turn
 # (lockstep). The simulated network is ten times slower: at about 300 microseconds per agent, one round would
 # take more than a second.
-LOCKSTEP_FROM = 4096
-ADVICE = "use a smaller problem or more memory (see docs/limits.md)"
+LOCKSTEP_MIN_AGENTS = 4096
+MEMORY_ADVICE = "use a smaller problem or more memory (see docs/limits.md)"
 
 # The runner's memory use in bytes per agent, per edge and per number in the inputs. It covers each agent's
 # configuration, report and result, and the copies of the inputs.
@@ -43,21 +43,21 @@ _RUNNER_AGENT, _RUNNER_EDGE, _RUNNER_NUMBER = 1800, 150, 30
 # messages on each edge.
 _DRIVER, _NEIGHBOUR = 12_000, 7000
 # The memory use of one MQTT connection in bytes, summed over the agent's process and the broker.
-_CONNECTION = 100_000
+_CONNECTION_BYTES = 100_000
 # The memory, in bytes, that a forked agent process uses for itself alone. Most of its pages are shared with
 # the other agent processes, and are not counted here.
-_FORKED = 6 * MIB
+_FORKED_PROCESS_BYTES = 6 * MIB
 # Memory use in bytes: _SERVICES for the broker plus the fork server, and _RECORDER for the recorder.
 _SERVICES, _RECORDER = 70 * MIB, 80 * MIB
 # Recording needs _RECORDED_VALUE bytes of memory for each value that is measured per round. The total is
 # capped at _RECORD_BUFFERS, which is the size of the recorder's write buffers.
 _RECORDED_VALUE, _RECORD_BUFFERS = 2000, 80 * MIB
 # Bytes of memory per row when all of a run's recorded measurements are loaded at once.
-_RECORD_ROW = 48
+_RECORD_ROW_BYTES = 48
 
 
 @dataclass(frozen=True, slots=True)
-class Execution:
+class ExecutionMode:
     """The way in which a scenario is executed.
 
     Attributes:
@@ -74,7 +74,7 @@ class Execution:
     rows: int = 0
 
     @classmethod
-    def from_options(cls, options: Any) -> Execution:
+    def from_options(cls, options: Any) -> ExecutionMode:
         """Return the execution that a run's ``Options`` or command-line arguments select."""
         if options.lockstep or options.virtual:
             return cls("lockstep" if options.lockstep else "virtual")
@@ -82,7 +82,7 @@ class Execution:
 
 
 @dataclass(frozen=True, slots=True)
-class Estimate:
+class MemoryEstimate:
     """An estimate of a run's memory use and message sizes, in bytes. It excludes the memory of the
     runner's Python interpreter and libraries.
 
@@ -103,31 +103,31 @@ class Estimate:
     advice: str
 
 
-def select_execution(spec: Scenario, size: ProblemSize, asked: Execution) -> Execution:
+def select_execution(spec: Scenario, size: ProblemSize, asked: ExecutionMode) -> ExecutionMode:
     """Return how a scenario will actually be executed. This differs from the request only for large
     simulated runs, whose agents ``vicinal run`` steps in turn (lockstep) without a simulated network.
     """
     calm = spec.faults is None and spec.synchrony.mode == "rounds"
-    if asked.mode == "virtual" and asked.recorded and calm and size.agents >= LOCKSTEP_FROM:
-        return Execution("lockstep")
+    if asked.mode == "virtual" and asked.recorded and calm and size.agents >= LOCKSTEP_MIN_AGENTS:
+        return ExecutionMode("lockstep")
     return asked
 
 
 def estimate_footprint(spec: Scenario, size: ProblemSize, mechanism: Mechanism | None = None) -> Footprint:
     """Estimate a mechanism's memory use and message sizes. By default, use the scenario's mechanism."""
-    mechanism = mechanism or plugins.family(spec.mechanism.name)
+    mechanism = mechanism or plugins.load_mechanism(spec.mechanism.name)
     if is_outdated(mechanism, "estimate_footprint", PROTOCOL_MEMBERS):
         return Footprint()
     return mechanism.estimate_footprint(spec, size)
 
 
-def runner_memory(size: ProblemSize, footprint: Footprint) -> int:
+def estimate_runner_memory(size: ProblemSize, footprint: Footprint) -> int:
     """Estimate the runner's memory use, in bytes, for configuring the agents and evaluating their results."""
     generic = _RUNNER_AGENT * size.agents + _RUNNER_EDGE * size.edges + _RUNNER_NUMBER * size.numbers
     return generic + footprint.process + footprint.judge
 
 
-def host_memory(size: ProblemSize, footprint: Footprint, agents: int, edges: int) -> int:
+def estimate_host_memory(size: ProblemSize, footprint: Footprint, agents: int, edges: int) -> int:
     """Estimate the memory use, in bytes, of ``agents`` networked agents that share one process and have
     ``edges`` incoming edges in total.
     """
@@ -136,16 +136,16 @@ def host_memory(size: ProblemSize, footprint: Footprint, agents: int, edges: int
     return footprint.process + agents * each + edges * (_NEIGHBOUR + 3 * footprint.first_message // 2)
 
 
-def estimate(
-    spec: Scenario, size: ProblemSize, execution: Execution, mechanism: Mechanism | None = None
-) -> Estimate:
+def estimate_run_memory(
+    spec: Scenario, size: ProblemSize, execution: ExecutionMode, mechanism: Mechanism | None = None
+) -> MemoryEstimate:
     """Estimate the memory and the largest message of a run."""
     footprint, mode = estimate_footprint(spec, size, mechanism), execution.mode
-    total = largest = runner_memory(size, footprint)
+    total = largest = estimate_runner_memory(size, footprint)
     message, advice = max(footprint.message, footprint.first_message), footprint.advice
     recorded = execution.recorded and spec.record.every > 0 and mode != "check"
     columns = footprint.columns if recorded else 0
-    everybody = host_memory(size, footprint, size.agents, size.edges) - footprint.process
+    everybody = estimate_host_memory(size, footprint, size.agents, size.edges) - footprint.process
     if mode == "lockstep":
         each = footprint.agent if footprint.lockstep_agent is None else footprint.lockstep_agent
         total = largest = total + size.agents * each
@@ -159,42 +159,42 @@ def estimate(
         # would need to run on its own.
         if connections < size.agents:
             everybody = size.agents * footprint.agent
-        overhead = hosts * _FORKED + connections * _CONNECTION
+        overhead = hosts * _FORKED_PROCESS_BYTES + connections * _CONNECTION_BYTES
         largest = max(largest, footprint.process + everybody // hosts)
         total += everybody + hosts * footprint.process + overhead + _SERVICES
         if 2 * overhead > total:
             advice = "let the agents share processes with --hosts, or use --lockstep"
     elif mode == "containers":
-        return Estimate(0, 0, 0, message, columns, advice)
+        return MemoryEstimate(0, 0, 0, message, columns, advice)
     elif mode == "check":
-        total = largest = total + _RECORD_ROW * execution.rows
+        total = largest = total + _RECORD_ROW_BYTES * execution.rows
         message, advice = 0, "check the run on a machine with more memory"
-    expected = total + _sizes.loading_memory(size)
+    expected = total + _sizes.estimate_loaded_memory(size)
     if recorded:
         values = max(1, columns) * min(spec.record.agents, size.agents)
         expected += min(_RECORD_BUFFERS, _RECORDED_VALUE * values)
         expected += _RECORDER if mode in ("processes", "workers") else 0
-    least, least_per_process = (_sizes.lower_estimate(value) for value in (total, largest))
-    return Estimate(expected, least, least_per_process, message, columns, advice)
+    least, least_per_process = (_sizes.memory_lower_bound(value) for value in (total, largest))
+    return MemoryEstimate(expected, least, least_per_process, message, columns, advice)
 
 
-def screen(
-    asked: Execution,
+def check_size_limits(
+    asked: ExecutionMode,
     spec: Scenario,
     size: ProblemSize,
     unbuilt: int = 0,
     warn: Callable[[str], None] | None = None,
     mechanism: Mechanism | None = None,
 ) -> None:
-    """Raise ``TooLarge`` if a run is certain to exceed a limit on memory or size. Call ``warn`` if it will
-    probably, but not certainly, run out of memory.
+    """Raise ``ScenarioTooLarge`` if a run is certain to exceed a limit on memory or size. Call ``warn`` if it
+    will probably, but not certainly, run out of memory.
 
     ``unbuilt`` is the estimated memory of the parts of the scenario that are not yet loaded.
     """
-    found = estimate(spec, size, select_execution(spec, size, asked), mechanism)
+    found = estimate_run_memory(spec, size, select_execution(spec, size, asked), mechanism)
     subject = f"{spec.mechanism.name} with {size.agents:,} agents"
     if found.message > SIZE_LIMIT:
-        raise _sizes.TooLarge(
+        raise _sizes.ScenarioTooLarge(
             f"{subject} sends messages of at least {found.message:,} bytes, but the limit is "
             f"{SIZE_LIMIT:,}; {found.advice}"
         )
@@ -204,44 +204,47 @@ def screen(
             f"{MAX_COLUMNS:,}; set record.every = 0"
         )
         if asked.mode in ("lockstep", "virtual"):
-            raise _sizes.TooLarge(text)
+            raise _sizes.ScenarioTooLarge(text)
         # Only warn in the other modes. There the recorder is a separate process that drops oversized
         # measurements, so the run can continue.
         if warn is not None:
             warn(f"the record will be incomplete: {text}")
-    doubt, loading = None, _sizes.loading_memory(size)
-    for limit in _sizes.read_limits():
+    doubt, loading = None, _sizes.estimate_loaded_memory(size)
+    for limit in _sizes.read_memory_limits():
         least = found.least_per_process if limit.per_process else found.least
         running = (found.expected - loading) * least // max(1, found.least)
         text = (
             f"{subject} needs about {format_size(unbuilt + running)} of memory, but "
             f"{format_size(limit.available)} is available ({limit.source}); {found.advice}"
         )
-        if least + _sizes.lower_estimate(unbuilt) > limit.available:
-            raise _sizes.TooLarge(f"{text}; to try anyway, set {OVERRIDE}=unlimited")
+        if least + _sizes.memory_lower_bound(unbuilt) > limit.available:
+            raise _sizes.ScenarioTooLarge(f"{text}; to try anyway, set {MEMORY_LIMIT_VARIABLE}=unlimited")
         if doubt is None and running > limit.available:
             doubt = f"the run may run out of memory: {text}"
     if doubt is not None and warn is not None:
         warn(doubt)
 
 
-def screening(execution: Execution, *, again: bool = False) -> AbstractContextManager[None]:
+def enforce_limits_on_load(execution: ExecutionMode, *, again: bool = False) -> AbstractContextManager[None]:
     """Return a context manager within which loading a scenario raises ``ScenarioError`` if the scenario is
     too large to execute.
 
-    The private inputs are considered only with ``again``. Otherwise call ``require`` after loading.
+    The private inputs are considered only with ``again``. Otherwise call ``require_within_limits`` after
+    loading.
     """
-    return _sizes.screening(partial(screen, execution), again=again)
+    return _sizes.install_size_check(partial(check_size_limits, execution), again=again)
 
 
-def require(loaded: LoadedScenario, execution: Execution, warn: Callable[[str], None] | None = None) -> None:
+def require_within_limits(
+    loaded: LoadedScenario, execution: ExecutionMode, warn: Callable[[str], None] | None = None
+) -> None:
     """Raise ``UserError`` if a loaded scenario exceeds the limit on memory, message size or the number of
     values recorded per round.
     """
     size = _sizes.measure_size(loaded.graph, loaded.private)
     try:
-        screen(execution, loaded.spec, size, 0, warn, loaded.family)
-    except _sizes.TooLarge as error:
+        check_size_limits(execution, loaded.spec, size, 0, warn, loaded.family)
+    except _sizes.ScenarioTooLarge as error:
         raise UserError(f"{loaded.path}: {error}") from None
     except ScenarioError as error:
         raise UserError(str(error)) from None

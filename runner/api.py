@@ -11,23 +11,24 @@ from dataclasses import dataclass, fields, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from vicinal.broker._memory import is_out_of_memory, release_frames
+from vicinal.broker._system.memory import is_out_of_memory, release_frames
 from vicinal.broker.transport import parse_url
 from vicinal.interface._overrides import is_outdated
-from vicinal.interface.nearest import did_you_mean
-from vicinal.node.protocol._user_code import locate
+from vicinal.interface.suggestions import did_you_mean
+from vicinal.node.protocol._user_code import format_user_error_location
 from vicinal.node.utilities import UtilityError
 from vicinal.runner import _limits
 from vicinal.runner._blocking import run_blocking
-from vicinal.runner._execution import execute
-from vicinal.runner._platform import require_processes
-from vicinal.runner._progress import watch_run
+from vicinal.runner._execution import execute_scenario
+from vicinal.runner._judge import precheck
+from vicinal.runner._judge.result import Result, evaluate_reports
+from vicinal.runner._judge.result_defaults import fill_report_defaults
+from vicinal.runner._launch.platform_support import require_fork_support
+from vicinal.runner._record import directory, downsampling, final_reports, parquet
+from vicinal.runner._show.python_progress import show_run_progress
 from vicinal.runner.errors import Interrupted, RunFailed, UserError
-from vicinal.runner.judge import guarantee
-from vicinal.runner.judge._completion import complete_reports
-from vicinal.runner.judge.result import Result, judge
-from vicinal.runner.record import _thinning, accounts, directory, parquet
-from vicinal.topologies import LoadedScenario, from_python
+from vicinal.topologies import LoadedScenario
+from vicinal.topologies._python_api import from_python
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -35,13 +36,13 @@ if TYPE_CHECKING:
     from vicinal.broker.transport import Address
     from vicinal.interface.mechanism import Mechanism
     from vicinal.node.protocol import Protocol
-    from vicinal.runner.judge.facts import RunReports
-    from vicinal.topologies.overrides import Overrides
+    from vicinal.runner._judge.run_statistics import RunReports
+    from vicinal.topologies._sections.overrides import Overrides
 
 Watch = Callable[[str, dict[str, Any]], None]
 Warn = Callable[[str], None]
 
-LOCKSTEP_FROM = _limits.LOCKSTEP_FROM
+LOCKSTEP_FROM = _limits.LOCKSTEP_MIN_AGENTS
 
 
 # A scenario or a graph; ``run`` lists the accepted types.
@@ -161,7 +162,7 @@ def run(
 
 async def run_async(source: Source, **arguments: Any) -> Result:
     """Run a scenario asynchronously, with the arguments of ``run``. Cancelling it stops its processes."""
-    own = (*from_python.BROUGHT, "protocol", "private", "rules", "overrides", "seed")
+    own = (*from_python.DATA_ARGUMENTS, "protocol", "private", "rules", "overrides", "seed")
     if unknown := [name for name in arguments if name not in (*own, *_OPTIONS)]:
         near = did_you_mean(unknown[0], ["source", *own, *_OPTIONS])
         raise TypeError(f"run() has no argument {unknown[0]!r}{near}")
@@ -170,12 +171,12 @@ async def run_async(source: Source, **arguments: Any) -> Result:
     changes = {name: value for name in own if (value := arguments.get(name)) is not None}
     if not changes.get("overrides"):
         changes.pop("overrides", None)
-    execution = _limits.Execution.from_options(chosen)
+    execution = _limits.ExecutionMode.from_options(chosen)
     if isinstance(source, LoadedScenario) and not changes:
         loaded = source
     else:
-        with _limits.screening(execution):
-            loaded = from_python.load(source, **changes)
+        with _limits.enforce_limits_on_load(execution):
+            loaded = from_python.scenario_from_arguments(source, **changes)
         # Issue the scenario's warnings only if this function loaded the scenario. A caller that passes a
         # loaded scenario has already seen them.
         for note in loaded.notes:
@@ -183,41 +184,41 @@ async def run_async(source: Source, **arguments: Any) -> Result:
     chosen = replace(chosen, warn=_NoticeCollector(chosen.warn, list(loaded.notes)))
     if chosen.hosts is not None and not 1 <= chosen.hosts <= len(loaded.agents):
         raise UserError(f"hosts = {chosen.hosts}: expected 1 to {len(loaded.agents)}, the number of agents")
-    _check_place(chosen)
-    broker, lockstep = broker_of(loaded, chosen), _in_lockstep(loaded, chosen)
+    _reject_process_options(chosen)
+    broker, lockstep = select_broker_address(loaded, chosen), _uses_lockstep(loaded, chosen)
     if not (lockstep or chosen.virtual):
-        require_processes()
+        require_fork_support()
         _require_importable(loaded)
-    _limits.require(loaded, execution, chosen.warn)
+    _limits.require_within_limits(loaded, execution, chosen.warn)
     try:
-        return await _run_checked(loaded, broker, chosen, lockstep=lockstep)
+        return await _run_validated_scenario(loaded, broker, chosen, lockstep=lockstep)
     except Exception as error:
         if not is_out_of_memory(error):
             raise
         # Free the memory that the traceback holds, because the caller needs some memory to clean up.
         release_frames(error)
         where = f" ({str(error).strip(': ')})" if isinstance(error, RunFailed) else ""
-        raise RunFailed(f"{loaded.path}: out of memory{where}; {_limits.ADVICE}") from error
+        raise RunFailed(f"{loaded.path}: out of memory{where}; {_limits.MEMORY_ADVICE}") from error
 
 
-async def _run_checked(
+async def _run_validated_scenario(
     loaded: LoadedScenario, broker: Address | None, chosen: Options, *, lockstep: bool
 ) -> Result:
     """Run a scenario whose options and size have been checked."""
-    foreseen = guarantee.require(loaded, chosen.warn)
+    foreseen = precheck.require_solvable(loaded, chosen.warn)
     run_id = directory.new_run_id(str(loaded.spec.name))
-    run_dir = directory.create(chosen.out, run_id)
+    run_dir = directory.create_run_directory(chosen.out, run_id)
     try:
         local = lockstep or chosen.virtual
-        with watch_run(loaded.agents, chosen.watch, progress=chosen.progress, local=local) as watch:
+        with show_run_progress(loaded.agents, chosen.watch, progress=chosen.progress, local=local) as watch:
             watched = replace(chosen, watch=watch)
-            ended = await execute(loaded, run_id, run_dir, broker, watched, lockstep=lockstep)
-        return await asyncio.to_thread(finish, loaded, ended, foreseen, chosen)
+            ended = await execute_scenario(loaded, run_id, run_dir, broker, watched, lockstep=lockstep)
+        return await asyncio.to_thread(evaluate_and_save_run, loaded, ended, foreseen, chosen)
     finally:
-        directory.conclude(run_dir)
+        directory.mark_run_ended(run_dir)
 
 
-def broker_of(loaded: LoadedScenario, chosen: Options) -> Address | None:
+def select_broker_address(loaded: LoadedScenario, chosen: Options) -> Address | None:
     """Return the broker's address, or None for the embedded broker. Options override the scenario.
 
     Raises:
@@ -257,7 +258,7 @@ def _require_importable(loaded: LoadedScenario) -> None:
             )
 
 
-def _check_place(chosen: Options) -> None:
+def _reject_process_options(chosen: Options) -> None:
     """Reject options such as ``--hosts`` and ``--broker`` for a simulated run (``--virtual`` or
     ``--lockstep``). Such a run starts no agent processes and uses no broker.
 
@@ -276,7 +277,7 @@ def _check_place(chosen: Options) -> None:
             )
 
 
-def _in_lockstep(loaded: LoadedScenario, chosen: Options) -> bool:
+def _uses_lockstep(loaded: LoadedScenario, chosen: Options) -> bool:
     """Return whether to run in lockstep, which steps all agents in turn without a network.
 
     Raises:
@@ -290,7 +291,7 @@ def _in_lockstep(loaded: LoadedScenario, chosen: Options) -> bool:
     return chosen.lockstep or (chosen.virtual and calm and len(loaded.agents) >= LOCKSTEP_FROM)
 
 
-def finish(
+def evaluate_and_save_run(
     loaded: LoadedScenario, ended: RunReports, foreseen: Mapping[str, object], chosen: Options
 ) -> Result:
     """Evaluate a finished run, save its result and plot it. Missing telemetry or a failed plot does not
@@ -306,28 +307,28 @@ def finish(
     """
     assert ended.run_dir is not None
     run_dir = Path(ended.run_dir)
-    ended = replace(ended, reports=complete_reports(loaded.family, ended.reports, loaded.graph))
+    ended = replace(ended, reports=fill_report_defaults(loaded.family, ended.reports, loaded.graph))
     collector = chosen.warn
     if not isinstance(collector, _NoticeCollector):
         collector = _NoticeCollector(collector, list(loaded.notes))
         chosen = replace(chosen, warn=collector)
     try:
         # Save the agents' final reports, from which ``vicinal check`` verifies the run later.
-        accounts.write(run_dir, ended.reports)
+        final_reports.write_final_reports(run_dir, ended.reports)
     except OSError as error:
         chosen.warn(f"the agents' reports could not be saved: {error}")
     recorded = ended._record
     if recorded is None and loaded.spec.record.every:
-        recorded = _close_record(loaded, run_dir, chosen.warn)
+        recorded = _merge_and_load_record(loaded, run_dir, chosen.warn)
     if recorded is not None and recorded.thinned_from is not None and loaded._thins_record:
-        chosen.warn(_thinning.describe(recorded.thinned_from))
+        chosen.warn(downsampling.downsampling_notice(recorded.thinned_from))
     try:
-        result = judge(loaded, ended, recorded, foreseen=foreseen)
+        result = evaluate_reports(loaded, ended, recorded, foreseen=foreseen)
     except Exception as error:  # record why the run has no result, then raise again
-        why = (str(error) or type(error).__name__) + locate(error)
+        why = (str(error) or type(error).__name__) + format_user_error_location(error)
         if isinstance(error, UtilityError):
             why = f"the agents finished, but the optimum could not be computed: {why}"
-        directory._write_failure(run_dir, why, chosen.warn)
+        directory.write_failure(run_dir, why, chosen.warn)
         if isinstance(error, UtilityError):
             raise RunFailed(why) from error
         raise
@@ -337,18 +338,18 @@ def finish(
     finished = {"finished": time.strftime("%Y-%m-%dT%H:%M:%S%z")}
     try:
         if loaded._user_code_paths():
-            from vicinal.runner.record._view import write_end
+            from vicinal.runner._record.stored_view import write_final_view
 
-            write_end(run_dir, loaded, result, recorded)
+            write_final_view(run_dir, loaded, result, recorded)
         directory.write_json(run_dir / "result.json", {**result.as_dict(), **finished})
     except OSError as error:
         chosen.warn(f"the result could not be saved: {error}")
     if chosen.plot:
-        draw(loaded, result, chosen.warn)
+        save_run_plot(loaded, result, chosen.warn)
     return result
 
 
-def _close_record(loaded: LoadedScenario, run_dir: Path, warn: Warn) -> parquet.Record | None:
+def _merge_and_load_record(loaded: LoadedScenario, run_dir: Path, warn: Warn) -> parquet.Record | None:
     """Merge the chunk files that hold a finished run's measurements. Return the measurements that are
     needed to evaluate the run.
     """
@@ -357,35 +358,35 @@ def _close_record(loaded: LoadedScenario, run_dir: Path, warn: Warn) -> parquet.
         mechanism, "judge_accepts_sampled_record", ("judge",)
     )
     try:
-        parquet.merge(run_dir, thin=loaded._thins_record)
+        parquet.merge_chunks(run_dir, thin=loaded._thins_record)
         thinned = loaded._thins_record
     except (parquet.RecordError, OSError) as error:
         thinned = False
         warn(f"{error}; the record remains in its chunks")
     try:
-        return parquet.read(run_dir) if whole or thinned else parquet._read_sample(run_dir)
+        return parquet.read_record(run_dir) if whole or thinned else parquet.read_downsampled_record(run_dir)
     except OSError as error:
         warn(str(error))
         return None
 
 
-def draw(loaded: LoadedScenario, result: Result, warn: Warn) -> Path | None:
+def save_run_plot(loaded: LoadedScenario, result: Result, warn: Warn) -> Path | None:
     """Save a run's plot and return its path, or None if plotting is disabled or nothing was recorded."""
     assert result.run_dir is not None
     if not (loaded.spec.record.every and loaded.spec.record.plot):
         return None
-    from vicinal.runner.show.figures.canvas import PlotUnavailable
-    from vicinal.runner.show.figures.figure import draw_overview
-    from vicinal.runner.show.figures.run import Run
+    from vicinal.runner._show.figures.canvas import PlotUnavailable
+    from vicinal.runner._show.figures.figure import save_overview_figure
+    from vicinal.runner._show.figures.plotted_run import PlottedRun
 
     picture = Path(result.run_dir) / "convergence.png"
     try:
-        if not len(recorded := parquet._read_sample(picture.parent)):
+        if not len(recorded := parquet.read_downsampled_record(picture.parent)):
             return None
-        draw_overview(Run(result.scenario, result, recorded, loaded), picture)
+        save_overview_figure(PlottedRun(result.scenario, result, recorded, loaded), picture)
         return picture
     except parquet.RecordError:
-        return None  # ``finish`` has already warned that the telemetry is unreadable
+        return None  # ``evaluate_and_save_run`` has already warned that the telemetry is unreadable
     except (PlotUnavailable, OSError) as error:
         warn(str(error))
     except Interrupted:
@@ -403,15 +404,15 @@ def open_run(path: str | os.PathLike[str]) -> Result:
     Raises:
         UserError: if the path is not the directory of a finished run.
     """
-    from vicinal.runner.record._run_folder import newest
-    from vicinal.runner.show.figures.run import open_runs
+    from vicinal.runner._record.run_folder import resolve_newest_run
+    from vicinal.runner._show.figures.plotted_run import open_runs
 
-    run_dir = newest(Path(path))
+    run_dir = resolve_newest_run(Path(path))
     directory.read_meta(run_dir)
     if not (run_dir / "result.json").is_file():
         why = "is in progress or was killed"
         if (run_dir / "failed.json").is_file():
-            why = f"failed: {directory.read_object(run_dir / 'failed.json').get('error')}"
+            why = f"failed: {directory.read_json_object(run_dir / 'failed.json').get('error')}"
         raise UserError(f"{run_dir}: no result, because the run {why}")
     # Replace the path stored in the result, because the run directory may have been moved since the run.
     return replace(open_runs([run_dir])[0].result, run_dir=str(run_dir))

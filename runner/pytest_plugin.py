@@ -58,9 +58,9 @@ def virtual_network() -> Callable[..., Network]:
         rules: Mapping[str, Any] | None = None,
         **how: Any,
     ) -> Network:
-        from vicinal.runner.testing import Network, _read_graph, parts_of
+        from vicinal.runner.testing import Network, parts_of, to_directed_graph
 
-        graph, ids = _read_graph(edges, directed)
+        graph, ids = to_directed_graph(edges, directed)
         times: dict[str, Any] = {"tick": tick, "grace": grace}
         parts = parts_of(
             graph,
@@ -112,9 +112,9 @@ def process_network() -> Callable[..., Awaitable[dict[Any, dict[str, Any]]]]:
         overrides: Sequence[str] = (),
         **how: Any,
     ) -> dict[Any, dict[str, Any]]:
-        from vicinal.runner.testing import _read_graph, parts_of, run_in_processes
+        from vicinal.runner.testing import parts_of, run_in_processes, to_directed_graph
 
-        graph, ids = _read_graph(edges, directed)
+        graph, ids = to_directed_graph(edges, directed)
         parts = parts_of(graph, contract=contract, private=private, **how)
         reports = await run_in_processes(parts, protocol, hosts=hosts, overrides=overrides)
         return {node: reports[i] for node, i in ids.items() if i in reports}

@@ -19,28 +19,28 @@ from typing import TYPE_CHECKING, Any
 import networkx as nx
 
 from vicinal.broker import codec, topics
-from vicinal.interface._importable import find_root, name_object
+from vicinal.interface._importable import find_import_root, import_path_of
 from vicinal.interface.errors import ScenarioError
 from vicinal.interface.game import Game
-from vicinal.node.driver.agent import SNAPSHOT_EVERY
-from vicinal.node.driver.liveness import GRACE
-from vicinal.node.driver.store import MemoryStore
+from vicinal.node._driver.agent import SNAPSHOT_INTERVAL_ROUNDS
+from vicinal.node._driver.failure_detector import SUSPICION_GRACE_SECONDS
+from vicinal.node._driver.store import MemoryStore
 from vicinal.node.protocol import AgentConfig, AgentId, lockstep
-from vicinal.node.protocol._resumable import add_resume
-from vicinal.node.protocol.plain import plain
-from vicinal.runner.virtual.link_faults import fate_of, slowed
-from vicinal.runner.virtual.world import World
-from vicinal.topologies.faults import Faults, schedule
-from vicinal.topologies.files.naming import agent_ids
-from vicinal.topologies.from_python import _graph
+from vicinal.node.protocol._resumable import add_resume_parameter
+from vicinal.node.protocol.plain_data import to_plain_data
+from vicinal.runner._virtual.link_faults import apply_slowdowns, build_delivery_model
+from vicinal.runner._virtual.world import SimulatedWorld
+from vicinal.topologies._files.naming import assign_agent_ids
+from vicinal.topologies._python_api.from_python import to_simple_graph
+from vicinal.topologies.faults import FaultsSection, schedule
 
 if TYPE_CHECKING:
     from collections.abc import Hashable, Sequence
 
     from vicinal.broker.transport import OnMessage
     from vicinal.broker.virtual import Fate, VirtualClient
-    from vicinal.node.driver.agent import Agent
-    from vicinal.node.driver.store import Store
+    from vicinal.node._driver.agent import AgentDriver
+    from vicinal.node._driver.store import Store
     from vicinal.topologies.faults import AnyEvent
 
 RUN = "test"
@@ -50,14 +50,14 @@ Edge = tuple[str, str]
 ProtocolOf = Callable[..., Any]
 
 
-def _read_graph(source: object, directed: bool) -> tuple[nx.DiGraph, dict[Hashable, AgentId]]:
+def to_directed_graph(source: object, directed: bool) -> tuple[nx.DiGraph, dict[Hashable, AgentId]]:
     """Convert a networkx graph, a dict of neighbours or a list of edges to a directed graph. Return that
     graph and the agent id of each node.
     """
     try:
         if directed and not isinstance(source, nx.Graph):
             source = nx.DiGraph(source)
-        graph = _graph(source).to_directed()
+        graph = to_simple_graph(source).to_directed()
     except (ScenarioError, nx.NetworkXError):
         raise ValueError(
             f"edges: got {source!r:.100}; expected a networkx graph, a dict of neighbours or a list of edges"
@@ -65,7 +65,7 @@ def _read_graph(source: object, directed: bool) -> tuple[nx.DiGraph, dict[Hashab
     names = Counter(map(str, graph))
     if twice := [name for name, count in names.items() if count > 1]:
         raise ValueError(f"edges: two nodes are both named {twice[0]!r}; rename one of them")
-    ids = agent_ids(names)
+    ids = assign_agent_ids(names)
     return graph, {node: ids[str(node)] for node in graph}
 
 
@@ -78,7 +78,7 @@ def parts_of(
     synchrony: str = "rounds",
     tick: float = TICK,
     on_down: str = "wait",
-    grace: float = GRACE,
+    grace: float = SUSPICION_GRACE_SECONDS,
     rules: Mapping[str, Any] | None = None,
 ) -> dict[AgentId, AgentConfig]:
     """Return the configuration of every agent in a graph, by agent id.
@@ -103,7 +103,7 @@ def parts_of(
         raise ValueError(f"synchrony {synchrony!r}: expected 'rounds' or 'free'")
     if rules is not None and contract is not None:
         raise ValueError("rules and contract are two names for one argument; pass only rules")
-    graph, ids = _read_graph(edges, directed)
+    graph, ids = to_directed_graph(edges, directed)
     given = {} if private is None else private
     inputs = {i: given.get(node, given.get(i, {})) for node, i in ids.items()}
     own = {i: dict(value) if isinstance(value, Mapping) else value for i, value in inputs.items()}
@@ -135,7 +135,7 @@ _topic = lru_cache(maxsize=4096)(topics.Topic.parse)
 
 
 @lru_cache(maxsize=128)  # cached because a broadcast delivers the same payload to several agents
-def _heads(payload: bytes) -> tuple[tuple[int, str], ...]:
+def _message_headers(payload: bytes) -> tuple[tuple[int, str], ...]:
     """Decode an MQTT payload, and return the round number and kind of each message in it.
 
     A malformed payload gives a single pair: round -1 and the kind of decoding error.
@@ -162,10 +162,12 @@ class Trace:
     def delivered(self, now: float, dst: AgentId, topic: str, payload: bytes) -> None:
         """Append a ``Delivery`` for each message in a payload that the agent ``dst`` received."""
         where = _topic(topic)
-        for round_, kind in ((-1, "status"),) if where.channel == topics.STATUS else _heads(payload):
+        for round_, kind in (
+            ((-1, "status"),) if where.channel == topics.STATUS else _message_headers(payload)
+        ):
             self.deliveries.append(Delivery(now, where.src, dst, round_, kind))
 
-    def stepped(self, now: float, agent: Agent) -> None:
+    def stepped(self, now: float, agent: AgentDriver) -> None:
         """Record the agent's current round."""
         self._newest[agent.id] = agent.round
 
@@ -205,8 +207,8 @@ class Network:
         parts: the agents' configurations, from ``parts_of``.
         protocol: creates an agent's generator from its configuration and, optionally, a snapshot.
         seed: the seed for delays and faults.
-        faults: a ``Faults`` table or the equivalent dict. By default each message arrives once, after a short
-            random delay.
+        faults: a ``FaultsSection`` table or the equivalent dict. By default each message arrives once, after
+            a short random delay.
         durable: whether agents have a store that survives crashes.
         fate: a delivery model (``vicinal.broker.virtual.Fate``) that replaces the link faults in ``faults``.
         store: creates the store for an agent id. By default stores are kept in memory.
@@ -223,27 +225,29 @@ class Network:
         parts: Mapping[AgentId, AgentConfig],
         protocol: ProtocolOf,
         seed: int = 0,
-        faults: Faults | Mapping[str, Any] | None = None,
+        faults: FaultsSection | Mapping[str, Any] | None = None,
         *,
         durable: bool = True,
         fate: Fate | None = None,
         store: Callable[[AgentId], Store] | None = None,
-        snapshot_every: int = SNAPSHOT_EVERY,
+        snapshot_every: int = SNAPSHOT_INTERVAL_ROUNDS,
         ids: Mapping[Hashable, AgentId] | None = None,
     ) -> None:
-        protocol = add_resume(protocol)
+        protocol = add_resume_parameter(protocol)
         self.ids: dict[Hashable, AgentId] = {i: i for i in parts} if ids is None else dict(ids)
         self._nodes: dict[AgentId, Any] = {i: node for node, i in self.ids.items()}
         self.parts, self.protocol, self.trace = dict(parts), protocol, Trace()
-        table = Faults.model_validate(faults) if isinstance(faults, Mapping) else faults
+        table = FaultsSection.model_validate(faults) if isinstance(faults, Mapping) else faults
         free = any(part.free for part in self.parts.values())
         links = [(i, j) for i, part in self.parts.items() for j in part.hears]
         events: Sequence[AnyEvent] = () if table is None else schedule(table, list(self.parts), links, seed)
-        self.world = World(
-            self.parts if table is None else slowed(self.parts, table),
+        self.world = SimulatedWorld(
+            self.parts if table is None else apply_slowdowns(self.parts, table),
             protocol,
             seed,
-            fate=fate if fate is not None or table is None else fate_of(table, events, free=free),
+            fate=fate
+            if fate is not None or table is None
+            else build_delivery_model(table, events, free=free),
             store=(store or (lambda name: MemoryStore())) if durable else None,
             snapshot_every=snapshot_every,
             watcher=self.trace,
@@ -256,8 +260,8 @@ class Network:
         return self.world.network.now
 
     @property
-    def agents(self) -> dict[AgentId, Agent]:
-        """The ``Agent`` object of each running agent, by agent id."""
+    def agents(self) -> dict[AgentId, AgentDriver]:
+        """The ``AgentDriver`` object of each running agent, by agent id."""
         return self.world.agents
 
     @property
@@ -342,17 +346,21 @@ class Network:
         expected = self.lockstep()
         for name in self.parts:
             agent, result = self.agents[name], expected.results[self._nodes[name]]
-            assert _equal(agent.result, result), f"{name} returned {agent.result!r}, in lockstep {result!r}"
+            assert _results_equal(agent.result, result), (
+                f"{name} returned {agent.result!r}, in lockstep {result!r}"
+            )
             assert agent.round + 1 == expected.rounds, f"{name} ended in round {agent.round}"
 
 
-def _equal(first: object, second: object) -> bool:
+def _results_equal(first: object, second: object) -> bool:
     """Compare two results exactly, including results that contain arrays."""
     try:
         return bool(first == second)
     # Comparing arrays gives no single truth value, so compare the results as JSON instead.
     except ValueError:
-        one, other = (json.dumps(plain(x), default=lambda array: array.tolist()) for x in (first, second))
+        one, other = (
+            json.dumps(to_plain_data(x), default=lambda array: array.tolist()) for x in (first, second)
+        )
         return one == other
 
 
@@ -376,11 +384,11 @@ async def run_in_processes(
     Raises:
         RunFailed: naming the agent and the cause. All processes have exited by then.
     """
-    from vicinal.runner.launch.launch import Settings, run_processes
+    from vicinal.runner._launch.broker_run import LaunchSettings, run_processes
     from vicinal.topologies import load_scenario
 
-    target = protocol if isinstance(protocol, str) else name_object(protocol)
-    root = None if isinstance(protocol, str) else find_root(target)
+    target = protocol if isinstance(protocol, str) else import_path_of(protocol)
+    root = None if isinstance(protocol, str) else find_import_root(target)
     folders = sys.path if root is None or str(root) in sys.path else [*sys.path, str(root)]
     edges = [[i, j] for i, part in parts.items() for j in part.hears]
     topology = f"{{nodes={list(parts)}, edges={edges}, directed=true}}"
@@ -388,7 +396,7 @@ async def run_in_processes(
     # because the agents' configurations are passed separately.
     loaded = load_scenario("ring-12", [f"topology={topology}", "record.every=0", *overrides])
     with tempfile.TemporaryDirectory() as directory:
-        settings = Settings(
+        settings = LaunchSettings(
             hosts,
             None,
             Path(directory),

@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     from vicinal.interface.errors import ScenarioError as ScenarioError
+    from vicinal.topologies._graphs.terminal_drawing import draw as draw
     from vicinal.topologies.catalog import bundled as bundled
-    from vicinal.topologies.drawing import draw as draw
     from vicinal.topologies.model import Scenario as Scenario
     from vicinal.topologies.scenario import LoadedScenario as LoadedScenario
     from vicinal.topologies.scenario import load_scenario as load_scenario
@@ -27,7 +27,7 @@ _HOME = {
     "Scenario": "vicinal.topologies.model",
     "ScenarioError": "vicinal.interface.errors",
     "bundled": "vicinal.topologies.catalog",
-    "draw": "vicinal.topologies.drawing",
+    "draw": "vicinal.topologies._graphs.terminal_drawing",
     "load_scenario": "vicinal.topologies.scenario",
 }
 

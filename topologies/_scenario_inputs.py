@@ -10,13 +10,13 @@ from typing import TYPE_CHECKING, Any
 from pydantic import BaseModel, ValidationError
 
 from vicinal.interface import plugins
-from vicinal.interface.errors import Invalid, invalid, listed
-from vicinal.topologies.agent_table import _names_file
-from vicinal.topologies.catalog import _FOLDER
-from vicinal.topologies.given import ParsedAgents, put
-from vicinal.topologies.graphs import build_graph
-from vicinal.topologies.model import FromLinks, Scenario, Topology, with_mechanism
-from vicinal.topologies.values import Seed  # noqa: TC001 - pydantic reads the annotation
+from vicinal.interface.errors import Invalid, format_name_list, invalid
+from vicinal.topologies._graph_building import build_graph
+from vicinal.topologies._sections.value_types import Seed  # noqa: TC001 - pydantic reads the annotation
+from vicinal.topologies._table_insertion import ParsedAgents, insert_agent_table
+from vicinal.topologies._tables.agent_table import is_file_reference
+from vicinal.topologies.catalog import SCENARIO_FOLDER
+from vicinal.topologies.model import Scenario, SharedLinkTopology, Topology, fill_default_plugins
 
 if TYPE_CHECKING:
     from collections.abc import Hashable, Mapping
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from vicinal.interface.environment import Environment
 
 # A scenario that has any of these keys states explicitly how the agents' values are read or sampled.
-_STATED = frozenset({"uniform", "draw", "seed", "file", "counts", "opening"})
+_EXPLICIT_SOURCE_KEYS = frozenset({"uniform", "draw", "seed", "file", "counts", "opening"})
 
 
 class _GraphKeys(BaseModel):
@@ -37,7 +37,7 @@ class _GraphKeys(BaseModel):
     seed: Seed = None
 
 
-def name_agents(data: Mapping[str, object], folder: Path) -> dict[str, Hashable] | None:
+def map_ids_to_node_names(data: Mapping[str, object], folder: Path) -> dict[str, Hashable] | None:
     """Map each agent id to the name of its node in the scenario's graph.
 
     Return None if the ``[topology]`` section is invalid, or if it derives the graph from the network links
@@ -47,7 +47,7 @@ def name_agents(data: Mapping[str, object], folder: Path) -> dict[str, Hashable]
         keys = _GraphKeys.model_validate({key: data[key] for key in ("topology", "seed") if key in data})
     except ValidationError:
         return None  # validating the whole scenario reports the error
-    if isinstance(keys.topology, FromLinks):
+    if isinstance(keys.topology, SharedLinkTopology):
         return None
     graph, _ = build_graph(keys.topology, keys.seed or 0, folder)
     names = {agent: graph.graph.get("labels", {}).get(agent, agent) for agent in graph}
@@ -55,35 +55,39 @@ def name_agents(data: Mapping[str, object], folder: Path) -> dict[str, Hashable]
     return {i: name if times[name] == 1 and name not in names else i for i, name in names.items()}
 
 
-def insert_table(data: dict[str, Any], folder: Path) -> ParsedAgents:
+def inline_utilities_file(data: dict[str, Any], folder: Path) -> ParsedAgents:
     """If the scenario's ``[utilities]`` section names a file with one row per agent, replace the section with
     the data from that file. Raise ``Invalid`` if the file cannot be used.
     """
-    if not _names_file(data.get("utilities")):
+    if not is_file_reference(data.get("utilities")):
         return ParsedAgents()
-    table, section = data.pop("utilities"), with_mechanism(data).get("environment")
+    table, section = data.pop("utilities"), fill_default_plugins(data).get("environment")
     if not isinstance(section, dict):
         # Do not raise here if [environment] is malformed or its `kind` is unknown. Scenario validation
         # reports both errors later.
         return ParsedAgents()
     try:
-        kind = plugins.environment(str(section.get("kind", plugins.USUAL)))
+        kind = plugins.environment(str(section.get("kind", plugins.DEFAULT_PLUGIN_NAME)))
     except KeyError:
         return ParsedAgents()
-    nodes = name_agents(data, folder)
-    parsed = put(data, kind, table, nodes, folder=folder)
+    nodes = map_ids_to_node_names(data, folder)
+    parsed = insert_agent_table(data, kind, table, nodes, folder=folder)
     if kind.all_want and (missing := [agent for agent in nodes or () if agent not in parsed.agents]):
-        raise invalid("utilities", f"{table['file']}: nothing for {listed(missing)}", "a row for every agent")
+        raise invalid(
+            "utilities", f"{table['file']}: nothing for {format_name_list(missing)}", "a row for every agent"
+        )
     return parsed
 
 
-def describe_default_draw(
+def warn_of_default_sampling(
     path: Path, spec: Scenario, kind: Environment, graph: nx.DiGraph, private: Mapping[str, object]
 ) -> list[str]:
     """Warn the user if the agents' values were drawn at random although the scenario file did not ask for
     that. Return the warning in a list, or [] if there is none.
     """
-    written = path.is_file() and path.name != "resolved.json" and path.parent.resolve() != _FOLDER.resolve()
+    written = (
+        path.is_file() and path.name != "resolved.json" and path.parent.resolve() != SCENARIO_FOLDER.resolve()
+    )
     if kind.plugin_hooks.agent_table is None or not written:
         return []
     stated = spec.model_dump(include={"environment", "utilities"}, exclude_unset=True, warnings=False)
@@ -92,7 +96,7 @@ def describe_default_draw(
         # Look only at the subtable that holds the agents' values. The section's other subtables may also have
         # keys such as `file`, but those keys do not specify the values.
         stated = stated.get(sections[0], {}).get(sections[1], {})
-    if _has_key(stated, _STATED | {kind.plugin_hooks.agent_table.rpartition(".")[2]}):
+    if _has_key(stated, _EXPLICIT_SOURCE_KEYS | {kind.plugin_hooks.agent_table.rpartition(".")[2]}):
         return []
     notice = (
         f"values that the scenario does not give were drawn at random (seed {spec.seed}); "

@@ -8,12 +8,12 @@ import contextlib
 from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any
 
-from vicinal.broker._memory import OVERRIDE, MemoryLimit, find_limits, format_size
+from vicinal.broker._system.memory import MEMORY_LIMIT_VARIABLE, MemoryLimit, find_memory_limits, format_size
 from vicinal.interface import plugins
 from vicinal.interface._overrides import is_outdated
 from vicinal.interface.errors import ScenarioError
 from vicinal.interface.footprint import ProblemSize
-from vicinal.topologies.generators import GraphGenerator
+from vicinal.topologies._graphs.generators import GraphGenerator
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping
@@ -23,26 +23,26 @@ if TYPE_CHECKING:
     from vicinal.interface.game import PrivateInput
     from vicinal.topologies.model import Scenario
 
-    Screen = Callable[[Scenario, ProblemSize, int], None]
+    SizeCheck = Callable[[Scenario, ProblemSize, int], None]
 
 # The memory in bytes that loading a scenario takes per agent, per directed edge and per number in the private
 # inputs; see benchmarks/memory.py.
-_AGENT, _EDGE, _NUMBER = 800, 300, 45
+_BYTES_PER_AGENT, _BYTES_PER_EDGE, _BYTES_PER_NUMBER = 800, 300, 45
 _CONTAINERS, _NUMBERS = (dict, list, tuple), (float, int)
 
-_screen: ContextVar[tuple[Screen | None, bool]] = ContextVar("screen", default=(None, False))
+_screen: ContextVar[tuple[SizeCheck | None, bool]] = ContextVar("screen", default=(None, False))
 
 
-class TooLarge(Exception):
+class ScenarioTooLarge(Exception):
     """A scenario exceeds a size limit. The error message names the limit and suggests what to do instead,
     but does not name the scenario file.
     """
 
 
 @contextlib.contextmanager
-def screening(screen: Screen, *, again: bool = False) -> Iterator[None]:
+def install_size_check(screen: SizeCheck, *, again: bool = False) -> Iterator[None]:
     """Install the size check ``screen`` for the ``with`` block. The check is called before each scenario
-    is built, and may raise ``TooLarge``.
+    is built, and may raise ``ScenarioTooLarge``.
 
     The check receives the scenario, its size, and the estimated bytes of the parts that remain to be built.
     With ``again``, it is called once more when the private inputs are known.
@@ -54,9 +54,9 @@ def screening(screen: Screen, *, again: bool = False) -> Iterator[None]:
         _screen.reset(token)
 
 
-def check_size(spec: Scenario, graph: nx.DiGraph | None = None) -> None:
-    """Raise ``TooLarge`` if a scenario needs too much memory to load, or fails the size check that
-    ``screening`` installed.
+def check_size_before_building(spec: Scenario, graph: nx.DiGraph | None = None) -> None:
+    """Raise ``ScenarioTooLarge`` if a scenario needs too much memory to load, or fails the size check that
+    ``install_size_check`` installed.
 
     Args:
         graph: the scenario's graph, if it has already been built.
@@ -68,44 +68,46 @@ def check_size(spec: Scenario, graph: nx.DiGraph | None = None) -> None:
     environment = plugins.environment(spec.environment.kind)
     if not is_outdated(environment, "estimate_problem_size", ("graph", "build")):
         size = environment.estimate_problem_size(spec, size)
-    needed = loading_memory(size if graph is None else ProblemSize(numbers=size.numbers))
+    needed = estimate_loaded_memory(size if graph is None else ProblemSize(numbers=size.numbers))
     if (screen := _screen.get()[0]) is not None:
         screen(spec, size, needed)
-    for limit in read_limits():
-        if lower_estimate(needed) > limit.available:
-            raise TooLarge(
+    for limit in read_memory_limits():
+        if memory_lower_bound(needed) > limit.available:
+            raise ScenarioTooLarge(
                 f"loading {size.agents:,} agents with {size.edges:,} directed edges and {size.numbers:,} "
                 f"numbers needs about {format_size(needed)} of memory, but {format_size(limit.available)} "
                 f"is available ({limit.source}); use a smaller problem; to try anyway, set "
-                f"{OVERRIDE}=unlimited"
+                f"{MEMORY_LIMIT_VARIABLE}=unlimited"
             )
 
 
-def check_inputs(spec: Scenario, graph: nx.DiGraph, private: Mapping[str, PrivateInput]) -> None:
-    """Raise ``TooLarge`` if a fully built scenario fails the size check that ``screening`` installed."""
+def check_built_size(spec: Scenario, graph: nx.DiGraph, private: Mapping[str, PrivateInput]) -> None:
+    """Raise ``ScenarioTooLarge`` if a fully built scenario fails the size check that ``install_size_check``
+    installed.
+    """
     screen, again = _screen.get()
     if screen is not None and again:
         screen(spec, measure_size(graph, private), 0)
 
 
-def lower_estimate(estimate: int) -> int:
+def memory_lower_bound(estimate: int) -> int:
     """Return half of a memory estimate, for use as a lower bound. No measured run has needed less."""
     return estimate // 2
 
 
-def read_limits() -> list[MemoryLimit]:
+def read_memory_limits() -> list[MemoryLimit]:
     """Return the memory limits, the tightest first. Raise ``ScenarioError`` if the environment variable
     that overrides them is invalid.
     """
     try:
-        return sorted(find_limits())
+        return sorted(find_memory_limits())
     except ValueError as error:
         raise ScenarioError(str(error)) from None
 
 
-def loading_memory(size: ProblemSize) -> int:
+def estimate_loaded_memory(size: ProblemSize) -> int:
     """Estimate the memory use of a loaded scenario, in bytes."""
-    return _AGENT * size.agents + _EDGE * size.edges + _NUMBER * size.numbers
+    return _BYTES_PER_AGENT * size.agents + _BYTES_PER_EDGE * size.edges + _BYTES_PER_NUMBER * size.numbers
 
 
 def measure_size(graph: nx.DiGraph, private: Mapping[str, PrivateInput]) -> ProblemSize:

@@ -6,16 +6,16 @@ import tomllib
 from pathlib import Path
 
 from vicinal.interface.errors import ScenarioError
-from vicinal.interface.nearest import nearest
+from vicinal.interface.suggestions import closest_name
 
-_FOLDER = Path(__file__).parent
+SCENARIO_FOLDER = Path(__file__).parent
 
 
 def bundled() -> list[tuple[str, str, Path]]:
     """Return (name, title, path) for each example scenario that ships with vicinal, sorted by name."""
     return [
         (path.stem, str(tomllib.loads(path.read_text("utf-8")).get("title", "")), path)
-        for path in sorted(_FOLDER.glob("*.toml"))
+        for path in sorted(SCENARIO_FOLDER.glob("*.toml"))
     ]
 
 
@@ -32,17 +32,17 @@ def find(source: str | Path) -> Path:
     try:
         if path.is_file():
             return path
-        named = _FOLDER / f"{source}.toml"
+        named = SCENARIO_FOLDER / f"{source}.toml"
         if path.name == str(source) and named.is_file():
             return named
     except OSError as error:  # for example, the name is too long or the folder is inaccessible
         raise ScenarioError(
             f"{source}: {error.strerror}; expected a TOML file or a bundled scenario"
         ) from None
-    near = nearest(path.stem, [other.stem for other in _FOLDER.glob("*.toml")])
+    near = closest_name(path.stem, [other.stem for other in SCENARIO_FOLDER.glob("*.toml")])
     hint = f"did you mean the bundled scenario {near!r}? " if near is not None else ""
-    beside = nearest(path.stem, [other.stem for other in path.parent.glob("*.toml")])
-    if beside is not None and (near is None or nearest(path.stem, [beside, near]) == beside):
+    beside = closest_name(path.stem, [other.stem for other in path.parent.glob("*.toml")])
+    if beside is not None and (near is None or closest_name(path.stem, [beside, near]) == beside):
         hint = f"did you mean {path.parent / beside}.toml? "
     what = "is a folder" if path.is_dir() else "no such file or bundled scenario"
     raise ScenarioError(

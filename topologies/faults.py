@@ -14,15 +14,15 @@ from typing import TYPE_CHECKING, Annotated, Literal
 from pydantic import AfterValidator, BeforeValidator, Field, field_validator, model_validator
 from pydantic_core import PydanticCustomError
 
-from vicinal.interface.errors import Invalid, Problem, did_you_mean, listed, shown
+from vicinal.interface.errors import Invalid, Problem, did_you_mean, format_for_error, format_name_list
 from vicinal.interface.section import Section
-from vicinal.topologies.values import AgentId, Edge, Seed
+from vicinal.topologies._sections.value_types import AgentId, Edge, Seed
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Iterator, Sequence
 
 
-def _range(value: object) -> tuple[float, float]:
+def _validate_range(value: object) -> tuple[float, float]:
     if (
         not isinstance(value, list | tuple)
         or len(value) != 2
@@ -33,15 +33,15 @@ def _range(value: object) -> tuple[float, float]:
     return (float(value[0]), float(value[1]))
 
 
-def _some(value: tuple[object, ...]) -> tuple[object, ...]:
+def _require_nonempty(value: tuple[object, ...]) -> tuple[object, ...]:
     if not value:
         raise PydanticCustomError("empty", "empty")
     return value
 
 
-Range = Annotated[tuple[float, float], BeforeValidator(_range)]
-Agents = Annotated[tuple[AgentId, ...], Field(strict=False), AfterValidator(_some)]
-Links = Annotated[tuple[Edge, ...], Field(strict=False), AfterValidator(_some)]
+Range = Annotated[tuple[float, float], BeforeValidator(_validate_range)]
+Agents = Annotated[tuple[AgentId, ...], Field(strict=False), AfterValidator(_require_nonempty)]
+Links = Annotated[tuple[Edge, ...], Field(strict=False), AfterValidator(_require_nonempty)]
 At = Annotated[float, Field(ge=0, description="a number of seconds >= 0, from the start of the run")]
 Lasting = Annotated[float, Field(gt=0, description="a number of seconds > 0")]
 Probability = Annotated[float, Field(ge=0, le=1, description="a probability in [0, 1]")]
@@ -55,7 +55,7 @@ _AGENTS = "a list of agent ids, at least one"
 _LINKS = "a list of pairs [i, j] of neighbours, at least one; each is the link from i to j"
 
 
-class Crash(Section):
+class CrashEvent(Section):
     """A crash: agents are killed, and restart from their saved state unless ``down`` is "forever"."""
 
     kind: Literal["crash"] = Field(description=_KINDS)
@@ -72,7 +72,7 @@ class Crash(Section):
         return math.inf if self.down == "forever" else self.down
 
 
-class Amnesia(Section):
+class StateLossEvent(Section):
     """A crash with state loss: agents are killed, and restart without their saved state."""
 
     kind: Literal["amnesia"] = Field(description=_KINDS)
@@ -81,7 +81,7 @@ class Amnesia(Section):
     down: Lasting = 1.0
 
 
-class Pause(Section):
+class PauseEvent(Section):
     """A pause: agents are suspended, and their incoming messages are queued."""
 
     kind: Literal["pause"] = Field(description=_KINDS)
@@ -90,7 +90,7 @@ class Pause(Section):
     lasts: Lasting
 
 
-class Cut(Section):
+class LinkCutEvent(Section):
     """A link failure: the listed links drop all messages in the given direction."""
 
     kind: Literal["cut"] = Field(description=_KINDS)
@@ -99,18 +99,18 @@ class Cut(Section):
     lasts: Lasting
 
 
-class Partition(Section):
+class PartitionEvent(Section):
     """A partition: no messages pass between groups. Unlisted agents form one more group."""
 
     kind: Literal["partition"] = Field(description=_KINDS)
     at: At
-    groups: Annotated[tuple[Agents, ...], Field(strict=False), AfterValidator(_some)] = Field(
+    groups: Annotated[tuple[Agents, ...], Field(strict=False), AfterValidator(_require_nonempty)] = Field(
         description="a list of lists of agent ids; the agents in none of them form one more group"
     )
     lasts: Lasting
 
 
-class BrokerKill(Section):
+class BrokerRestartEvent(Section):
     """A broker restart, which breaks all connections. With ``forget``, retained messages are lost."""
 
     kind: Literal["broker-kill"] = Field(description=_KINDS)
@@ -119,7 +119,7 @@ class BrokerKill(Section):
     forget: bool = Field(default=False, description="true or false")
 
 
-class Leave(Section):
+class LeaveEvent(Section):
     """A departure: agents announce that they are leaving permanently."""
 
     kind: Literal["leave"] = Field(description=_KINDS)
@@ -127,7 +127,7 @@ class Leave(Section):
     agents: Agents = Field(description=_AGENTS)
 
 
-class Join(Section):
+class JoinEvent(Section):
     """A late start: agents join the run at the given time."""
 
     kind: Literal["join"] = Field(description=_KINDS)
@@ -135,16 +135,25 @@ class Join(Section):
     agents: Agents = Field(description=_AGENTS)
 
 
-AnyEvent = Crash | Amnesia | Pause | Cut | Partition | BrokerKill | Leave | Join
+AnyEvent = (
+    CrashEvent
+    | StateLossEvent
+    | PauseEvent
+    | LinkCutEvent
+    | PartitionEvent
+    | BrokerRestartEvent
+    | LeaveEvent
+    | JoinEvent
+)
 EVENTS: dict[str, type[Section]] = {
-    "crash": Crash,
-    "amnesia": Amnesia,
-    "pause": Pause,
-    "cut": Cut,
-    "partition": Partition,
-    "broker-kill": BrokerKill,
-    "leave": Leave,
-    "join": Join,
+    "crash": CrashEvent,
+    "amnesia": StateLossEvent,
+    "pause": PauseEvent,
+    "cut": LinkCutEvent,
+    "partition": PartitionEvent,
+    "broker-kill": BrokerRestartEvent,
+    "leave": LeaveEvent,
+    "join": JoinEvent,
 }
 
 
@@ -158,7 +167,7 @@ class LinkFaults(Section):
     delay: Seconds = None
 
 
-class Storm(Section):
+class RandomFaultSchedule(Section):
     """A random fault schedule: a count for each kind of event, with seeded times, targets and durations."""
 
     between: Range = Field(description="[lo, hi], two finite numbers of seconds with 0 <= lo <= hi")
@@ -180,7 +189,7 @@ class Storm(Section):
         return value
 
 
-class Faults(Section):
+class FaultsSection(Section):
     """All faults of a run. The link fault rates apply from the start until ``until``."""
 
     seed: Seed = None
@@ -200,7 +209,9 @@ class Faults(Section):
     event: Annotated[tuple[Annotated[AnyEvent, Field(discriminator="kind")], ...], Field(strict=False)] = (
         Field(default=(), description="tables [[faults.event]] with `kind` and `at`")
     )
-    storm: Storm | None = Field(default=None, description="a table with `between` and counts by kind")
+    storm: RandomFaultSchedule | None = Field(
+        default=None, description="a table with `between` and counts by kind"
+    )
 
     @property
     def has_random_link_faults(self) -> bool:
@@ -208,7 +219,7 @@ class Faults(Section):
         return bool(self.loss or self.duplicate or self.reorder or self.delay or self.link)
 
     @model_validator(mode="after")
-    def _check_total_loss_ends(self) -> Faults:
+    def _check_total_loss_ends(self) -> FaultsSection:
         if self.loss == 1 and self.until is None:
             raise PydanticCustomError(
                 "crossed",
@@ -222,7 +233,7 @@ class Faults(Section):
         return self
 
 
-def check(faults: Faults, agents: Sequence[str], edges: Iterable[Edge]) -> None:
+def check_fault_targets(faults: FaultsSection, agents: Sequence[str], edges: Iterable[Edge]) -> None:
     """Refuse faults that name agents or links outside the graph.
 
     Args:
@@ -235,58 +246,68 @@ def check(faults: Faults, agents: Sequence[str], edges: Iterable[Edge]) -> None:
     """
     known = set(agents)
     linked = {pair for i, j in edges for pair in ((i, j), (j, i))}
-    problems = list(_problems(faults, known, linked))
+    problems = list(_find_target_problems(faults, known, linked))
     if problems:
         raise Invalid(*problems)
 
 
-def _problems(faults: Faults, known: set[str], linked: set[Edge]) -> Iterator[Problem]:
-    expected = f"one of {listed(sorted(known))}"
+def _find_target_problems(faults: FaultsSection, known: set[str], linked: set[Edge]) -> Iterator[Problem]:
+    expected = f"one of {format_name_list(sorted(known))}"
     for agent in faults.slow:
         if agent not in known:
             yield Problem(f"faults.slow.{agent}", "no such agent", expected + did_you_mean(agent, known))
     for k, override in enumerate(faults.link):
-        yield from _bad_links(f"faults.link[{k}].links", override.links, linked, known)
+        yield from _find_unknown_links(f"faults.link[{k}].links", override.links, linked, known)
     for k, event in enumerate(faults.event):
         key = f"faults.event[{k}]"
         match event:
-            case Crash() | Amnesia() | Pause() | Leave() | Join():
+            case CrashEvent() | StateLossEvent() | PauseEvent() | LeaveEvent() | JoinEvent():
                 for m, agent in enumerate(event.agents):
                     if agent not in known:
                         yield Problem(
-                            f"{key}.agents[{m}]", f"got {shown(agent)}", expected + did_you_mean(agent, known)
+                            f"{key}.agents[{m}]",
+                            f"got {format_for_error(agent)}",
+                            expected + did_you_mean(agent, known),
                         )
-            case Cut():
-                yield from _bad_links(f"{key}.links", event.links, linked, known)
-            case Partition():
+            case LinkCutEvent():
+                yield from _find_unknown_links(f"{key}.links", event.links, linked, known)
+            case PartitionEvent():
                 seen: set[str] = set()
                 for g, group in enumerate(event.groups):
                     for m, agent in enumerate(group):
                         where = f"{key}.groups[{g}][{m}]"
                         if agent not in known:
-                            yield Problem(where, f"got {shown(agent)}", expected + did_you_mean(agent, known))
+                            yield Problem(
+                                where, f"got {format_for_error(agent)}", expected + did_you_mean(agent, known)
+                            )
                         elif agent in seen:
                             yield Problem(
-                                where, f"got {shown(agent)} a second time", "each agent in one group"
+                                where,
+                                f"got {format_for_error(agent)} a second time",
+                                "each agent in one group",
                             )
                         seen.add(agent)
 
 
-def _bad_links(
+def _find_unknown_links(
     key: str, links: Sequence[Edge], linked: set[Edge], known: Collection[str]
 ) -> Iterator[Problem]:
     for k, link in enumerate(links):
         strangers = [agent for agent in link if agent not in known]
         for agent in strangers:
-            expected = f"one of {listed(sorted(known))}{did_you_mean(agent, known)}"
+            expected = f"one of {format_name_list(sorted(known))}{did_you_mean(agent, known)}"
             yield Problem(
-                f"{key}[{k}]", f"got {shown(list(link))}; there is no agent {shown(agent)}", expected
+                f"{key}[{k}]",
+                f"got {format_for_error(list(link))}; there is no agent {format_for_error(agent)}",
+                expected,
             )
         if not strangers and link not in linked:
-            yield Problem(f"{key}[{k}]", f"got {shown(list(link))}", "two neighbours [i, j]")
+            yield Problem(f"{key}[{k}]", f"got {format_for_error(list(link))}", "two neighbours [i, j]")
 
 
-def schedule(faults: Faults, agents: Sequence[str], edges: Iterable[Edge], seed: int = 0) -> list[AnyEvent]:
+def schedule(
+    faults: FaultsSection, agents: Sequence[str], edges: Iterable[Edge], seed: int = 0
+) -> list[AnyEvent]:
     """Return the scheduled and the random fault events of a run, sorted by time.
 
     The result is deterministic and independent of the order of agents and edges.
@@ -300,41 +321,51 @@ def schedule(faults: Faults, agents: Sequence[str], edges: Iterable[Edge], seed:
     if faults.storm is not None:
         rng = random.Random(f"storm {faults.seed if faults.seed is not None else seed}")
         links = sorted({pair for i, j in edges for pair in ((i, j), (j, i))})
-        events.extend(_drawn(faults.storm, rng, sorted(agents), links))
+        events.extend(_sample_random_events(faults.storm, rng, sorted(agents), links))
     return sorted(events, key=lambda event: event.at)
 
 
-def standstill(events: Iterable[AnyEvent]) -> float:
+def max_stall_seconds(events: Iterable[AnyEvent]) -> float:
     """Return an upper bound on the seconds for which these events can stall a run."""
-    lasting = (ends(event) - event.at for event in events)
-    waiting = (event.at for event in events if isinstance(event, Join))
+    lasting = (event_end_time(event) - event.at for event in events)
+    waiting = (event.at for event in events if isinstance(event, JoinEvent))
     return sum(seconds for seconds in lasting if seconds < math.inf) + max(waiting, default=0.0)
 
 
-def ends(event: AnyEvent) -> float:
+def event_end_time(event: AnyEvent) -> float:
     """Return the time at which an event ends, which is infinite for a permanent crash."""
-    lasts = event.downtime if isinstance(event, Crash) else getattr(event, "down", 0.0)
+    lasts = event.downtime if isinstance(event, CrashEvent) else getattr(event, "down", 0.0)
     return float(event.at + lasts + getattr(event, "lasts", 0.0))
 
 
-def _drawn(storm: Storm, rng: random.Random, agents: list[str], links: list[Edge]) -> Iterator[AnyEvent]:
-    def at() -> float:
+def _sample_random_events(
+    storm: RandomFaultSchedule, rng: random.Random, agents: list[str], links: list[Edge]
+) -> Iterator[AnyEvent]:
+    def sample_time() -> float:
         return round(rng.uniform(*storm.between), 3)
 
-    def lasting() -> float:
+    def sample_duration() -> float:
         return max(round(rng.uniform(*storm.lasts), 3), 0.001)
 
     for _ in range(storm.crash):
-        yield Crash(kind="crash", at=at(), agents=(rng.choice(agents),), down=lasting())
+        yield CrashEvent(kind="crash", at=sample_time(), agents=(rng.choice(agents),), down=sample_duration())
     for _ in range(storm.amnesia):
-        yield Amnesia(kind="amnesia", at=at(), agents=(rng.choice(agents),), down=lasting())
+        yield StateLossEvent(
+            kind="amnesia", at=sample_time(), agents=(rng.choice(agents),), down=sample_duration()
+        )
     for _ in range(storm.pause):
-        yield Pause(kind="pause", at=at(), agents=(rng.choice(agents),), lasts=lasting())
+        yield PauseEvent(
+            kind="pause", at=sample_time(), agents=(rng.choice(agents),), lasts=sample_duration()
+        )
     for _ in range(storm.cut):
         several = rng.sample(links, min(len(links), rng.randint(1, 3)))
-        yield Cut(kind="cut", at=at(), links=tuple(several), lasts=lasting())
+        yield LinkCutEvent(kind="cut", at=sample_time(), links=tuple(several), lasts=sample_duration())
     for _ in range(storm.partition):
         group = rng.sample(agents, rng.randint(1, max(1, len(agents) // 2)))
-        yield Partition(kind="partition", at=at(), groups=(tuple(sorted(group)),), lasts=lasting())
+        yield PartitionEvent(
+            kind="partition", at=sample_time(), groups=(tuple(sorted(group)),), lasts=sample_duration()
+        )
     for _ in range(storm.broker_kill):
-        yield BrokerKill(kind="broker-kill", at=at(), down=lasting(), forget=rng.random() < 0.5)
+        yield BrokerRestartEvent(
+            kind="broker-kill", at=sample_time(), down=sample_duration(), forget=rng.random() < 0.5
+        )

@@ -2,7 +2,7 @@
 
 A field's description completes the phrase "expected ..." in error messages, and a test requires every field
 to have one. This module validates single values. Checks that need the graph or sampled values are in
-``vicinal.topologies.graphs`` and ``vicinal.topologies.valuations``.
+``vicinal.topologies._graph_building`` and ``vicinal.topologies._utility_sampling``.
 """
 
 from __future__ import annotations
@@ -24,17 +24,17 @@ from pydantic_core import PydanticCustomError
 from vicinal.interface import plugins
 from vicinal.interface.mechanism import PRIVATE_INPUTS
 from vicinal.interface.section import Section
-from vicinal.topologies.families import AnyUtilities, QuadraticFamily
-from vicinal.topologies.faults import Faults  # noqa: TC001 - pydantic reads the annotation
-from vicinal.topologies.files.section import FromFile
-from vicinal.topologies.generators import AnyGenerator
-from vicinal.topologies.values import ID_RULE, AgentId, Edge, crossed
+from vicinal.topologies._files.section import GraphFileSection
+from vicinal.topologies._graphs.generators import AnyGenerator
+from vicinal.topologies._sections.utility_families import AnyUtilities, QuadraticFamily
+from vicinal.topologies._sections.value_types import ID_RULE, AgentId, Edge, conflicting_key_error
+from vicinal.topologies.faults import FaultsSection  # noqa: TC001 - pydantic reads the annotation
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
 
-class Explicit(Section):
+class ExplicitTopology(Section):
     """An explicit list of agents and edges. A directed edge [i, j] means that i receives messages from j."""
 
     nodes: Annotated[tuple[AgentId, ...], Field(strict=False)] = Field(
@@ -49,7 +49,7 @@ class Explicit(Section):
     )
 
 
-class GraphFile(FromFile):
+class FileTopology(GraphFileSection):
     """A graph file whose nodes are the agents."""
 
     file: str = Field(min_length=1, description="the path of a graph file")
@@ -57,13 +57,13 @@ class GraphFile(FromFile):
     component: Literal["all", "largest"] = Field(default="all", description='"all" or "largest"')
 
 
-class FromLinks(Section):
+class SharedLinkTopology(Section):
     """A communication graph that connects the agents who use the same network link in the environment."""
 
     links: Literal["hub", "ring", "complete"] = Field(description='"hub", "ring" or "complete"')
 
 
-def _which(value: object) -> str | None:
+def _topology_tag(value: object) -> str | None:
     if isinstance(value, dict):
         for key, tag in (
             ("generator", "generated"),
@@ -79,14 +79,14 @@ def _which(value: object) -> str | None:
 
 Topology = Annotated[
     Annotated[AnyGenerator, Field(discriminator="generator"), Tag("generated")]
-    | Annotated[Explicit, Tag("explicit")]
-    | Annotated[GraphFile, Tag("file")]
-    | Annotated[FromLinks, Tag("links")],
-    Discriminator(_which, custom_error_type="topology", custom_error_message="no kind of topology"),
+    | Annotated[ExplicitTopology, Tag("explicit")]
+    | Annotated[FileTopology, Tag("file")]
+    | Annotated[SharedLinkTopology, Tag("links")],
+    Discriminator(_topology_tag, custom_error_type="topology", custom_error_message="no kind of topology"),
 ]
 
 
-def section_of(name: str, key: str, value: object) -> type[Section]:
+def plugin_section_model(name: str, key: str, value: object) -> type[Section]:
     """Return the pydantic model for a scenario's ``[environment]`` or ``[mechanism]`` section. The model
     comes from the plugin that the section names.
 
@@ -98,8 +98,8 @@ def section_of(name: str, key: str, value: object) -> type[Section]:
         PydanticCustomError: if the plugin is unknown.
         vicinal.interface.plugins.BadFamily: if the plugin cannot be used.
     """
-    named = value.get(key, plugins.USUAL) if isinstance(value, dict) else None
-    find: Callable[[str], Any] = plugins.environment if name == "environment" else plugins.family
+    named = value.get(key, plugins.DEFAULT_PLUGIN_NAME) if isinstance(value, dict) else None
+    find: Callable[[str], Any] = plugins.environment if name == "environment" else plugins.load_mechanism
     try:
         if isinstance(named, str):
             return find(named).section  # type: ignore[no-any-return]
@@ -107,13 +107,13 @@ def section_of(name: str, key: str, value: object) -> type[Section]:
         pass
     if not isinstance(value, dict):
         raise PydanticCustomError("no_table", "not a table")
-    known = plugins.kinds() if name == "environment" else plugins.names()
+    known = plugins.environment_kinds() if name == "environment" else plugins.mechanism_names()
     raise PydanticCustomError(
         "unknown_name", "no such name", {"key": key, "tag": named, "known": list(known)}
     )
 
 
-def with_mechanism(data: Mapping[str, Any]) -> Mapping[str, Any]:
+def fill_default_plugins(data: Mapping[str, Any]) -> Mapping[str, Any]:
     """Return the scenario data with the default mechanism or environment filled in.
 
     A missing ``mechanism.name`` becomes the environment's default mechanism. If the named mechanism takes
@@ -122,9 +122,13 @@ def with_mechanism(data: Mapping[str, Any]) -> Mapping[str, Any]:
     environment, mechanism = data.get("environment"), data.get("mechanism", {})
     if isinstance(environment, dict) and "kind" not in environment and _uses_private_inputs(mechanism):
         return {**data, "environment": {"kind": PRIVATE_INPUTS, **environment}}
-    kind = environment.get("kind", plugins.USUAL) if isinstance(environment, dict) else None
+    kind = environment.get("kind", plugins.DEFAULT_PLUGIN_NAME) if isinstance(environment, dict) else None
     kind = getattr(environment, "kind", kind)
-    name = plugins.environment(kind).mechanism if kind in plugins.kinds() else plugins.USUAL
+    name = (
+        plugins.environment(kind).mechanism
+        if kind in plugins.environment_kinds()
+        else plugins.DEFAULT_PLUGIN_NAME
+    )
     if name is None and not mechanism:
         # The scenario names no mechanism, and its environment has no default. Set an empty name, so that
         # validation fails and lists the available mechanisms.
@@ -143,16 +147,16 @@ def _uses_private_inputs(mechanism: object) -> bool:
     if not isinstance(mechanism, dict) or not isinstance(mechanism.get("name"), str):
         return False
     try:
-        return plugins.family(mechanism["name"]).environments == (PRIVATE_INPUTS,)
+        return plugins.load_mechanism(mechanism["name"]).environments == (PRIVATE_INPUTS,)
     except KeyError:  # validating the section reports the unknown name
         return False
 
 
-def _picked(name: str, key: str) -> PlainValidator:
+def _plugin_section_validator(name: str, key: str) -> PlainValidator:
     def validate(value: object) -> Section:
         if isinstance(value, Section):
             return value
-        return section_of(name, key, value).model_validate(value)
+        return plugin_section_model(name, key, value).model_validate(value)
 
     return PlainValidator(validate)
 
@@ -163,11 +167,11 @@ if TYPE_CHECKING:
     AnyEnvironment = Any
     AnyMechanism = Any
 else:
-    AnyEnvironment = SerializeAsAny[Annotated[Section, _picked("environment", "kind")]]
-    AnyMechanism = SerializeAsAny[Annotated[Section, _picked("mechanism", "name")]]
+    AnyEnvironment = SerializeAsAny[Annotated[Section, _plugin_section_validator("environment", "kind")]]
+    AnyMechanism = SerializeAsAny[Annotated[Section, _plugin_section_validator("mechanism", "name")]]
 
 
-class Learning(Section):
+class LearningSection(Section):
     """The dynamics by which agents form beliefs from past messages (docs/learning.md)."""
 
     dynamics: str = Field(
@@ -180,20 +184,24 @@ class Learning(Section):
     )
 
     @model_validator(mode="after")
-    def _check_window(self) -> Learning:
+    def _check_window(self) -> LearningSection:
         if self.dynamics == "k-period" and self.k is None:
-            raise crossed("k", None, 'a whole number >= 1 of rounds, because learning.dynamics = "k-period"')
+            raise conflicting_key_error(
+                "k", None, 'a whole number >= 1 of rounds, because learning.dynamics = "k-period"'
+            )
         if self.dynamics != "k-period" and self.k is not None:
-            raise crossed("k", self.k, f'no such key, because learning.dynamics = "{self.dynamics}"')
+            raise conflicting_key_error(
+                "k", self.k, f'no such key, because learning.dynamics = "{self.dynamics}"'
+            )
         return self
 
 
 # The default number of seconds between two updates (ticks) of an agent in asynchronous mode. At this rate, 31
 # agent processes use 25 % of the CPU time of a two-core machine.
-TICK = 0.02
+DEFAULT_TICK_SECONDS = 0.02
 
 
-class Synchrony(Section):
+class SynchronySection(Section):
     """The synchrony mode: common rounds, or independent ticks (asynchronous mode)."""
 
     mode: Literal["rounds", "free"] = Field(default="rounds", description='"rounds" or "free"')
@@ -202,9 +210,9 @@ class Synchrony(Section):
     )
 
     @model_validator(mode="after")
-    def _check_keys_match_mode(self) -> Synchrony:
+    def _check_keys_match_mode(self) -> SynchronySection:
         if self.mode == "rounds" and self.tick is not None:
-            raise crossed("tick", self.tick, 'no such key, because synchrony.mode = "rounds"')
+            raise conflicting_key_error("tick", self.tick, 'no such key, because synchrony.mode = "rounds"')
         return self
 
     @property
@@ -214,10 +222,10 @@ class Synchrony(Section):
         """
         if self.mode == "rounds":
             return None
-        return TICK if self.tick is None else self.tick
+        return DEFAULT_TICK_SECONDS if self.tick is None else self.tick
 
 
-class Stopping(Section):
+class StoppingSection(Section):
     """The stopping rule. ``tolerance`` is the guaranteed accuracy of the allocation, relative to
     ``scale``.
     """
@@ -232,7 +240,7 @@ class Stopping(Section):
     max_rounds: int | None = Field(default=None, ge=1, description="a whole number >= 1; without it no limit")
 
 
-class Broker(Section):
+class BrokerSection(Section):
     """The MQTT broker and the agents' connections to it."""
 
     server: Literal["nats", "mosquitto"] = Field(default="nats", description='"nats" or "mosquitto"')
@@ -269,7 +277,7 @@ class Broker(Section):
         return value
 
 
-class Recovery(Section):
+class RecoverySection(Section):
     """The handling of crashes: restarts, durable state, and whether to continue without an agent."""
 
     restart: bool = Field(
@@ -283,13 +291,13 @@ class Recovery(Section):
     capacity: Literal["whole", "members"] | None = Field(default=None, description='"whole" or "members"')
 
     @model_validator(mode="after")
-    def _check_keys_consistent(self) -> Recovery:
+    def _check_keys_consistent(self) -> RecoverySection:
         if self.on_down == "wait" and "grace" in self.model_fields_set:
-            raise crossed("grace", self.grace, 'no such key, because recovery.on_down = "wait"')
+            raise conflicting_key_error("grace", self.grace, 'no such key, because recovery.on_down = "wait"')
         return self
 
 
-class Record(Section):
+class RecordSection(Section):
     """The settings for recording and plotting a run."""
 
     every: int = Field(
@@ -323,15 +331,17 @@ class Scenario(Section):
     )
     utilities: AnyUtilities = Field(default_factory=QuadraticFamily, description="a table")
     mechanism: AnyMechanism = Field(description="a table")
-    learning: Learning = Field(default_factory=Learning, description="a table")
-    synchrony: Synchrony = Field(default_factory=Synchrony, description="a table")
-    stopping: Stopping = Field(default_factory=Stopping, description="a table")
-    broker: Broker = Field(default_factory=Broker, description="a table")
-    recovery: Recovery = Field(default_factory=Recovery, description="a table")
-    faults: Faults | None = Field(default=None, description="a table; without it no faults are injected")
-    record: Record = Field(default_factory=Record, description="a table")
+    learning: LearningSection = Field(default_factory=LearningSection, description="a table")
+    synchrony: SynchronySection = Field(default_factory=SynchronySection, description="a table")
+    stopping: StoppingSection = Field(default_factory=StoppingSection, description="a table")
+    broker: BrokerSection = Field(default_factory=BrokerSection, description="a table")
+    recovery: RecoverySection = Field(default_factory=RecoverySection, description="a table")
+    faults: FaultsSection | None = Field(
+        default=None, description="a table; without it no faults are injected"
+    )
+    record: RecordSection = Field(default_factory=RecordSection, description="a table")
 
     @model_validator(mode="before")
     @classmethod
     def _fill_default_plugins(cls, data: object) -> object:
-        return with_mechanism(data) if isinstance(data, dict) else data
+        return fill_default_plugins(data) if isinstance(data, dict) else data

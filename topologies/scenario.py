@@ -16,20 +16,22 @@ from pydantic import ValidationError
 
 from vicinal.interface import plugins
 from vicinal.interface._members_share import MEMBERS_SHARE
-from vicinal.interface.errors import Invalid, ScenarioError, did_you_mean, invalid, shown
+from vicinal.interface.errors import Invalid, ScenarioError, did_you_mean, format_for_error, invalid
 from vicinal.interface.game import Game
 from vicinal.interface.plugins import BadFamily
 from vicinal.interface.registry import select_protocol
-from vicinal.topologies import _sizes, custom, faults, membership
-from vicinal.topologies._bundle import Bundle, collect
-from vicinal.topologies._scenario_inputs import describe_default_draw, insert_table
+from vicinal.topologies import _membership_checks as membership
+from vicinal.topologies import _sizes, faults
+from vicinal.topologies._files.text_decoding import TextDecodingError, decode_text
+from vicinal.topologies._graph_building import build_graph
+from vicinal.topologies._scenario_inputs import inline_utilities_file, warn_of_default_sampling
+from vicinal.topologies._sections.overrides import Overrides, apply_overrides, to_builtin_types
+from vicinal.topologies._sections.utility_families import CustomFamily, MixedFamily, QuadraticFamily
+from vicinal.topologies._user_code import loading
+from vicinal.topologies._user_code.bundle import UserCodeBundle, collect_user_files
+from vicinal.topologies._validation_errors import translate_validation_errors
 from vicinal.topologies.catalog import find
-from vicinal.topologies.families import CustomFamily, MixedFamily, QuadraticFamily
-from vicinal.topologies.graphs import build_graph
-from vicinal.topologies.model import FromLinks, Learning, Record, Scenario
-from vicinal.topologies.overrides import Overrides, apply, plain
-from vicinal.topologies.reporting import problems_of
-from vicinal.topologies.text import NotText, decode
+from vicinal.topologies.model import LearningSection, RecordSection, Scenario, SharedLinkTopology
 
 if TYPE_CHECKING:
     from collections.abc import Hashable, Iterator, Mapping
@@ -39,14 +41,14 @@ if TYPE_CHECKING:
 
     from vicinal.interface.environment import Environment
     from vicinal.interface.mechanism import Mechanism
-    from vicinal.node.protocol.part import AgentConfig
+    from vicinal.node.protocol.agent_config import AgentConfig
 
 # These keys distinguish the scenario that a run saves (resolved.json) from a hand-written JSON scenario. The
 # saved file always has all of them, although they are optional.
 _RESOLVED_KEYS = frozenset(
     {"title", "seed", "learning", "synchrony", "stopping", "broker", "recovery", "record"}
 )
-_MOST_BYTES = 2**30
+_MAX_FILE_BYTES = 2**30
 _OUT_OF_MEMORY = "out of memory while loading; expected a smaller scenario (see docs/limits.md)"
 
 
@@ -101,9 +103,9 @@ class LoadedScenario:
         return tuple(self._bundle.modules.values())
 
     @cached_property
-    def _bundle(self) -> Bundle:
+    def _bundle(self) -> UserCodeBundle:
         """The user's modules and data files."""
-        return collect(self._user_code_paths(), self.path.parent, self.spec.include or ())
+        return collect_user_files(self._user_code_paths(), self.path.parent, self.spec.include or ())
 
     @property
     def _placeholder_mechanism(self) -> Mechanism | None:
@@ -118,7 +120,7 @@ class LoadedScenario:
         own = [spec.utilities.class_] if isinstance(spec.utilities, CustomFamily) else []
         if isinstance(spec.utilities, MixedFamily):
             own = [str(table.get("class", "")) for table in spec.utilities.agents.values()]
-        named = [*own, spec.learning.dynamics, *_named(spec)]
+        named = [*own, spec.learning.dynamics, *_plugin_names(spec)]
         named += [name for part in (self.environment, self.family) for name in part.classes(spec).values()]
         if ":" in spec.mechanism.name:
             named += self.family.plugin_hooks.protocols.values()
@@ -132,7 +134,7 @@ class LoadedScenario:
     @property
     def family(self) -> Mechanism:
         """The scenario's mechanism."""
-        return plugins.family(self.spec.mechanism.name)
+        return plugins.load_mechanism(self.spec.mechanism.name)
 
     @property
     def rules(self) -> dict[str, Any]:
@@ -256,7 +258,7 @@ class LoadedScenario:
             # Set record.thin explicitly. It defaults to false if a scenario sets record.every, and the
             # resolved scenario always does, so reloading would otherwise turn it off.
             plain["record"]["thin"] = True
-        if spec.record.agents == Record().agents:
+        if spec.record.agents == RecordSection().agents:
             # Omit record.agents when it has its default value, so that the scenario hash of older runs does
             # not change.
             del plain["record"]["agents"]
@@ -278,7 +280,7 @@ class LoadedScenario:
         return plain
 
 
-def _named(spec: Scenario) -> tuple[str, str]:
+def _plugin_names(spec: Scenario) -> tuple[str, str]:
     """Return the environment's kind and the mechanism's name."""
     return spec.environment.kind, spec.mechanism.name
 
@@ -295,12 +297,12 @@ def load_scenario(source: str | Path, overrides: Overrides = (), seed: int | Non
         ScenarioError: with one line per error, giving the file, key path, value and expected value.
     """
     path = find(source)
-    text, data = read(path)
-    origin = apply(data, overrides)
-    return resolve(path, text, data, origin, seed)
+    text, data = read_scenario_file(path)
+    origin = apply_overrides(data, overrides)
+    return resolve_scenario(path, text, data, origin, seed)
 
 
-def resolve(
+def resolve_scenario(
     path: Path,
     text: str,
     data: dict[str, object],
@@ -320,35 +322,35 @@ def resolve(
     """
     origin = dict(origin)
     if seed is not None:
-        data["seed"] = plain(seed)
+        data["seed"] = to_builtin_types(seed)
         origin["seed"] = "--seed"
-    data.setdefault("name", _default_name(path))
-    with reporting(path, data, origin):
-        find_own(data, path.parent)
-        table = insert_table(data, path.parent)
+    data.setdefault("name", default_name(path))
+    with as_scenario_errors(path, data, origin):
+        import_user_plugins(data, path.parent)
+        table = inline_utilities_file(data, path.parent)
         origin.update(table.places)
-        spec, graph, directed = _resolve_public(data, path.parent)
+        spec, graph, directed = resolve_public(data, path.parent)
         environment = plugins.environment(spec.environment.kind)
-        _sizes.check_size(spec, graph)
+        _sizes.check_size_before_building(spec, graph)
         utilities = environment.build(spec, graph, path.parent)
-        _sizes.check_inputs(spec, graph, utilities)
+        _sizes.check_built_size(spec, graph, utilities)
         notes = graph.graph.get("notes", ())
-        added = (*table.notes, *describe_default_draw(path, spec, environment, graph, utilities))
+        added = (*table.notes, *warn_of_default_sampling(path, spec, environment, graph, utilities))
         if added:
             graph.graph["notes"] = (*notes, *(f"{path.name}: {note}" for note in added))
         loaded = LoadedScenario(spec, path, text, graph, directed, utilities)
-        if notices := custom._register(loaded._user_code_paths(), loaded._bundle):
+        if notices := loading.record_user_files(loaded._user_code_paths(), loaded._bundle):
             graph.graph["notes"] = [*loaded.notes, *(f"{path}: {notice}" for notice in notices)]
         if spec.recovery.capacity == "members" and (reason := loaded._why_indivisible()):
             raise invalid("recovery.capacity", 'got "members"', f"no such key, because {reason}")
     return loaded
 
 
-def _default_name(path: Path) -> str:
+def default_name(path: Path) -> str:
     return re.sub(r"[^A-Za-z0-9_-]+", "-", path.stem)[:64]
 
 
-def _resolve_public(data: Mapping[str, object], folder: Path) -> tuple[Scenario, nx.DiGraph, bool]:
+def resolve_public(data: Mapping[str, object], folder: Path) -> tuple[Scenario, nx.DiGraph, bool]:
     """Return a scenario's validated sections, its graph, and whether the graph is directed."""
     spec = Scenario.model_validate(data)
     if spec.defaults == 1 and (legacy := getattr(spec.mechanism, "legacy_defaults", None)):
@@ -357,39 +359,39 @@ def _resolve_public(data: Mapping[str, object], folder: Path) -> tuple[Scenario,
         spec = Scenario.model_validate({**data, "mechanism": legacy | data.get("mechanism", {})})
     environment, family = (
         plugins.environment(spec.environment.kind),
-        plugins.family(spec.mechanism.name),
+        plugins.load_mechanism(spec.mechanism.name),
     )
-    _check(spec, environment, family)
+    _check_sections_consistent(spec, environment, family)
     for key, name in {**environment.classes(spec), **family.classes(spec)}.items():
-        custom.find_in(folder, key, name)
-    _sizes.check_size(spec)
+        loading.import_user_class(folder, key, name)
+    _sizes.check_size_before_building(spec)
     built = environment.graph(spec, folder)
     if built is not None:
         graph, directed = built
-    elif isinstance(spec.topology, FromLinks):
-        expected = f"no such key, because environment.kind = {shown(spec.environment.kind)}"
-        raise invalid("topology.links", f"got {shown(spec.topology.links)}", expected)
+    elif isinstance(spec.topology, SharedLinkTopology):
+        expected = f"no such key, because environment.kind = {format_for_error(spec.environment.kind)}"
+        raise invalid("topology.links", f"got {format_for_error(spec.topology.links)}", expected)
     else:
         graph, directed = build_graph(spec.topology, spec.seed, folder)
     if spec.faults is not None:
-        faults.check(spec.faults, tuple(graph), graph.edges)
-    membership.check(spec, tuple(graph), directed, family.leaving)
+        faults.check_fault_targets(spec.faults, tuple(graph), graph.edges)
+    membership.check_membership_changes(spec, tuple(graph), directed, family.leaving)
     if ":" in spec.learning.dynamics:
-        custom.check_dynamics(spec.learning.dynamics, folder)
+        loading.check_learning_dynamics(spec.learning.dynamics, folder)
     family.check_graph(spec, graph, directed)
     return spec, graph, directed
 
 
 @contextlib.contextmanager
-def reporting(path: Path, data: Mapping[str, object], origin: Mapping[str, str]) -> Iterator[None]:
+def as_scenario_errors(path: Path, data: Mapping[str, object], origin: Mapping[str, str]) -> Iterator[None]:
     """Convert validation errors raised in the ``with`` block into a ``ScenarioError`` that names the scenario
     file.
     """
     try:
         yield
     except ValidationError as error:
-        raise ScenarioError.of(str(path), problems_of(error, data), origin) from None
-    except (BadFamily, _sizes.TooLarge) as error:
+        raise ScenarioError.of(str(path), translate_validation_errors(error, data), origin) from None
+    except (BadFamily, _sizes.ScenarioTooLarge) as error:
         raise ScenarioError(f"{path}: {error}") from None
     except MemoryError:
         raise ScenarioError(f"{path}: {_OUT_OF_MEMORY}") from None
@@ -397,26 +399,26 @@ def reporting(path: Path, data: Mapping[str, object], origin: Mapping[str, str])
         raise ScenarioError.of(str(path), error.problems, origin) from None
 
 
-def read(path: Path) -> tuple[str, dict[str, Any]]:
+def read_scenario_file(path: Path) -> tuple[str, dict[str, Any]]:
     """Return a scenario file's text and its parsed sections.
 
     Raises:
         ScenarioError: if it is neither TOML nor JSON.
     """
     try:
-        if (size := path.stat().st_size) > _MOST_BYTES:
+        if (size := path.stat().st_size) > _MAX_FILE_BYTES:
             raise ScenarioError(f"{path}: has {size / 2**30:.1f} GiB; expected a scenario of 1 GiB at most")
-        text = decode(path.read_bytes())
+        text = decode_text(path.read_bytes())
     except MemoryError:
         raise ScenarioError(f"{path}: {_OUT_OF_MEMORY}") from None
-    except NotText as error:
+    except TextDecodingError as error:
         raise ScenarioError(f"{path}: {error}; expected a TOML file, saved as UTF-8") from None
     except OSError as error:
         raise ScenarioError(f"{path}: cannot be read ({error.strerror}); expected a TOML file") from None
     try:
         data = json.loads(text) if path.suffix.lower() == ".json" else tomllib.loads(text)
     except tomllib.TOMLDecodeError as error:
-        raise ScenarioError(f"{path}: not TOML: {error}{_line(text, str(error))}") from None
+        raise ScenarioError(f"{path}: not TOML: {error}{_quote_error_line(text, str(error))}") from None
     except ValueError as error:
         raise ScenarioError(f"{path}: not JSON: {error}") from None
     except MemoryError:
@@ -430,7 +432,7 @@ def read(path: Path) -> tuple[str, dict[str, Any]]:
     return text, data
 
 
-def _line(text: str, message: str) -> str:
+def _quote_error_line(text: str, message: str) -> str:
     """Return the line that a parser's error message refers to, formatted as a suffix for that message."""
     match = re.search(r"at line (\d+)", message)
     if match is None:
@@ -438,7 +440,7 @@ def _line(text: str, message: str) -> str:
     return f": {text.splitlines()[int(match[1]) - 1].strip()[:80]!r}"
 
 
-def find_own(data: Mapping[str, object], folder: Path) -> None:
+def import_user_plugins(data: Mapping[str, object], folder: Path) -> None:
     """Make custom environments and mechanisms importable from the scenario's folder.
 
     Raises:
@@ -447,28 +449,31 @@ def find_own(data: Mapping[str, object], folder: Path) -> None:
     for section, key in (("environment", "kind"), ("mechanism", "name")):
         named = data.get(section)
         if isinstance(named, dict) and ":" in str(named.get(key)):
-            custom.find_in(folder, f"{section}.{key}", str(named[key]))
+            loading.import_user_class(folder, f"{section}.{key}", str(named[key]))
 
 
-def _check(spec: Scenario, environment: Environment, family: Mechanism) -> None:
+def _check_sections_consistent(spec: Scenario, environment: Environment, family: Mechanism) -> None:
     """Raise ``Invalid`` if the scenario's sections are inconsistent with each other."""
-    kind, name = _named(spec)
+    kind, name = _plugin_names(spec)
     if kind not in family.environments:
-        able = [n for n in plugins.names() if kind in plugins.family(n).environments]
+        able = [n for n in plugins.mechanism_names() if kind in plugins.load_mechanism(n).environments]
         expected = (
-            f"{' or '.join(map(shown, able)) or 'another one'}, because environment.kind = {shown(kind)}"
+            f"{' or '.join(map(format_for_error, able)) or 'another one'}, "
+            f"because environment.kind = {format_for_error(kind)}"
         )
-        raise invalid("mechanism.name", f"got {shown(name)}", expected + did_you_mean(name, able))
+        raise invalid("mechanism.name", f"got {format_for_error(name)}", expected + did_you_mean(name, able))
     family.check(spec)
     if not environment.takes_utilities and spec.utilities != QuadraticFamily():
-        expected = f"no such section, because environment.kind = {shown(kind)}"
+        expected = f"no such section, because environment.kind = {format_for_error(kind)}"
         raise invalid("utilities", "given", expected)
-    if not family.takes_learning and spec.learning != Learning():
+    if not family.takes_learning and spec.learning != LearningSection():
         got, expected = (
-            f"got {shown(spec.learning.dynamics)}",
-            f"no such section, because mechanism.name = {shown(name)}",
+            f"got {format_for_error(spec.learning.dynamics)}",
+            f"no such section, because mechanism.name = {format_for_error(name)}",
         )
         raise invalid("learning.dynamics", got, expected)
     if spec.synchrony.mode not in (modes := family.plugin_hooks.protocols):
-        expected = f"{' or '.join(map(shown, modes))}, because mechanism.name = {shown(name)}"
-        raise invalid("synchrony.mode", f"got {shown(spec.synchrony.mode)}", expected)
+        expected = (
+            f"{' or '.join(map(format_for_error, modes))}, because mechanism.name = {format_for_error(name)}"
+        )
+        raise invalid("synchrony.mode", f"got {format_for_error(spec.synchrony.mode)}", expected)

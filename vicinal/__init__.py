@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 from vicinal._compat.finder import install as _install_former_names
 
 if TYPE_CHECKING:
-    from vicinal.mechanisms.convex._models import program as program
+    from vicinal.mechanisms.convex._scenario.cvxpy_models import program as program
     from vicinal.runner import Decision as Decision
     from vicinal.runner import Result as Result
     from vicinal.runner import RunFailed as RunFailed
@@ -63,7 +63,7 @@ def __getattr__(name: str) -> Any:
     if name not in __all__:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
     if name == "program":
-        from vicinal.mechanisms.convex._models import program
+        from vicinal.mechanisms.convex._scenario.cvxpy_models import program
 
         return program
     from vicinal import runner

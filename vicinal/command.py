@@ -18,7 +18,7 @@ def main() -> int:
     # Stop pydantic from searching every installed package for plugins.
     os.environ.setdefault("PYDANTIC_DISABLE_PLUGINS", "__all__")
     try:
-        from vicinal.runner.commands.cli import main as command
+        from vicinal._cli.entry_point import main as command
 
         return command()
     except KeyboardInterrupt:

@@ -90,7 +90,7 @@ services:
       - python
       - -P
       - -m
-      - vicinal.runner.commands.compose._entrypoints
+      - vicinal.runner._deploy.compose.entrypoints
       - setup
     user: 0:0
     cap_add:
@@ -262,7 +262,7 @@ services:
       - python
       - -P
       - -m
-      - vicinal.runner.commands.compose._entrypoints
+      - vicinal.runner._deploy.compose.entrypoints
       - record
   agent-a00:
     <<: *agent

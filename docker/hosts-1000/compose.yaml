@@ -87,7 +87,7 @@ services:
       - python
       - -P
       - -m
-      - vicinal.runner.commands.compose._entrypoints
+      - vicinal.runner._deploy.compose.entrypoints
       - setup
     user: 0:0
     cap_add:
@@ -198,7 +198,7 @@ services:
       - python
       - -P
       - -m
-      - vicinal.runner.commands.compose._entrypoints
+      - vicinal.runner._deploy.compose.entrypoints
       - record
   host-0:
     <<: *agent

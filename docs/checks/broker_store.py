@@ -18,7 +18,8 @@ from typing import TYPE_CHECKING
 
 sys.path.insert(0, str(Path(__file__).parents[2]))
 
-from vicinal.broker import access, mqtt, place, topics
+from vicinal.broker import _temp_directory as place
+from vicinal.broker import access, mqtt, topics
 from vicinal.broker.embedded import EmbeddedBroker
 
 if TYPE_CHECKING:
@@ -42,7 +43,7 @@ async def measure(folder: Path, out: Callable[[str], object]) -> None:
     """Publish agents' retained status messages to a broker that stores its files in ``folder``. Report the
     disk space that they take.
     """
-    place.MEMORY = folder
+    place.RAM_DIRECTORY = folder
     names = [topics.status("store", f"a{k:04}") for k in range(AGENTS)]
     grant = access.Grant("speaker", access.new_password(), tuple(names), tuple(names[-1:]))
     async with EmbeddedBroker([grant]) as broker:

@@ -13,21 +13,36 @@ import sys
 
 import numpy as np
 
-from vicinal.mechanisms.network.contracts.contract import gather
-from vicinal.mechanisms.network.contracts.links import LinkConstraint
-from vicinal.mechanisms.network.contracts.multicast import MulticastContract, ring
-from vicinal.mechanisms.network.contracts.unicast import UnicastContract, limit
-from vicinal.mechanisms.network.contracts.valuations import AlphaFair, Exponential, Log, SquareRoot
-from vicinal.mechanisms.network.judging import checks
-from vicinal.mechanisms.network.judging.in_one_place import play
-from vicinal.mechanisms.network.judging.optimum import program, solve
-from vicinal.mechanisms.network.prices import best_response
-from vicinal.mechanisms.network.prices.row_price import Dynamics
-from vicinal.mechanisms.network.prices.takers import taker
+from vicinal.mechanisms.network._evaluation import outcome_measures
+from vicinal.mechanisms.network._evaluation.central_run import run_centrally
+from vicinal.mechanisms.network._evaluation.optimum import build_welfare_program, solve_welfare_program
+from vicinal.mechanisms.network._protocol.contracts.contract import group_quotes_by_link
+from vicinal.mechanisms.network._protocol.contracts.links import LinkConstraint
+from vicinal.mechanisms.network._protocol.contracts.multicast import MulticastContract, ring_neighbours
+from vicinal.mechanisms.network._protocol.contracts.unicast import UnicastContract, max_scaling_factor
+from vicinal.mechanisms.network._protocol.contracts.valuations import (
+    AlphaFairValuation,
+    ExponentialValuation,
+    LogValuation,
+    SquareRootValuation,
+)
+from vicinal.mechanisms.network._protocol.prices import best_response
+from vicinal.mechanisms.network._protocol.prices.constraint_price import PriceDynamics
+from vicinal.mechanisms.network._protocol.prices.taker_factory import create_taker
 
 NAMES = ("a1", "a2", "a3", "a4", "a5")
 VALUES = dict(
-    zip(NAMES, (Log(3.0), Exponential(4.0), SquareRoot(6.0), Log(4.0), AlphaFair(3.0, 2.0)), strict=True)
+    zip(
+        NAMES,
+        (
+            LogValuation(3.0),
+            ExponentialValuation(4.0),
+            SquareRootValuation(6.0),
+            LogValuation(4.0),
+            AlphaFairValuation(3.0, 2.0),
+        ),
+        strict=True,
+    )
 )
 
 
@@ -66,20 +81,23 @@ def e1() -> tuple[float, float]:
     gains = []
     for printed in (True, False):
         contracts = tree(printed)
-        takers = {i: taker(c, Dynamics("fast")) for i, c in contracts.items()}
-        tables = next(itertools.islice(play(takers), 150, None)).tables
-        every, best = best_response.limits(contracts, tables), 0.0
+        takers = {i: create_taker(c, PriceDynamics("fast")) for i, c in contracts.items()}
+        tables = next(itertools.islice(run_centrally(takers), 150, None)).tables
+        every, best = best_response.scaling_limits_by_link(contracts, tables), 0.0
         for i, c in contracts.items():
-            own, rest = {n: tables[n] for n in c.channels}, best_response.rest_of(c, every)
-            now = best_response.payoff(c, own, rest)
+            own, rest = (
+                {n: tables[n] for n in c.channels},
+                best_response.scaling_limit_of_other_links(c, every),
+            )
+            now = best_response.payoff_given_quotes(c, own, rest)
             for name, link in c.links.items():
-                if ring(c.groups[name], link, i)[0] == i:
+                if ring_neighbours(c.groups[name], link, i)[0] == i:
                     continue
                 for factor in np.linspace(0.0, 10.0, 101).tolist():
                     quotes = {n: tuple(t[i]) for n, t in own.items()}
                     y, q1, q2, *tail = quotes[name]
                     quotes[name] = (y, q1, q2 * factor, *tail)
-                    best = max(best, best_response.payoff(c, own, rest, quotes) - now)
+                    best = max(best, best_response.payoff_given_quotes(c, own, rest, quotes) - now)
         gains.append(best)
     return gains[0], gains[1]
 
@@ -91,9 +109,11 @@ def e2() -> tuple[float, float]:
     gains = []
     for eta in (3.0, 0.02):
         contracts = line(eta)
-        optimum = solve(program(contracts), {i: c.valuation for i, c in contracts.items()})
-        tables = gather(checks.equilibrium(contracts, optimum))
-        gains.append(max(checks.deviations(contracts, tables).values()))
+        optimum = solve_welfare_program(
+            build_welfare_program(contracts), {i: c.valuation for i, c in contracts.items()}
+        )
+        tables = group_quotes_by_link(outcome_measures.unicast_equilibrium_messages(contracts, optimum))
+        gains.append(max(outcome_measures.largest_deviation_gains(contracts, tables).values()))
     return gains[0], gains[1]
 
 
@@ -115,7 +135,7 @@ def e5() -> tuple[float, float]:
     the demand falls from 1e-12 to 0, and as it falls from 2e-12 to 1e-12.
     """
     link = LinkConstraint("l", 2.0, {"a": 1.0, "b": 1.0})
-    x = [limit(link, {"a": y, "b": 1.0}) for y in (0.0, 1e-12, 2e-12)]
+    x = [max_scaling_factor(link, {"a": y, "b": 1.0}) for y in (0.0, 1e-12, 2e-12)]
     return abs(x[1] - x[0]), abs(x[2] - x[1])
 
 
@@ -143,10 +163,12 @@ def e4() -> tuple[float, float]:
         bent = np.linalg.eigvalsh(np.array(curved) / (4 * h * h)).max()
         maxima += max(map(abs, slope)) < 1e-6 and bent < -1e-3
     contracts = line(0.02)
-    optimum = solve(program(contracts), {i: c.valuation for i, c in contracts.items()})
-    contracts = line(checks.eta_bound(contracts, optimum))
-    tables = gather(checks.equilibrium(contracts, optimum))
-    return float(maxima - 1), max(checks.deviations(contracts, tables).values())
+    optimum = solve_welfare_program(
+        build_welfare_program(contracts), {i: c.valuation for i, c in contracts.items()}
+    )
+    contracts = line(outcome_measures.safe_eta_limit(contracts, optimum))
+    tables = group_quotes_by_link(outcome_measures.unicast_equilibrium_messages(contracts, optimum))
+    return float(maxima - 1), max(outcome_measures.largest_deviation_gains(contracts, tables).values())
 
 
 def e6() -> tuple[float, float]:
@@ -155,9 +177,9 @@ def e6() -> tuple[float, float]:
     corrected r = 0.
     """
     link, names = LinkConstraint("l", 2.0, {"a": 1.0, "b": 1.0}), ("a", "b")
-    contracts = {i: UnicastContract(i, Log(1.0), [link]) for i in names}
+    contracts = {i: UnicastContract(i, LogValuation(1.0), [link]) for i in names}
     tables = {"l": dict.fromkeys(names, (0.0, 1.0, 0.0))}
-    least = limit(link, dict.fromkeys(names, 0.0))
+    least = max_scaling_factor(link, dict.fromkeys(names, 0.0))
     c = contracts["a"]
     return c.zeta * (0.0 - least) ** 2 if least < 1e150 else float("inf"), c.share(
         tables, c.factor(least)
@@ -186,8 +208,8 @@ def e12() -> tuple[float, float]:
     """Return the relative tax imbalance under the setting ``balance="everywhere"``, first for infeasible
     demands and then for feasible ones.
     """
-    from vicinal.mechanisms.network.contracts.linear import LinearContract
-    from vicinal.mechanisms.network.contracts.rows import RowConstraint
+    from vicinal.mechanisms.network._protocol.contracts.linear import LinearContract
+    from vicinal.mechanisms.network._protocol.contracts.linear_constraints import RowConstraint
 
     row = RowConstraint("r", 4.0, dict.fromkeys(NAMES, 1.0), dict.fromkeys(NAMES, 0.02))
     contracts = {
@@ -196,8 +218,12 @@ def e12() -> tuple[float, float]:
     found = []
     for scale in (2.0, 1.0):
         table = {i: (0.2 * scale * (k + 1), k + 1.0) for k, i in enumerate(NAMES)}
-        factor = contracts["a1"].factor(min(best_response.limits(contracts, {"r": table}).values()))
-        total, size = checks.balance({i: c.share({"r": table}, factor) for i, c in contracts.items()})
+        factor = contracts["a1"].factor(
+            min(best_response.scaling_limits_by_link(contracts, {"r": table}).values())
+        )
+        total, size = outcome_measures.tax_sums(
+            {i: c.share({"r": table}, factor) for i, c in contracts.items()}
+        )
         found.append(abs(total) / size)
     return found[0], found[1]
 
@@ -206,7 +232,10 @@ def e11() -> tuple[float, float]:
     """Return the relative tax imbalance for the first of five linear constraints. The first value uses the
     published coefficient A_kl in the refund, and the second uses the corrected A_lk.
     """
-    from vicinal.mechanisms.network.contracts.balance import everywhere, powers
+    from vicinal.mechanisms.network._protocol.contracts.refunds import (
+        always_balanced_refund,
+        refund_power_sums,
+    )
 
     rng = np.random.default_rng(0)
     matrix, y, p, eta = rng.uniform(0.5, 1.5, (5, 5)), rng.uniform(0.1, 0.5, 5), rng.uniform(1.0, 3.0, 5), 0.1
@@ -220,8 +249,8 @@ def e11() -> tuple[float, float]:
             mean = p[others].mean()
             tax = matrix[0, i] * y[i] * mean + (p[i] - mean) ** 2 + eta * mean * p[i] * slack**2
             loads = [float(coefficients[j] * y[j]) for j in others]
-            sums = powers([float(p[j]) for j in others], loads)
-            taxes.append(tax - everywhere(5, sums, capacity, eta))
+            sums = refund_power_sums([float(p[j]) for j in others], loads)
+            taxes.append(tax - always_balanced_refund(5, sums, capacity, eta))
         found.append(abs(sum(taxes)) / sum(map(abs, taxes)))
     return found[0], found[1]
 
@@ -230,7 +259,10 @@ def e13() -> tuple[float, float]:
     """Evaluate a public good whose level is capped. Return the distance of an inefficient equilibrium from
     the optimum, and the same distance in vicinal. The second value is 0 if vicinal rejects the problem.
     """
-    from vicinal.mechanisms.network.contracts.rows import Group, RowConstraint
+    from vicinal.mechanisms.network._protocol.contracts.linear_constraints import (
+        PublicGoodGroup,
+        RowConstraint,
+    )
 
     # Two agents have the valuation v = x - x^2, so the optimum x* = 0.5 lies below the cap of 1. In the
     # equilibrium under test, each agent demands 10, all prices are 0, and there are no taxes.
@@ -240,7 +272,9 @@ def e13() -> tuple[float, float]:
         gains.append((x - x * x) - 0.0)  # the payoff before deviating, at x = 1, is 0
     off = 0.5 if max(gains) <= 0.0 else 0.0
     try:
-        RowConstraint("cap", 1.0, {"a": 0.5, "b": 0.5}, {"a": 0.01, "b": 0.01}, (Group("g", ("a", "b")),))
+        RowConstraint(
+            "cap", 1.0, {"a": 0.5, "b": 0.5}, {"a": 0.01, "b": 0.01}, (PublicGoodGroup("g", ("a", "b")),)
+        )
     except ValueError:
         return off, 0.0  # vicinal rejects this constraint, so the inefficient equilibrium cannot occur.
     return off, off

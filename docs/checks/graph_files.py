@@ -13,9 +13,9 @@ from collections import Counter
 from pathlib import Path
 
 from vicinal.interface.errors import Invalid
-from vicinal.topologies.files.reading import SUFFIXES
-from vicinal.topologies.graphs import build_graph
-from vicinal.topologies.model import GraphFile
+from vicinal.topologies._files.reading import READERS_BY_SUFFIX
+from vicinal.topologies._graph_building import build_graph
+from vicinal.topologies.model import FileTopology
 
 
 def main() -> int:
@@ -26,12 +26,12 @@ def main() -> int:
     parser.add_argument("--directed", choices=["true", "false"])
     arguments = parser.parse_args()
     directed = None if arguments.directed is None else arguments.directed == "true"
-    files = sorted(path for path in arguments.folder.rglob("*") if path.suffix.lower() in SUFFIXES)
+    files = sorted(path for path in arguments.folder.rglob("*") if path.suffix.lower() in READERS_BY_SUFFIX)
     good, every = Counter(), Counter()
     for path in files:
         suffix = path.suffix.lower()
         every[suffix] += 1
-        section = GraphFile(
+        section = FileTopology(
             file=path.name, component=arguments.component, names=arguments.names, directed=directed
         )
         try:

@@ -22,16 +22,16 @@ from typing import TYPE_CHECKING
 sys.path.insert(0, str(Path(__file__).parents[2]))
 
 from tests.mechanisms.network import instances
-from vicinal.mechanisms.network.contracts.linear import LinearContract
-from vicinal.mechanisms.network.contracts.rows import RowConstraint
-from vicinal.mechanisms.network.judging import naive_prices
-from vicinal.mechanisms.network.judging.in_one_place import play
-from vicinal.mechanisms.network.judging.optimum import program, solve
-from vicinal.mechanisms.network.prices.row_price import Dynamics
-from vicinal.mechanisms.network.prices.takers import taker
+from vicinal.mechanisms.network._evaluation import naive_prices
+from vicinal.mechanisms.network._evaluation.central_run import run_centrally
+from vicinal.mechanisms.network._evaluation.optimum import build_welfare_program, solve_welfare_program
+from vicinal.mechanisms.network._protocol.contracts.linear import LinearContract
+from vicinal.mechanisms.network._protocol.contracts.linear_constraints import RowConstraint
+from vicinal.mechanisms.network._protocol.prices.constraint_price import PriceDynamics
+from vicinal.mechanisms.network._protocol.prices.taker_factory import create_taker
 
 if TYPE_CHECKING:
-    from vicinal.mechanisms.network.contracts.unicast import UnicastContract
+    from vicinal.mechanisms.network._protocol.contracts.unicast import UnicastContract
 
 TOLERANCES = (1e-2, 1e-4, 1e-6)
 LIMIT = 700
@@ -39,17 +39,17 @@ FLOOR = 1e-6
 # Each row holds a price update rule, the published numbers of rounds that it needs to reach errors of 1e-2,
 # 1e-4 and 1e-6, and a flag. The flag is true if this instance was chosen to match those numbers.
 ROUNDS = (
-    (Dynamics("padr"), "4/5/6", True),
-    (Dynamics("fast"), "5/6/8", True),
-    (Dynamics("fast", kappa=0.5), "4/10/15", True),
-    (Dynamics("padr", start=100.0), "../../28", True),
-    (Dynamics("fast", start=100.0), "../../16", True),
-    (Dynamics("padr", kappa=0.5), "10/16/23", False),
-    (Dynamics("padr", kappa=1.5), "2/5/11", False),
-    (Dynamics("padr", kappa=1.9), "23/67/111", False),
-    (Dynamics("constant", gamma=0.03), "161/371/581", False),
-    (Dynamics("constant", gamma=0.3), "14/33/52", False),
-    (Dynamics("constant", gamma=3.0), "never", False),
+    (PriceDynamics("padr"), "4/5/6", True),
+    (PriceDynamics("fast"), "5/6/8", True),
+    (PriceDynamics("fast", kappa=0.5), "4/10/15", True),
+    (PriceDynamics("padr", start=100.0), "../../28", True),
+    (PriceDynamics("fast", start=100.0), "../../16", True),
+    (PriceDynamics("padr", kappa=0.5), "10/16/23", False),
+    (PriceDynamics("padr", kappa=1.5), "2/5/11", False),
+    (PriceDynamics("padr", kappa=1.9), "23/67/111", False),
+    (PriceDynamics("constant", gamma=0.03), "161/371/581", False),
+    (PriceDynamics("constant", gamma=0.3), "14/33/52", False),
+    (PriceDynamics("constant", gamma=3.0), "never", False),
 )
 # Each row holds a step size and an initial price for the naive price iteration, followed by the published
 # numbers of rounds to reach each tolerance.
@@ -75,22 +75,24 @@ def main() -> None:
     """Print the computed figures next to the published ones."""
     out = sys.stdout.write
     contracts = instances.published_corn()
-    optimum = solve(program(contracts), {i: c.valuation for i, c in contracts.items()})
+    optimum = solve_welfare_program(
+        build_welfare_program(contracts), {i: c.valuation for i, c in contracts.items()}
+    )
     largest = max(optimum.allocation.values())
     out("agent 1 says 0.7 of its demand, naive iteration (chosen by)\n")
     found = []
     for report, price, payoff in ((1.0, 2.933, 0.5220), (0.7, 2.768, 0.5534)):
-        rounds = naive_prices.iterate(contracts, 0.1, reports={"a1": report})
+        rounds = naive_prices.iterate_dual_prices(contracts, 0.1, reports={"a1": report})
         prices, demands = next(itertools.islice(rounds, 1500, None))
-        found.append(naive_prices.payoff(contracts["a1"], prices, demands))
+        found.append(naive_prices.payoff_at_prices(contracts["a1"], prices, demands))
         out(f"  report {report}: price {prices['corn']:.3f} ({price}), ")
         out(f"payoff {found[-1]:.4f} ({payoff:.4f})\n")
     out(f"  it gains {100 * (found[1] / found[0] - 1):.1f} % (6.0 %)\n")
     out("price moves, in brackets published\n")
     for dynamics, published, chosen in ROUNDS:
-        takers = {i: taker(c, dynamics) for i, c in contracts.items()}
+        takers = {i: create_taker(c, dynamics) for i, c in contracts.items()}
         errors = []
-        for step in itertools.islice(play(takers), LIMIT):
+        for step in itertools.islice(run_centrally(takers), LIMIT):
             off = max(abs(step.shares[i].allocation - x) for i, x in optimum.allocation.items())
             errors.append(off / largest)
         label = (
@@ -102,18 +104,20 @@ def main() -> None:
         out(f"  {label:18} from {dynamics.start:<4g} {shown(errors):>12} ({published}){tail}\n")
     out("as a row, balance off the equilibrium; in brackets published of an instance that is not known\n")
     theirs = linear(contracts)
-    best = solve(program(theirs), {i: c.valuation for i, c in theirs.items()})
-    for dynamics, published in ((Dynamics("padr"), "9/18/27"), (Dynamics("fast"), "5/11/16")):
-        takers = {i: taker(c, dynamics) for i, c in theirs.items()}
+    best = solve_welfare_program(build_welfare_program(theirs), {i: c.valuation for i, c in theirs.items()})
+    for dynamics, published in ((PriceDynamics("padr"), "9/18/27"), (PriceDynamics("fast"), "5/11/16")):
+        takers = {i: create_taker(c, dynamics) for i, c in theirs.items()}
         errors = [
             max(abs(step.shares[i].allocation - x) for i, x in best.allocation.items()) / largest
-            for step in itertools.islice(play(takers), 80)
+            for step in itertools.islice(run_centrally(takers), 80)
         ]
         out(f"  {dynamics.rule:18} from 1    {shown(errors):>12} ({published})\n")
     out("naive iteration; its published start is not known\n")
     for gamma, start, published in NAIVE:
         errors = []
-        for _, demands in itertools.islice(naive_prices.iterate(contracts, gamma, start=start), LIMIT):
+        for _, demands in itertools.islice(
+            naive_prices.iterate_dual_prices(contracts, gamma, start=start), LIMIT
+        ):
             errors.append(max(abs(demands[i] - x) for i, x in optimum.allocation.items()) / largest)
         out(f"  gamma={gamma:<12g} from {start:<4g} {shown(errors):>12} ({published})\n")
 

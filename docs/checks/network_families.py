@@ -16,11 +16,15 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).parents[2]))
 
-from tests.mechanisms.network.instances import described, of_family
-from vicinal.mechanisms.goods.checking import planner
-from vicinal.mechanisms.network.contracts.valuations import FAMILIES
-from vicinal.mechanisms.network.judging import _convex
-from vicinal.mechanisms.network.judging.optimum import NotSolved, program, solve
+from tests.mechanisms.network.instances import sample_family_network, valuation_spec
+from vicinal.mechanisms.goods._evaluation.checking import convex_planner
+from vicinal.mechanisms.network._evaluation import cvxpy_optimum
+from vicinal.mechanisms.network._evaluation.optimum import (
+    WelfareProgramNotSolved,
+    build_welfare_program,
+    solve_welfare_program,
+)
+from vicinal.mechanisms.network._protocol.contracts.valuations import VALUATION_FAMILIES
 
 # The fraction by which Clarabel's welfare may exceed that of vicinal's central solver. This is allowed
 # because Clarabel's solution can slightly violate a capacity.
@@ -34,10 +38,10 @@ def compared(family: str, seed: int) -> tuple[float, float]:
         NotSolved: by the planner.
         planner.NotSolved: by Clarabel.
     """
-    contracts = of_family(family, seed)
+    contracts = sample_family_network(family, seed)
     values = {i: c.valuation for i, c in contracts.items()}
-    found = solve(program(contracts), values)
-    theirs = _convex.network(contracts, {i: described(v) for i, v in values.items()})
+    found = solve_welfare_program(build_welfare_program(contracts), values)
+    theirs = cvxpy_optimum.solve_with_cvxpy(contracts, {i: valuation_spec(v) for i, v in values.items()})
     welfare = sum(values[i].value(max(0.0, x)) for i, x in theirs.items())
     return found.residual, (welfare - found.welfare) / found.welfare
 
@@ -47,16 +51,16 @@ def main() -> int:
     count = int(sys.argv[1]) if len(sys.argv) > 1 else 1000
     first = int(sys.argv[2]) if len(sys.argv) > 2 else 0
     wrong = False
-    for family in FAMILIES:
+    for family in VALUATION_FAMILIES:
         residuals, gains, open_ = [], [], 0
         for seed in range(first, first + count):
             try:
                 residual, gain = compared(family, seed)
-            except NotSolved as error:
+            except WelfareProgramNotSolved as error:
                 sys.stdout.write(f"{family} {seed}: {error}\n")
                 wrong = True
                 continue
-            except planner.NotSolved:
+            except convex_planner.OptimumNotFound:
                 open_ += 1
                 continue
             residuals.append(residual)

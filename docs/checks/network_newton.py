@@ -16,12 +16,16 @@ from pathlib import Path
 sys.path.insert(0, str(Path(__file__).parents[2]))
 
 from tests.mechanisms.network import instances
-from vicinal.mechanisms.network.contracts.linear import LinearContract
-from vicinal.mechanisms.network.judging import checks
-from vicinal.mechanisms.network.judging.in_one_place import play
-from vicinal.mechanisms.network.judging.optimum import NotSolved, program, solve
-from vicinal.mechanisms.network.prices.row_price import Dynamics
-from vicinal.mechanisms.network.prices.takers import taker
+from vicinal.mechanisms.network._evaluation import outcome_measures
+from vicinal.mechanisms.network._evaluation.central_run import run_centrally
+from vicinal.mechanisms.network._evaluation.optimum import (
+    WelfareProgramNotSolved,
+    build_welfare_program,
+    solve_welfare_program,
+)
+from vicinal.mechanisms.network._protocol.contracts.linear import LinearContract
+from vicinal.mechanisms.network._protocol.prices.constraint_price import PriceDynamics
+from vicinal.mechanisms.network._protocol.prices.taker_factory import create_taker
 
 TOLERANCE, MOVES, LONG = 1e-6, 40, 300
 
@@ -31,9 +35,9 @@ def errors(contracts: dict, best: dict[str, float], rule: str, moves: int) -> li
     if rule == "newton" and isinstance(next(iter(contracts.values())), LinearContract):
         takers = instances.newton_takers(contracts)
     else:
-        takers = {i: taker(c, Dynamics(rule)) for i, c in contracts.items()}
+        takers = {i: create_taker(c, PriceDynamics(rule)) for i, c in contracts.items()}
     found = []
-    for step in itertools.islice(play(takers), moves):
+    for step in itertools.islice(run_centrally(takers), moves):
         off = max(abs(step.shares[i].allocation - x) for i, x in best.items())
         found.append(off / max(best.values()))
     return found
@@ -49,14 +53,16 @@ def main() -> None:
         for seed in seeds:
             contracts = make(seed)
             try:
-                best = solve(program(contracts), {i: c.valuation for i, c in contracts.items()}).allocation
-            except NotSolved:
+                best = solve_welfare_program(
+                    build_welfare_program(contracts), {i: c.valuation for i, c in contracts.items()}
+                ).allocation
+            except WelfareProgramNotSolved:
                 unsolved += 1
                 continue
             if kind == "linear":
                 fits = all(c.lowest < best[i] < c.highest for i, c in contracts.items())
             else:
-                fits = not checks.lonely(contracts, best, 1e-7)
+                fits = not outcome_measures.uncontested_links(contracts, best, 1e-7)
             if not fits and kind == "multicast":
                 other += 1
                 # Skip this instance. Prices can lead to the optimum only if every link serves at least two

@@ -26,10 +26,18 @@ sys.path.insert(0, str(Path(__file__).parents[2]))
 
 from network_variants import rounds
 
-from vicinal.mechanisms.network.contracts.links import LinkConstraint
-from vicinal.mechanisms.network.contracts.unicast import UnicastContract
-from vicinal.mechanisms.network.contracts.valuations import Exponential, Log, SquareRoot
-from vicinal.mechanisms.network.judging.optimum import NotSolved, program, solve
+from vicinal.mechanisms.network._evaluation.optimum import (
+    WelfareProgramNotSolved,
+    build_welfare_program,
+    solve_welfare_program,
+)
+from vicinal.mechanisms.network._protocol.contracts.links import LinkConstraint
+from vicinal.mechanisms.network._protocol.contracts.unicast import UnicastContract
+from vicinal.mechanisms.network._protocol.contracts.valuations import (
+    ExponentialValuation,
+    LogValuation,
+    SquareRootValuation,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -92,14 +100,16 @@ def network(rng: random.Random, model: Callable[[random.Random, int], list[list[
     contracts = {}
     for name, route in zip(names, routes, strict=True):
         family, w, s = (
-            rng.choice((Log, Exponential, SquareRoot)),
+            rng.choice((LogValuation, ExponentialValuation, SquareRootValuation)),
             rng.uniform(2.0, 12.0),
             rng.uniform(0.5, 2.0),
         )
         contracts[name] = UnicastContract(name, family(w, s), [links[link] for link in route])
     try:
-        best = solve(program(contracts), {i: c.valuation for i, c in contracts.items()}).allocation
-    except NotSolved:
+        best = solve_welfare_program(
+            build_welfare_program(contracts), {i: c.valuation for i, c in contracts.items()}
+        ).allocation
+    except WelfareProgramNotSolved:
         # The central solver is not accurate enough if the links' constraints are linearly dependent.
         return None
     least = POSITIVE * max(best.values())

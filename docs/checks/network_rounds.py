@@ -12,26 +12,30 @@ from __future__ import annotations
 import itertools
 import sys
 
-from vicinal.mechanisms.network.agent.protocol import own_of
-from vicinal.mechanisms.network.contracts.contract import gather
-from vicinal.mechanisms.network.judging import checks, naive_prices
-from vicinal.mechanisms.network.judging.in_one_place import Step, play
-from vicinal.mechanisms.network.judging.optimum import NetworkOptimum, program, solve
-from vicinal.mechanisms.network.prices import best_response
-from vicinal.mechanisms.network.prices.row_price import Dynamics
-from vicinal.mechanisms.network.prices.takers import taker
+from vicinal.mechanisms.network._evaluation import naive_prices, outcome_measures
+from vicinal.mechanisms.network._evaluation.central_run import CentralIteration, run_centrally
+from vicinal.mechanisms.network._evaluation.optimum import (
+    NetworkOptimum,
+    build_welfare_program,
+    solve_welfare_program,
+)
+from vicinal.mechanisms.network._protocol.agent.protocol import build_local_problem
+from vicinal.mechanisms.network._protocol.contracts.contract import group_quotes_by_link
+from vicinal.mechanisms.network._protocol.prices import best_response
+from vicinal.mechanisms.network._protocol.prices.constraint_price import PriceDynamics
+from vicinal.mechanisms.network._protocol.prices.taker_factory import create_taker
 from vicinal.topologies import load_scenario
 
 SCENARIOS = ("corn-5", "abilene-18", "nsfnet-24", "wireless-8", "microgrid-7", "multicast-9")
 RULES = (
-    Dynamics("padr"),
-    Dynamics("fast"),
-    Dynamics("fast", kappa=0.5),
-    Dynamics("newton"),
-    Dynamics("proved"),
-    Dynamics("constant", gamma=0.03),
-    Dynamics("constant", gamma=0.3),
-    Dynamics("constant", gamma=3.0),
+    PriceDynamics("padr"),
+    PriceDynamics("fast"),
+    PriceDynamics("fast", kappa=0.5),
+    PriceDynamics("newton"),
+    PriceDynamics("proved"),
+    PriceDynamics("constant", gamma=0.03),
+    PriceDynamics("constant", gamma=0.3),
+    PriceDynamics("constant", gamma=3.0),
 )
 # The price rules for which regrets are computed.
 SEARCHED = ("padr", "fast", "newton")
@@ -39,18 +43,20 @@ LIMIT = 3000
 TOLERANCES = (1e-2, 1e-4, 1e-6)
 
 
-def error(step: Step, optimum: NetworkOptimum) -> float:
+def error(step: CentralIteration, optimum: NetworkOptimum) -> float:
     """Return the largest error of any agent's allocation, divided by the largest optimal allocation."""
     off = max(abs(step.shares[i].allocation - x) for i, x in optimum.allocation.items())
     return off / max(optimum.allocation.values())
 
 
-def proved(step: Step, tolerance: float) -> bool:
+def proved(step: CentralIteration, tolerance: float) -> bool:
     """Return whether this iteration's duality gap proves that every agent's share is within ``tolerance``
     of the optimum. The agents use the same test.
     """
     largest = max(share.allocation for share in step.shares.values())
-    return all(c.proves_accuracy(step.gap, tolerance * largest / (1.0 + tolerance)) for c in step.claims.values())
+    return all(
+        c.proves_accuracy(step.gap, tolerance * largest / (1.0 + tolerance)) for c in step.claims.values()
+    )
 
 
 def main() -> None:
@@ -60,14 +66,16 @@ def main() -> None:
         # Load the scenario with the price rule "newton", because that adds the routes to the agents' inputs.
         # The same contracts then serve for all price rules.
         parts = load_scenario(f"network-{name}", ["mechanism.prices=newton"]).parts("rounds")
-        owns = {i: own_of(part) for i, part in parts.items()}
+        owns = {i: build_local_problem(part) for i, part in parts.items()}
         contracts = {i: own.contract for i, own in owns.items()}
-        optimum = solve(program(contracts), {i: c.valuation for i, c in contracts.items()})
+        optimum = solve_welfare_program(
+            build_welfare_program(contracts), {i: c.valuation for i, c in contracts.items()}
+        )
         out(f"\n{name}\n")
         for dynamics in RULES:
-            takers = {i: taker(own.contract, dynamics, own.routes) for i, own in owns.items()}
+            takers = {i: create_taker(own.contract, dynamics, own.routes) for i, own in owns.items()}
             late, certain, regrets = [0, 0, 0], [-1, -1, -1], {}
-            for k, step in enumerate(itertools.islice(play(takers), LIMIT)):
+            for k, step in enumerate(itertools.islice(run_centrally(takers), LIMIT)):
                 off = error(step, optimum)
                 late = [k + 1 if off >= t else n for n, t in zip(late, TOLERANCES, strict=True)]
                 certain = [
@@ -78,7 +86,7 @@ def main() -> None:
                     and dynamics.rule in ("padr", "fast", "newton")
                     and dynamics.kappa == 1.0
                 ):
-                    regrets[k] = max(best_response.regrets(contracts, step.tables).values())
+                    regrets[k] = max(best_response.one_shot_regrets(contracts, step.tables).values())
                 if off < 1e-10 and (min(certain) >= 0 or k > late[2] + 300):
                     break
             label = dynamics.rule + (f" {dynamics.gamma}" if dynamics.gamma else f" kappa={dynamics.kappa:g}")
@@ -94,21 +102,23 @@ def _naive(contracts: dict, optimum: NetworkOptimum) -> None:
     out = sys.stdout.write
     for gamma in (0.1, 0.3, 1.0, 5.0):
         late = [0, 0, 0]
-        for k, (_, demands) in enumerate(itertools.islice(naive_prices.iterate(contracts, gamma), LIMIT)):
+        for k, (_, demands) in enumerate(
+            itertools.islice(naive_prices.iterate_dual_prices(contracts, gamma), LIMIT)
+        ):
             off = max(abs(demands[i] - x) for i, x in optimum.allocation.items())
             off /= max(optimum.allocation.values())
             late = [k + 1 if off >= t else n for n, t in zip(late, TOLERANCES, strict=True)]
         out(f"  naive gamma={gamma:<6} {'/'.join(str(n) if n < LIMIT else 'never' for n in late):>18}\n")
-    tables = gather(checks.equilibrium(contracts, optimum))
+    tables = group_quotes_by_link(outcome_measures.unicast_equilibrium_messages(contracts, optimum))
     for agent, contract in contracts.items():
         gains = []
         for report in (1.0, 0.7):
-            rounds = naive_prices.iterate(contracts, 0.1, reports={agent: report})
+            rounds = naive_prices.iterate_dual_prices(contracts, 0.1, reports={agent: report})
             prices, demands = next(itertools.islice(rounds, 2000, None))
-            gains.append(naive_prices.payoff(contract, prices, demands))
-        honest = best_response.payoff(contract, tables, 1e300)
-        lie = best_response.with_demand(contract, tables, 1e300, 0.7 * tables["corn"][agent][0])
-        lied = best_response.payoff(contract, tables, 1e300, lie)
+            gains.append(naive_prices.payoff_at_prices(contract, prices, demands))
+        honest = best_response.payoff_given_quotes(contract, tables, 1e300)
+        lie = best_response.best_quotes_for_demand(contract, tables, 1e300, 0.7 * tables["corn"][agent][0])
+        lied = best_response.payoff_given_quotes(contract, tables, 1e300, lie)
         out(
             f"  {agent} says 0.7 of its demand: naive iteration {100 * (gains[1] / gains[0] - 1):+.1f} %, "
             f"mechanism {100 * (lied / honest - 1):+.1f} %\n"

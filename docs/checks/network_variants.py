@@ -36,9 +36,9 @@ import numpy as np
 sys.path.insert(0, str(Path(__file__).parents[2]))
 
 from tests.mechanisms.network import instances
-from vicinal.mechanisms.network.agent.facts import contract_of
-from vicinal.mechanisms.network.contracts.valuations import demand
-from vicinal.mechanisms.network.judging.optimum import program, solve
+from vicinal.mechanisms.network._evaluation.optimum import build_welfare_program, solve_welfare_program
+from vicinal.mechanisms.network._protocol.agent.local_problem import build_contract
+from vicinal.mechanisms.network._protocol.contracts.valuations import demand_at_price
 from vicinal.topologies import load_scenario
 
 if TYPE_CHECKING:
@@ -153,14 +153,18 @@ def rounds(contracts: dict, variant: str, limit: int = LIMIT) -> list[int]:
     named = {name: link for c in contracts.values() for name, link in c.links.items()}
     rows = np.array([[named[n].coefficients.get(i, 0.0) for i in agents] for n in sorted(named)])
     links = Links(rows, np.array([named[n].capacity for n in sorted(named)]))
-    optimum = solve(program(contracts), {i: c.valuation for i, c in contracts.items()})
+    optimum = solve_welfare_program(
+        build_welfare_program(contracts), {i: c.valuation for i, c in contracts.items()}
+    )
     best = np.array([optimum.allocation[i] for i in agents])
     values, most = [contracts[i].valuation for i in agents], [contracts[i].highest for i in agents]
     late, newton, z = [0, 0, 0], Newton(), np.ones(len(rows))
     for k in range(limit):
         z = z if variant == "whole H" else links.announce(variant)
         prices = (rows.T @ z).tolist()
-        y = np.array([demand(v, p, 0.0, top) for v, p, top in zip(values, prices, most, strict=True)])
+        y = np.array(
+            [demand_at_price(v, p, 0.0, top) for v, p, top in zip(values, prices, most, strict=True)]
+        )
         x = y * (links.capacities / np.maximum(rows @ y, 1e-300)).min()
         off = np.abs(x - best).max() / best.max()
         late = [k + 1 if off >= t else n for n, t in zip(late, (1e-2, 1e-4, 1e-6), strict=True)]
@@ -184,7 +188,7 @@ def cases() -> Iterator[tuple[str, Callable[[], dict]]]:
         yield (
             name,
             lambda rules=rules, loaded=loaded: {
-                i: contract_of(i, rules, own) for i, own in loaded.utilities.items()
+                i: build_contract(i, rules, own) for i, own in loaded.utilities.items()
             },
         )
     for seed in SEEDS:

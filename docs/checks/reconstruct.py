@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 
 import networkx as nx
 
-from vicinal.mechanisms.goods.agent import allocate
+from vicinal.mechanisms.goods._protocol.agent import allocate
 from vicinal.node.protocol import lockstep
 from vicinal.topologies import load_scenario
 

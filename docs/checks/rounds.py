@@ -13,8 +13,8 @@ import sys
 
 import numpy as np
 
-from vicinal.mechanisms.goods.agent import allocate
-from vicinal.mechanisms.goods.judge import environment_of
+from vicinal.mechanisms.goods._evaluation.judge import build_welfare_problem
+from vicinal.mechanisms.goods._protocol.agent import allocate
 from vicinal.node.protocol import lockstep
 from vicinal.topologies import load_scenario
 
@@ -41,7 +41,7 @@ def main() -> None:
             ended = lockstep.run(
                 {i: allocate(part) for i, part in parts.items()}, {i: p.hears for i, p in parts.items()}
             )
-            optimum = environment_of(loaded.contract(), loaded.utilities).optimum().allocation
+            optimum = build_welfare_problem(loaded.contract(), loaded.utilities).optimum().allocation
             off = max(float(np.abs(r.allocation - optimum[i]).max()) for i, r in ended.results.items())
             error = off / max(float(np.abs(x).max()) for x in optimum.values())
             first = ended.results[loaded.agents[0]]

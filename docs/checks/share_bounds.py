@@ -19,15 +19,15 @@ import numpy as np
 
 sys.path.insert(0, str(Path(__file__).parents[2]))
 
-from vicinal.mechanisms.game.outcome import scale_of
-from vicinal.mechanisms.goods.agent import allocate
-from vicinal.mechanisms.goods.judge import environment_of, inside
-from vicinal.mechanisms.summary.agent import scalable
+from vicinal.mechanisms.game.outcome import allocation_error_scale
+from vicinal.mechanisms.goods._evaluation.judge import build_welfare_problem, count_interior_shares
+from vicinal.mechanisms.goods._protocol.agent import allocate
+from vicinal.mechanisms.summary._protocol.agent import run_summary_agent
 from vicinal.node.protocol import lockstep
 from vicinal.topologies import load_scenario
 
 LIMIT = 5000
-PLAY = {"summary": scalable, "private-goods": allocate}
+PLAY = {"summary": run_summary_agent, "private-goods": allocate}
 
 
 def drawn(seed: int, mechanism: str) -> dict:
@@ -60,12 +60,16 @@ def played(seed: int, mechanism: str) -> tuple[int, float, int]:
         path.write_text(json.dumps(drawn(seed, mechanism)))
         loaded = load_scenario(path)
     parts, own = loaded.parts("check"), loaded.game().own
-    best = environment_of(loaded.contract(), own).optimum().allocation
+    best = build_welfare_problem(loaded.contract(), own).optimum().allocation
     hears = {i: part.hears for i, part in parts.items()}
     ended = lockstep.run({i: PLAY[mechanism](part) for i, part in parts.items()}, hears).results
     off = max(float(np.abs(np.array(a.allocation) - best[i]).max()) for i, a in ended.items())
     rounds = next(iter(ended.values())).play_rounds
-    return rounds, off / scale_of(loaded.contract(), len(own)), min(inside(own, best))
+    return (
+        rounds,
+        off / allocation_error_scale(loaded.contract(), len(own)),
+        min(count_interior_shares(own, best)),
+    )
 
 
 def main() -> int:

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 import numpy as np
 
 from vicinal.interface.registry import protocol_of
-from vicinal.mechanisms.goods.judge import environment_of
+from vicinal.mechanisms.goods._evaluation.judge import build_welfare_problem
 from vicinal.node.protocol import lockstep
 from vicinal.topologies import load_scenario
 
@@ -51,7 +51,7 @@ def main() -> None:
         keep,
     )
     first = next(iter(ended.results.values()))
-    optimum = environment_of(loaded.contract(), loaded.utilities).optimum()
+    optimum = build_welfare_problem(loaded.contract(), loaded.utilities).optimum()
     shares = {i: float(x[0]) for i, x in optimum.allocation.items()}
     off = max(abs(result.allocation[0] - shares[i]) for i, result in ended.results.items())
     say = sys.stdout.write

@@ -15,8 +15,8 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from vicinal.mechanisms.goods.optimum import PrivateGoodsProblem
-from vicinal.mechanisms.summary.agent import scalable
+from vicinal.mechanisms.goods._evaluation.optimum import PrivateGoodsProblem
+from vicinal.mechanisms.summary._protocol.agent import run_summary_agent
 from vicinal.node.protocol import lockstep
 from vicinal.node.utilities import build
 from vicinal.topologies import load_scenario
@@ -84,7 +84,9 @@ def measure(parts: Mapping[str, Any]) -> tuple[int, int, int, int, float]:
                 gaps.append(float(np.abs(np.array([row["allocation"] for row in record]) - target).max()))
 
     ended = lockstep.run(
-        {i: scalable(part) for i, part in parts.items()}, {i: p.hears for i, p in parts.items()}, keep
+        {i: run_summary_agent(part) for i, part in parts.items()},
+        {i: p.hears for i, p in parts.items()},
+        keep,
     )
     result = next(iter(ended.results.values()))
     last = profiles[-1]

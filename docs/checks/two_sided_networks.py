@@ -16,11 +16,14 @@ from typing import Any
 import networkx as nx
 
 from vicinal.interface.game import FinishedRun, Game
-from vicinal.mechanisms.proportional.network import sending
-from vicinal.mechanisms.proportional.network_environment import around, routes_of
-from vicinal.mechanisms.proportional.network_judge import judge
+from vicinal.mechanisms.proportional._evaluation.network_judge import judge
+from vicinal.mechanisms.proportional._protocol.network_agent import run_network_market_agent
+from vicinal.mechanisms.proportional._scenario.network_environment import (
+    build_communication_graph,
+    find_simple_routes,
+)
 from vicinal.node.protocol import lockstep
-from vicinal.runner.judge.components import Component
+from vicinal.runner._judge.components import Component
 
 SEEDS = range(40)
 
@@ -34,7 +37,7 @@ def drawn(seed: int) -> Game | None:
     own: dict[str, Any] = {}
     for k in range(rng.randint(1, 4)):
         source, sink = (f"p{place}" for place in rng.sample(range(places), 2))
-        if routes := routes_of(arcs, source, sink):
+        if routes := find_simple_routes(arcs, source, sink):
             value = {"form": "log", "weight": rng.uniform(0.5, 3.0), "scale": rng.uniform(0.5, 2.0)}
             used = {e: list(arcs[e]) for route in routes for e in route}
             ends = {"source": source, "sink": sink, "arcs": used, "routes": routes}
@@ -48,9 +51,16 @@ def drawn(seed: int) -> Game | None:
             own[f"{e}-{k}"] = {"role": "supplier", "cost": cost, "edge": e}
     if not own:
         return None
-    there = max(nx.strongly_connected_components(around(own)), key=lambda part: (len(part), min(part)))
+    there = max(
+        nx.strongly_connected_components(build_communication_graph(own)),
+        key=lambda part: (len(part), min(part)),
+    )
     own = {i: one for i, one in own.items() if i in there}
-    return Game({"safeguarded": True, "stopping": {"tolerance": 1e-7, "max_rounds": 1000}}, own, around(own))
+    return Game(
+        {"safeguarded": True, "stopping": {"tolerance": 1e-7, "max_rounds": 1000}},
+        own,
+        build_communication_graph(own),
+    )
 
 
 def say(text: str) -> None:
@@ -66,7 +76,7 @@ def main() -> None:
             continue
         parts = game.parts("check")
         hears = {i: part.hears for i, part in parts.items()}
-        ended = lockstep.run({i: sending(part) for i, part in parts.items()}, hears)
+        ended = lockstep.run({i: run_network_market_agent(part) for i, part in parts.items()}, hears)
         results = {i: asdict(result) for i, result in ended.results.items()}
         whole = Component(tuple(parts), (), 0, None, ended.rounds, None)
         found, first = judge(FinishedRun(game, (whole,), results)), next(iter(results.values()))

@@ -12,9 +12,9 @@ from pathlib import Path
 
 import numpy as np
 
-from vicinal.runner.commands.deviate import figure
-from vicinal.runner.commands.deviate.experiment import DeviateOptions, DeviationReport, experiment
-from vicinal.runner.commands.deviate.play import ExperimentSetup
+from vicinal.runner._deviate import figure
+from vicinal.runner._deviate.experiment import DeviateOptions, DeviationReport, measure_deviation_gains
+from vicinal.runner._deviate.trial import ExperimentSetup
 from vicinal.topologies import load_scenario
 
 HERE = Path(__file__).resolve().parent
@@ -33,9 +33,9 @@ RIDES = (
 def main() -> None:
     """Run the experiments, draw the figures and print the tables."""
     corn = tried("network-corn-5", (), "a3", "exaggerate", CORN)
-    figure.draw(corn, HERE / "deviate-corn.png")
+    figure.plot_deviation_gains(corn, HERE / "deviate-corn.png")
     public = tried("public-tree-31", (), "a07", "scale", PUBLIC)
-    figure.draw(public, HERE / "deviate-public.png")
+    figure.plot_deviation_gains(public, HERE / "deviate-public.png")
     for report in (corn, public, tried("star-9", (), "a02", "shift", None)):
         show(report)
     say("\nweak balance:")
@@ -59,10 +59,10 @@ def tried(
     source: str, overrides: tuple[str, ...], agent: str, strategy: str, sizes: tuple[float, ...] | None
 ) -> DeviationReport:
     """Run a deviation experiment for one agent and strategy."""
-    from vicinal.interface.strategies import kind_of
+    from vicinal.interface.strategies import strategy_class
 
-    wish = DeviateOptions((agent,), strategy, sizes if sizes is not None else kind_of(strategy).sizes)
-    return experiment(ExperimentSetup.of(load_scenario(source, overrides)), wish)
+    wish = DeviateOptions((agent,), strategy, sizes if sizes is not None else strategy_class(strategy).sizes)
+    return measure_deviation_gains(ExperimentSetup.of(load_scenario(source, overrides)), wish)
 
 
 def most(source: str, mechanism: str, agents: int) -> str:

@@ -18,12 +18,12 @@ from matplotlib.figure import Figure
 from matplotlib.patches import Circle, FancyArrowPatch, FancyBboxPatch
 
 from vicinal.runner import run
-from vicinal.runner.record import parquet as record
+from vicinal.runner._record import parquet as record
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
 
-    from vicinal.runner.judge.result import Result
+    from vicinal.runner._judge.result import Result
 
 HERE = Path(__file__).resolve().parent
 SCENARIO = "binary-tree-31"
@@ -47,7 +47,7 @@ def main() -> None:
     with tempfile.TemporaryDirectory() as scratch:
         out = Path(scratch) / "run"
         result = run(SCENARIO, overrides=OVERRIDES, virtual=True, plot=False, out=out)
-        recorded = record.read(out)
+        recorded = record.read_record(out)
         rounds, allocation = _allocations(recorded, result)
         resolved = _utilities()
     with mpl.rc_context({"font.family": "DejaVu Sans", "font.size": 11, "mathtext.fontset": "dejavusans"}):

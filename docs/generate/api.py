@@ -137,7 +137,9 @@ def _directive(path: str, exported: dict[int, str]) -> str:
 
 def _bundled_classes() -> list[str]:
     """Return the paths of the classes of all bundled mechanisms and environments."""
-    places = [place for kind in ("mechanisms", "environments") for _, place in plugins._bundled(kind)]
+    places = [
+        place for kind in ("mechanisms", "environments") for _, place in plugins._bundled_locations(kind)
+    ]
     return sorted({place.name.replace(":", ".") for place in places})
 
 

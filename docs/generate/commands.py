@@ -21,7 +21,7 @@ Exit codes: 0, success; 1, the run or one of its checks failed; 2, invalid input
 
 def page() -> str:
     """Return the page as Markdown, with one section per command in the order of ``--help``."""
-    from vicinal.runner.commands import cli
+    from vicinal._cli import entry_point
 
     # Fix the line width, which argparse otherwise takes from the terminal.
     columns, os.environ["COLUMNS"] = os.environ.get("COLUMNS"), "96"
@@ -30,7 +30,7 @@ def page() -> str:
             f"## vicinal {name}\n\n```text\n{parser.format_help().strip()}\n```\n"
             if name
             else f"```text\n{parser.format_help().strip()}\n```\n"
-            for name, parser in parsers(cli._parser())
+            for name, parser in parsers(entry_point._build_parser())
         ]
     finally:
         if columns is None:

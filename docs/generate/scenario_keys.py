@@ -21,9 +21,9 @@ from pydantic_core import PydanticUndefined
 
 from vicinal.interface import plugins
 from vicinal.interface.section import Section
-from vicinal.topologies._table_file import TableFile
+from vicinal.topologies._tables.table_file import TableFile
+from vicinal.topologies._validation_errors import MODEL_SELECTOR_KEYS
 from vicinal.topologies.model import Scenario
-from vicinal.topologies.reporting import PICKED
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -59,8 +59,8 @@ def tables() -> list[Table]:
 
 def _below(model: type[Section], prefix: str) -> Iterator[Table]:
     for key, field in model.model_fields.items():
-        if model is Scenario and key in PICKED:  # plugins provide the models of this table
-            inside = plugins.sections(key)
+        if model is Scenario and key in MODEL_SELECTOR_KEYS:  # plugins provide the models of this table
+            inside = plugins.section_models(key)
         else:
             inside = tuple(dict.fromkeys(_sections(_annotation(field))))
         # Add the model for utilities that are given as a file. The field's type does not include this model,

@@ -15,8 +15,8 @@ from pathlib import Path
 from PIL import Image
 
 from vicinal.runner import run
-from vicinal.runner.show.figures.figure import draw
-from vicinal.runner.show.figures.run import open_runs
+from vicinal.runner._show.figures.figure import draw_and_save_figure
+from vicinal.runner._show.figures.plotted_run import open_runs
 
 HERE = Path(__file__).resolve().parent
 # File name of a convergence plot -> its scenario.
@@ -51,7 +51,7 @@ def main() -> None:
         for scenario in GALLERY:
             out = Path(scratch) / "gallery" / scenario
             run(scenario, lockstep=True, plot=False, out=out)
-            draw(open_runs([out]), ["graph"], out / "graph.png")
+            draw_and_save_figure(open_runs([out]), ["graph"], out / "graph.png")
             small(out / "graph.png", HERE / f"gallery-{scenario}.png")
 
 

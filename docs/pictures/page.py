@@ -59,7 +59,7 @@ def main(wanted: list[str]) -> None:
 @contextlib.contextmanager
 def served(run_dir: Path) -> Iterator[str]:
     """Serve a run's web page and yield its URL."""
-    command = [sys.executable, "-P", "-m", "vicinal.runner.commands.cli", "page", str(run_dir), "--port", "0"]
+    command = [sys.executable, "-P", "-m", "vicinal._cli.entry_point", "page", str(run_dir), "--port", "0"]
     environment = {**os.environ, "PYTHONPATH": str(HERE.parents[1])}
     page = subprocess.Popen(command, stdout=subprocess.PIPE, text=True, env=environment)
     assert page.stdout is not None

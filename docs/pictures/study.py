@@ -10,7 +10,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-from vicinal.runner.commands import cli
+from vicinal._cli import entry_point
 
 HERE = Path(__file__).resolve().parent
 EXAMPLE = HERE.parent / "examples" / "garage"
@@ -22,7 +22,7 @@ def main() -> int:
         out = Path(scratch) / "day"
         files = [str(EXAMPLE / "garage.toml"), "--inputs", str(EXAMPLE / "day.csv"), "--out", str(out)]
         times = ["--set", "inputs.date=2027-01-05", "--set", "inputs.timezone=Europe/Berlin"]
-        code = cli.main(["run", *files, *times, "--virtual"])
+        code = entry_point.main(["run", *files, *times, "--virtual"])
         shutil.copyfile(out / "study.png", HERE / "study.png")
     return code
 

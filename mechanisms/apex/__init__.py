@@ -9,9 +9,13 @@ FAMILIES = {
     "apex-matching": "mechanism:Matching",
 }
 ENVIRONMENTS = {
-    "alternatives": "environment:Alternatives",
-    "items": "environment:Items",
-    "partners": "environment:Partners",
+    "alternatives": "_scenario.environment:Alternatives",
+    "items": "_scenario.environment:Items",
+    "partners": "_scenario.environment:Partners",
 }
-DECISIONS = {"vote": "_decide:vote", "assign": "_decide:assign", "match": "_decide:match"}
-REPRODUCTIONS = {"apex": "reproduction.reproduction:Apex"}
+DECISIONS = {
+    "vote": "_scenario.decide_scenarios:build_voting_scenario",
+    "assign": "_scenario.decide_scenarios:build_allocation_scenario",
+    "match": "_scenario.decide_scenarios:build_matching_scenario",
+}
+REPRODUCTIONS = {"apex": "_experiments.reproduction.reproduction:ApexReproduction"}

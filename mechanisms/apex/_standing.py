@@ -6,15 +6,15 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, ClassVar
 
-from vicinal.interface._standing import StandingAdapter, check_keys
-from vicinal.interface._standing_custom import CustomAdapter
-from vicinal.interface.errors import invalid, listed, shown
+from vicinal._standing.adapters.base import StandingAdapter, check_input_keys
+from vicinal._standing.adapters.custom import CustomAdapter
+from vicinal.interface.errors import format_for_error, format_name_list, invalid
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
+    from vicinal._standing.member.mechanism_interface import Vector
     from vicinal.interface.game import PrivateInput
-    from vicinal.node._standing.pool import Vector
 
 
 class ScoresAdapter(StandingAdapter):
@@ -39,16 +39,22 @@ class ScoresAdapter(StandingAdapter):
 
     def read_input(self, member: str, values: Mapping[str, object], fallback: Vector) -> PrivateInput:
         public = self._placeholders[member]
-        check_keys(values, ["scores"], ["alone"] if "sides" in public else [])
+        check_input_keys(values, ["scores"], ["alone"] if "sides" in public else [])
         names, scores = self._list_score_names(member), values["scores"]
         if isinstance(scores, dict):
-            check_keys(scores, names, within="scores")
+            check_input_keys(scores, names, within="scores")
             scores = [scores[name] for name in names]
         if not isinstance(scores, list) or len(scores) != len(names) or {*map(type, scores)} - {int, float}:
-            raise invalid("scores", f"got {shown(scores)}", f"one number for each of {listed(names)}")
+            raise invalid(
+                "scores",
+                f"got {format_for_error(scores)}",
+                f"one number for each of {format_name_list(names)}",
+            )
         table = {i: own["scores"] for i, own in self._placeholders.items()} | {member: scores}
         alone = {"environment.alone": {member: values["alone"]}} if "alone" in values else {}
-        return self.build_private_inputs(self.scenario_with_changes({"environment.scores": table, **alone}))[member]
+        return self.build_private_inputs(self.scenario_with_changes({"environment.scores": table, **alone}))[
+            member
+        ]
 
 
 class OptimiserAdapter(CustomAdapter):

@@ -7,18 +7,18 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from vicinal.interface.checks import CONTRACTION, EFFICIENCY, NASH, RATIONALITY, TAXES, inapplicable
-from vicinal.interface.errors import Invalid, Problem, listed, shown
+from vicinal.interface.errors import Invalid, Problem, format_for_error, format_name_list
 from vicinal.interface.game import Precheck
 from vicinal.interface.legend import Quantity
-from vicinal.interface.mechanism import Mechanism, ProtocolGuarantees, later
+from vicinal.interface.mechanism import Mechanism, ProtocolGuarantees, lazy_method
 from vicinal.interface.outcome import Column, OutcomeSpec
 from vicinal.interface.section import explicit_setting
-from vicinal.mechanisms.apex import sections
-from vicinal.mechanisms.apex.bidding import bidder
-from vicinal.mechanisms.apex.deviations import ApexDeviations
-from vicinal.mechanisms.apex.schema import typed_inputs
-from vicinal.mechanisms.apex.units import UNIT, normalised
-from vicinal.node.protocol.imports import resolve
+from vicinal.mechanisms.apex._experiments.deviations import ApexDeviations
+from vicinal.mechanisms.apex._protocol.bidding import create_bidder
+from vicinal.mechanisms.apex._protocol.fixed_point import UNIT, normalise_scores
+from vicinal.mechanisms.apex._protocol.schema import typed_inputs
+from vicinal.mechanisms.apex._scenario import sections
+from vicinal.node.protocol.imports import import_object
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping
@@ -28,19 +28,19 @@ if TYPE_CHECKING:
     from vicinal.interface.checks import Check
     from vicinal.interface.game import FinishedRun, Game, Rules, Workload
     from vicinal.interface.section import Section
-    from vicinal.mechanisms.apex.judge import Play
-    from vicinal.runner.judge.recorded_run import RecordedRun
-    from vicinal.runner.judge.result import Result
+    from vicinal.mechanisms.apex._evaluation.judge import ReplayFactory
+    from vicinal.runner._judge.recorded_run import RecordedRun
+    from vicinal.runner._judge.result import Result
     from vicinal.topologies.model import Scenario
 
 # The largest number of agents whose preferences fit in one message of 1 MiB.
-MOST_PLACES = 400
+MAX_ASSIGNMENT_AGENTS = 400
 # By default, no bid may exceed this multiple of the budget per round. This keeps sums of bids exact in
 # float64, even in the largest assignment problem.
-_HIGHEST_BID = 4000
+_MAX_BID = 4000
 
 
-class ApexMechanism(Mechanism):
+class ApexMechanismBase(Mechanism):
     """Base class of the APEX mechanisms.
 
     Class attributes:
@@ -51,7 +51,7 @@ class ApexMechanism(Mechanism):
     outcome = OutcomeSpec(
         payment=None,
         extra=(Column("drawn"), Column("spent")),
-        table_layout="vicinal.mechanisms.apex._outcome:list_columns",
+        table_layout="vicinal.mechanisms.apex._evaluation.outcome_columns:list_outcome_columns",
     )
     judge_accepts_sampled_record = True
     protocol_guarantees = ProtocolGuarantees(
@@ -98,7 +98,7 @@ class ApexMechanism(Mechanism):
             expected = "an undirected graph; sums travel both ways on a spanning tree"
             raise Invalid(Problem("topology", "has one-way edges", expected))
         try:
-            bidder(spec.mechanism.rule)
+            create_bidder(spec.mechanism.rule)
         except ValueError as error:
             got, _, expected = str(error).rpartition("; expected ")
             raise Invalid(Problem("mechanism.rule", got, expected)) from None
@@ -108,7 +108,9 @@ class ApexMechanism(Mechanism):
         rules = {**super().rules(spec), "draw": spec.seed}
         if spec.defaults > 1:
             rules["revision"] = 2
-            rules.setdefault("cap", max(self._default_bid_cap(rules) * rules["budget"], rules.get("start", 0.0)))
+            rules.setdefault(
+                "cap", max(self._default_bid_cap(rules) * rules["budget"], rules.get("start", 0.0))
+            )
         return rules
 
     def _default_bid_cap(self, rules: Rules) -> float:
@@ -117,7 +119,7 @@ class ApexMechanism(Mechanism):
 
         With a regulariser bids stay lower, because the solver loses accuracy as bid / beta grows.
         """
-        return 50.0 if "regulariser" in rules else float(min(rules["rounds"], _HIGHEST_BID))
+        return 50.0 if "regulariser" in rules else float(min(rules["rounds"], _MAX_BID))
 
     def check(self, spec: Scenario) -> None:
         """Reject token amounts that would overflow the fixed-point integers.
@@ -128,7 +130,9 @@ class ApexMechanism(Mechanism):
         for key in ("budget", "cap", "beta") if spec.defaults == 1 else ():
             if (value := explicit_setting(spec.mechanism, key) or 0.0) > 1e6:
                 raise Invalid(
-                    Problem(f"mechanism.{key}", f"got {shown(value)}", "at most 1e6, or defaults = 2")
+                    Problem(
+                        f"mechanism.{key}", f"got {format_for_error(value)}", "at most 1e6, or defaults = 2"
+                    )
                 )
 
     def precheck_game(self, game: Game, *, thorough: bool = False) -> Precheck | None:
@@ -136,38 +140,43 @@ class ApexMechanism(Mechanism):
         inert = [
             i
             for i, own in typed_inputs(game.private).items()
-            if not any(normalised([*own["scores"], own.get("alone", min(own["scores"]))]))
+            if not any(normalise_scores([*own["scores"], own.get("alone", min(own["scores"]))]))
         ]
         if not inert:
             return None
         return Precheck(
-            facts={"indifferent": listed(inert)},
-            remark=f"{listed(inert)}: equal scores throughout, so they have no influence and pay nothing",
+            facts={"indifferent": format_name_list(inert)},
+            remark=(
+                f"{format_name_list(inert)}: equal scores throughout, "
+                "so they have no influence and pay nothing"
+            ),
         )
 
     def judge(self, run: FinishedRun) -> dict[str, Any]:
         """Compare the agents' results with a replay of their bids."""
-        from vicinal.mechanisms.apex.judge import judge
+        from vicinal.mechanisms.apex._evaluation.judge import evaluate_run
 
-        again: Play = resolve(self.again)
-        return judge(run, again)
+        again: ReplayFactory = import_object(self.again)
+        return evaluate_run(run, again)
 
-    checks = later("vicinal.mechanisms.apex.judge:laws")
+    checks = lazy_method("vicinal.mechanisms.apex._evaluation.judge:list_checks")
 
     def verify(self, evidence: RecordedRun) -> Iterable[Check]:
         """Yield the checks for ``vicinal check``. They also verify the diameter of the spanning tree that the
         agents reported.
         """
-        from vicinal.mechanisms.apex._reports import wrong_diameter
-        from vicinal.mechanisms.apex.judge import REPORTS
+        from vicinal.mechanisms.apex._evaluation.judge import REPORTS_CHECK
+        from vicinal.mechanisms.apex._evaluation.result_fields import find_wrong_diameter
 
         for law in self.plugin_hooks.checks(evidence.judged()):
-            flaw = wrong_diameter(evidence) if law.name == REPORTS and law.verdict == "pass" else None
+            flaw = (
+                find_wrong_diameter(evidence) if law.name == REPORTS_CHECK and law.verdict == "pass" else None
+            )
             yield law if flaw is None else replace(law, verdict="fail", flaw=flaw)
 
     def quantities(self, found: Result) -> Iterator[Quantity]:
         """Yield the quantities to plot: bounds on the gain from deviating, outcomes, bids and charges."""
-        from vicinal.mechanisms.apex import progress
+        from vicinal.mechanisms.apex._evaluation import gain_history
 
         yield Quantity(
             "certificate",
@@ -178,7 +187,9 @@ class ApexMechanism(Mechanism):
             log=True,
             relative=False,
             distance="largest certificate: possible gain per round",
-            read=progress.of_votes if "alternatives" in self.environments else progress.of_places,
+            read=gain_history.voting_gain_history
+            if "alternatives" in self.environments
+            else gain_history.assignment_gain_history,
         )
         yield from self.outcomes(found)
         yield Quantity("bid", "bids", "Bids", "tokens for a favourite")
@@ -190,17 +201,17 @@ class ApexMechanism(Mechanism):
         yield Quantity("utility", "utilities", "Utilities", "utility (favourite = 1)", utilities)
 
 
-class Voting(ApexMechanism):
+class Voting(ApexMechanismBase):
     """APEX voting: the group chooses one lottery over alternatives."""
 
     name = "apex-voting"
     environments = ("alternatives",)
-    section: ClassVar[type[Section]] = sections.VotingMechanism
-    protocol_guarantees = ApexMechanism.protocol_guarantees
-    protocols: ClassVar[Mapping[str, str]] = {"rounds": "vicinal.mechanisms.apex.voting:voting"}
-    again = "vicinal.mechanisms.apex.votes:VotingReplay"
-    deviations = ApexDeviations("vicinal.mechanisms.apex.voting:voting", again)
-    estimate_footprint = later("vicinal.mechanisms.apex._footprint:estimate_vote")
+    section: ClassVar[type[Section]] = sections.VotingSection
+    protocol_guarantees = ApexMechanismBase.protocol_guarantees
+    protocols: ClassVar[Mapping[str, str]] = {"rounds": "vicinal.mechanisms.apex._protocol.voting:voting"}
+    again = "vicinal.mechanisms.apex._evaluation.voting_replay:VotingReplay"
+    deviations = ApexDeviations("vicinal.mechanisms.apex._protocol.voting:voting", again)
+    estimate_footprint = lazy_method("vicinal.mechanisms.apex._scenario.footprint:estimate_vote_memory")
 
     def check_graph(self, spec: Scenario, graph: nx.DiGraph, directed: bool) -> None:
         """Check that the graph is valid, and that the sum of all agents' bids fits in 63 bits."""
@@ -214,7 +225,7 @@ class Voting(ApexMechanism):
             most = max(most, most * spec.mechanism.budget)
         if cap is not None and cap > most:
             expected = f"at most {most:.6g}: sums have 63 bits"
-            raise Invalid(Problem("mechanism.cap", f"got {shown(cap)} for {n} agents", expected))
+            raise Invalid(Problem("mechanism.cap", f"got {format_for_error(cap)} for {n} agents", expected))
 
     def _default_bid_cap(self, rules: Rules) -> float:
         """Return the default limit on bids, as a multiple of the budget per round. It is 200, or ten times
@@ -230,41 +241,43 @@ class Voting(ApexMechanism):
 
     def workloads(self) -> Mapping[str, Workload]:
         """Return the generator of random votes for ``vicinal simulate``."""
-        from vicinal.mechanisms.apex.simulated import VOTES
+        from vicinal.mechanisms.apex._experiments.workloads import VOTING_WORKLOAD
 
-        return {"rounds": VOTES}
+        return {"rounds": VOTING_WORKLOAD}
 
 
-class ItemAllocation(ApexMechanism):
+class ItemAllocation(ApexMechanismBase):
     """APEX allocation: every agent gets one item."""
 
     name = "apex-allocation"
     environments = ("items",)
-    section: ClassVar[type[Section]] = sections.AllocationMechanism
-    protocol_guarantees = ApexMechanism.protocol_guarantees
-    protocols: ClassVar[Mapping[str, str]] = {"rounds": "vicinal.mechanisms.apex.places:placing"}
-    again = "vicinal.mechanisms.apex.placed:placed"
-    deviations = ApexDeviations("vicinal.mechanisms.apex.places:placing", again)
+    section: ClassVar[type[Section]] = sections.ItemAllocationSection
+    protocol_guarantees = ApexMechanismBase.protocol_guarantees
+    protocols: ClassVar[Mapping[str, str]] = {
+        "rounds": "vicinal.mechanisms.apex._protocol.assignment_protocol:placing"
+    }
+    again = "vicinal.mechanisms.apex._evaluation.assignment_replay:replay_assignment"
+    deviations = ApexDeviations("vicinal.mechanisms.apex._protocol.assignment_protocol:placing", again)
     measures: ClassVar[Mapping[str, str]] = {
-        **ApexMechanism.measures,
+        **ApexMechanismBase.measures,
         "delta": "distance from a competitive equilibrium with equal incomes",
     }
-    estimate_footprint = later("vicinal.mechanisms.apex._footprint:estimate_assignment")
+    estimate_footprint = lazy_method("vicinal.mechanisms.apex._scenario.footprint:estimate_assignment_memory")
 
     def check_graph(self, spec: Scenario, graph: nx.DiGraph, directed: bool) -> None:
         """Check that the graph is valid, and that it has few enough agents for all their preferences to
         fit in one message.
         """
         super().check_graph(spec, graph, directed)
-        if len(graph) > MOST_PLACES:
-            expected = f"at most {MOST_PLACES}, because all preferences must fit in one message"
+        if len(graph) > MAX_ASSIGNMENT_AGENTS:
+            expected = f"at most {MAX_ASSIGNMENT_AGENTS}, because all preferences must fit in one message"
             raise Invalid(Problem("topology", f"got {len(graph)} agents", expected))
 
     def workloads(self) -> Mapping[str, Workload]:
         """Return the generator of random allocation problems for ``vicinal simulate``."""
-        from vicinal.mechanisms.apex.simulated import ITEMS
+        from vicinal.mechanisms.apex._experiments.workloads import ALLOCATION_WORKLOAD
 
-        return {"rounds": ITEMS}
+        return {"rounds": ALLOCATION_WORKLOAD}
 
 
 class Matching(ItemAllocation):
@@ -272,17 +285,17 @@ class Matching(ItemAllocation):
 
     name = "apex-matching"
     environments = ("partners",)
-    section: ClassVar[type[Section]] = sections.MatchingMechanism
-    measures = ApexMechanism.measures
+    section: ClassVar[type[Section]] = sections.MatchingSection
+    measures = ApexMechanismBase.measures
 
     def workloads(self) -> Mapping[str, Workload]:
         """Return the generator of random matching problems for ``vicinal simulate``."""
-        from vicinal.mechanisms.apex.simulated import PARTNERS
+        from vicinal.mechanisms.apex._experiments.workloads import MATCHING_WORKLOAD
 
-        return {"rounds": PARTNERS}
+        return {"rounds": MATCHING_WORKLOAD}
 
 
 def add_inapplicable_checks(laws: Iterator[Check]) -> Iterator[Check]:
     """Yield the given checks. Then yield a "not applicable" entry for each standard check that APEX skips."""
     yield from laws
-    yield from (inapplicable(name, why) for name, why in ApexMechanism.not_applicable.items())
+    yield from (inapplicable(name, why) for name, why in ApexMechanismBase.not_applicable.items())

@@ -1,4 +1,4 @@
 """The consensus mechanism, which runs one gossip algorithm (a primitive) on the agents' private values."""
 
 FAMILIES = {"consensus": "mechanism:Consensus"}
-ENVIRONMENTS = {"consensus": "environment:PrivateValues"}
+ENVIRONMENTS = {"consensus": "_scenario.environment:PrivateValues"}

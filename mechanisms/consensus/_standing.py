@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, ClassVar
 
-from vicinal.interface._standing import StandingAdapter, check_keys
-from vicinal.interface.errors import invalid, shown
+from vicinal._standing.adapters.base import StandingAdapter, check_input_keys
+from vicinal.interface.errors import format_for_error, invalid
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
+    from vicinal._standing.member.mechanism_interface import Vector
     from vicinal.interface.environment import Environment
     from vicinal.interface.game import PrivateInput
-    from vicinal.node._standing.pool import Vector
 
 
 class ValuesAdapter(StandingAdapter):
@@ -24,17 +24,23 @@ class ValuesAdapter(StandingAdapter):
     input_keys: ClassVar[Mapping[str, str]] = {"environment.values": "value"}
 
     @classmethod
-    def fill_required_keys(cls, section: dict[str, object], environment: Environment, *, pooled: bool) -> None:
+    def fill_required_keys(
+        cls, section: dict[str, object], environment: Environment, *, pooled: bool
+    ) -> None:
         section.setdefault("shape", [1])
 
     def check_public_settings(self) -> None:
         self.run_precheck(self.build_private_inputs(self.spec))
 
     def read_input(self, member: str, values: Mapping[str, object], fallback: Vector) -> PrivateInput:
-        check_keys(values, ["value"])
+        check_input_keys(values, ["value"])
         if isinstance(values["value"], str | bool | dict):
-            raise invalid("value", f"got {shown(values['value'])}", "a number or an array of numbers")
-        spec = self.scenario_with_changes({"environment.values": {member: values["value"]}, "environment.weights": None})
+            raise invalid(
+                "value", f"got {format_for_error(values['value'])}", "a number or an array of numbers"
+            )
+        spec = self.scenario_with_changes(
+            {"environment.values": {member: values["value"]}, "environment.weights": None}
+        )
         own = self.environment.build(spec, self.network.graph.subgraph([member]), self.network.folder)[member]
         weights = self.spec.environment.weights
         return {**own, "weight": weights[member]} if weights else own

@@ -7,13 +7,13 @@ from typing import TYPE_CHECKING, Any, ClassVar
 from vicinal.interface.checks import CONTRACTION, DEVIATION, FEASIBILITY, NASH, RATIONALITY, TAXES
 from vicinal.interface.game import Precheck
 from vicinal.interface.legend import Quantity
-from vicinal.interface.mechanism import Mechanism, ProtocolGuarantees, later
+from vicinal.interface.mechanism import Mechanism, ProtocolGuarantees, lazy_method
 from vicinal.interface.outcome import Column, OutcomeSpec
-from vicinal.mechanisms._result_fields import compare_fields
-from vicinal.mechanisms.consensus import environment
-from vicinal.mechanisms.consensus.schema import typed_inputs, typed_rules
-from vicinal.mechanisms.consensus.sections import ConsensusMechanism
-from vicinal.node.consensus._gossip.accuracy import MOST_RECORDED, norm
+from vicinal.mechanisms._result_fields import compare_result_fields
+from vicinal.mechanisms.consensus._protocol.schema import typed_inputs, typed_rules
+from vicinal.mechanisms.consensus._scenario import environment
+from vicinal.mechanisms.consensus._scenario.sections import ConsensusSection
+from vicinal.node.consensus._gossip.accuracy import MAX_RECORDED_COORDINATES, euclidean_norm
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
@@ -21,13 +21,13 @@ if TYPE_CHECKING:
     from vicinal.interface.checks import Check
     from vicinal.interface.game import Amounts, Game, Rules
     from vicinal.interface.section import Section
-    from vicinal.runner.judge.recorded_run import RecordedRun
-    from vicinal.runner.judge.result import Result
+    from vicinal.runner._judge.recorded_run import RecordedRun
+    from vicinal.runner._judge.result import Result
 
 # These consensus algorithms have no estimate of the result until they finish. To show progress, they record
 # how many agents have been counted so far.
-COUNTED = ("set", "tree")
-EXTREMA = ("minimum", "maximum", "diameter")
+COUNTING_ALGORITHMS = ("set", "tree")
+EXTREMUM_ALGORITHMS = ("minimum", "maximum", "diameter")
 
 
 class Consensus(Mechanism):
@@ -39,10 +39,10 @@ class Consensus(Mechanism):
     name = "consensus"
     environments = ("consensus",)
     says = "the sender's current estimate, or the values that it has collected"
-    section: ClassVar[type[Section]] = ConsensusMechanism
+    section: ClassVar[type[Section]] = ConsensusSection
     protocols: ClassVar[Mapping[str, str]] = {
-        "rounds": "vicinal.mechanisms.consensus.agent:consensus",
-        "free": "vicinal.mechanisms.consensus.agent:consensus_freely",
+        "rounds": "vicinal.mechanisms.consensus._protocol.agent:consensus",
+        "free": "vicinal.mechanisms.consensus._protocol.agent:run_asynchronous_consensus",
     }
     agreed = ("primitive", "rounds")
     not_applicable: ClassVar[Mapping[str, str]] = {
@@ -52,11 +52,11 @@ class Consensus(Mechanism):
         **dict.fromkeys((TAXES, RATIONALITY), "nothing is allocated, priced or paid"),
         CONTRACTION: "consensus primitives guarantee no contraction factor per round",
     }
-    estimate_footprint = later("vicinal.mechanisms.consensus._footprint:estimate")
+    estimate_footprint = lazy_method("vicinal.mechanisms.consensus._scenario.footprint:estimate_memory")
 
-    check = staticmethod(environment.check_rules)
-    check_graph = staticmethod(environment.check_graph)
-    rules = staticmethod(environment.contract)
+    check = staticmethod(environment.check_section_consistency)
+    check_graph = staticmethod(environment.check_graph_suits_algorithm)
+    rules = staticmethod(environment.build_public_rules)
 
     def precheck_game(self, game: Game, *, thorough: bool = False) -> Precheck | None:
         """Warn if the graph's robustness for trimmed averaging could be neither proved nor refuted.
@@ -66,7 +66,7 @@ class Consensus(Mechanism):
         rules = typed_rules(game.rules)
         if rules["primitive"] != "trimmed" or not rules["f"]:
             return None
-        need, (_, proven) = environment.robustness(rules["f"], game.graph)
+        need, (_, proven) = environment.assess_robustness(rules["f"], game.graph)
         if proven:
             return None
         text = (
@@ -80,14 +80,14 @@ class Consensus(Mechanism):
         )
         return Precheck(facts={"": text}, doubt=text)
 
-    judge = later("vicinal.mechanisms.consensus.judge:judge")
-    checks = later("vicinal.mechanisms.consensus.judge:laws")
+    judge = lazy_method("vicinal.mechanisms.consensus._evaluation.judge:judge")
+    checks = lazy_method("vicinal.mechanisms.consensus._evaluation.judge:list_checks")
 
     def verify(self, evidence: RecordedRun) -> Iterator[Check]:
         """Recompute the agents' results and evaluate the checks again."""
-        from vicinal.mechanisms.consensus._recompute import recompute
+        from vicinal.mechanisms.consensus._evaluation.recompute import recompute_result_fields
 
-        yield compare_fields(evidence.results, recompute(evidence))
+        yield compare_result_fields(evidence.results, recompute_result_fields(evidence))
         yield from self.plugin_hooks.checks(evidence.judged())
 
     def may_skip_measurements(self, rules: Rules) -> bool:
@@ -104,18 +104,23 @@ class Consensus(Mechanism):
 
     def quantities(self, found: Result) -> Iterator[Quantity]:
         """Yield the quantities to display: estimates or counts of agents, and residuals."""
-        from vicinal.mechanisms.consensus.judge import targets
+        from vicinal.mechanisms.consensus._evaluation.judge import expected_value_by_agent
 
         several = len(found.components) > 1
-        if found.primitive in COUNTED:
+        if found.primitive in COUNTING_ALGORITHMS:
             sizes = {agent: [float(size)] for agent, size in found.component_size.items()}
-            yield _counts(sizes, "all agents of its component" if several else "all agents")
+            yield _count_quantities(sizes, "all agents of its component" if several else "all agents")
             yield Quantity(
-                "found", "values", "Values found", "unit of the values", found.values, targets(found)
+                "found",
+                "values",
+                "Values found",
+                "unit of the values",
+                found.values,
+                expected_value_by_agent(found),
             )
         else:
-            wanted = {} if found.primitive == "trimmed" else targets(found)
-            yield _estimates(found.primitive, found.values, wanted, several)
+            wanted = {} if found.primitive == "trimmed" else expected_value_by_agent(found)
+            yield _estimate_quantities(found.primitive, found.values, wanted, several)
         yield Quantity("residual", "residuals", "Residuals", "unit of the values", log=True)
 
     def target(self, game: Game) -> Quantity | None:
@@ -124,20 +129,22 @@ class Consensus(Mechanism):
         It is not known for trimmed averaging, nor for the diameter, which has not been computed at this
         point.
         """
-        from vicinal.mechanisms.consensus.judge import _problem
+        from vicinal.mechanisms.consensus._evaluation.judge import build_reference_solution
 
         primitive = typed_rules(game.rules)["primitive"]
-        if primitive in COUNTED:
-            return _counts({i: [float(len(game.private))] for i in game.private}, "all agents")
+        if primitive in COUNTING_ALGORITHMS:
+            return _count_quantities({i: [float(len(game.private))] for i in game.private}, "all agents")
         if primitive in ("diameter", "trimmed"):
             return None
-        expected = list(_problem(typed_inputs(game.private), game.private).exact_result(primitive))
-        return _estimates(primitive, {}, dict.fromkeys(game.private, expected), False)
+        expected = list(
+            build_reference_solution(typed_inputs(game.private), game.private).exact_result(primitive)
+        )
+        return _estimate_quantities(primitive, {}, dict.fromkeys(game.private, expected), False)
 
-    workloads = later("vicinal.mechanisms.consensus.simulated:WORKLOADS")
+    workloads = lazy_method("vicinal.mechanisms.consensus._experiments.workloads:WORKLOADS")
 
 
-def _counts(targets: Amounts, whom: str) -> Quantity:
+def _count_quantities(targets: Amounts, whom: str) -> Quantity:
     return Quantity(
         "known",
         "counts",
@@ -150,16 +157,18 @@ def _counts(targets: Amounts, whom: str) -> Quantity:
     )
 
 
-def _estimates(primitive: str, values: Amounts, targets: Amounts, several: bool) -> Quantity:
-    what = primitive if primitive in EXTREMA else "mean"
-    if primitive not in EXTREMA and any(len(x) > MOST_RECORDED for x in targets.values()):
+def _estimate_quantities(primitive: str, values: Amounts, targets: Amounts, several: bool) -> Quantity:
+    what = primitive if primitive in EXTREMUM_ALGORITHMS else "mean"
+    if primitive not in EXTREMUM_ALGORITHMS and any(
+        len(x) > MAX_RECORDED_COORDINATES for x in targets.values()
+    ):
         return Quantity(
             "norm",
             "estimates",
             "Norms of the estimates",
             "unit of the values",
-            {i: [norm(x)] for i, x in values.items() if x},
-            {i: [norm(x)] for i, x in targets.items()},
+            {i: [euclidean_norm(x)] for i, x in values.items() if x},
+            {i: [euclidean_norm(x)] for i, x in targets.items()},
             target="the norm of the mean",
             each="number",
             relative=False,

@@ -4,4 +4,4 @@ See docs/convex.md.
 """
 
 FAMILIES = {"clearing": "mechanism:Clearing"}
-ENVIRONMENTS = {"convex": "environment:Convex"}
+ENVIRONMENTS = {"convex": "_scenario.environment:ConvexDevices"}

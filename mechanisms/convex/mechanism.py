@@ -6,12 +6,12 @@ from importlib.util import find_spec
 from typing import TYPE_CHECKING, ClassVar
 
 from vicinal.interface.checks import CONTRACTION, NASH, RATIONALITY
-from vicinal.interface.errors import invalid, shown
+from vicinal.interface.errors import format_for_error, invalid
 from vicinal.interface.legend import Quantity
-from vicinal.interface.mechanism import Mechanism, ProtocolGuarantees, later
+from vicinal.interface.mechanism import Mechanism, ProtocolGuarantees, lazy_method
 from vicinal.interface.outcome import Column, OutcomeSpec
-from vicinal.mechanisms.convex.deviations import ClearingDeviations
-from vicinal.mechanisms.convex.sections import ClearingMechanism
+from vicinal.mechanisms.convex._experiments.deviations import ClearingDeviations
+from vicinal.mechanisms.convex._scenario.sections import ClearingSection
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
@@ -20,10 +20,10 @@ if TYPE_CHECKING:
 
     from vicinal.interface.game import Rules, Workload
     from vicinal.interface.section import Section
-    from vicinal.runner.judge.result import Result
+    from vicinal.runner._judge.result import Result
     from vicinal.topologies.model import Scenario
 
-_PACKAGES = ("clarabel", "scipy", "threadpoolctl")
+_SOLVER_PACKAGES = ("clarabel", "scipy", "threadpoolctl")
 
 
 class Clearing(Mechanism):
@@ -34,12 +34,12 @@ class Clearing(Mechanism):
 
     name = "clearing"
     environments = ("convex",)
-    section: ClassVar[type[Section]] = ClearingMechanism
+    section: ClassVar[type[Section]] = ClearingSection
     judge_accepts_sampled_record = True
     protocol_guarantees = ProtocolGuarantees(
         deterministic=True, standard_counts=True, records_measurements=True
     )
-    protocols: ClassVar[Mapping[str, str]] = {"rounds": "vicinal.mechanisms.convex.agent:clearing"}
+    protocols: ClassVar[Mapping[str, str]] = {"rounds": "vicinal.mechanisms.convex._protocol.agent:clearing"}
     outcome = OutcomeSpec(payment=Column("tax", "taxes"))
     agreed = ("play_rounds", "steps")
     diagnostics = frozenset({"steps"})
@@ -62,11 +62,11 @@ class Clearing(Mechanism):
     }
     says = "the summed demand of a subtree, or the root's reply"
     measures: ClassVar[Mapping[str, str]] = {"cost": "the total cost of all agents"}
-    estimate_footprint = later("vicinal.mechanisms.convex._footprint:estimate")
+    estimate_footprint = lazy_method("vicinal.mechanisms.convex._scenario.footprint:estimate_memory")
 
     def check(self, spec: Scenario) -> None:
         """Require the solver's packages, and refuse stopping keys that would have no effect."""
-        for package in _PACKAGES:
+        for package in _SOLVER_PACKAGES:
             if find_spec(package) is None:
                 raise invalid(
                     "mechanism.name",
@@ -77,7 +77,7 @@ class Clearing(Mechanism):
             if (value := getattr(spec.stopping, key)) != default:
                 raise invalid(
                     f"stopping.{key}",
-                    f"got {shown(value)}",
+                    f"got {format_for_error(value)}",
                     "no such key; the tolerance is relative to the turnover",
                 )
 
@@ -101,16 +101,16 @@ class Clearing(Mechanism):
         }
         return {**super().rules(spec), "periods": spec.environment.periods, "limits": limits}
 
-    judge = later("vicinal.mechanisms.convex.judge:judge")
-    checks = later("vicinal.mechanisms.convex.judge:list_checks")
-    verify = later("vicinal.mechanisms.convex.judge:verify")
-    list_period_charts = later("vicinal.mechanisms.convex._charts:list_charts")
+    judge = lazy_method("vicinal.mechanisms.convex._evaluation.judge:evaluate_run")
+    checks = lazy_method("vicinal.mechanisms.convex._evaluation.judge:list_checks")
+    verify = lazy_method("vicinal.mechanisms.convex._evaluation.judge:verify_recorded_run")
+    list_period_charts = lazy_method("vicinal.mechanisms.convex._evaluation.charts:list_charts")
 
     def workloads(self) -> Mapping[str, Workload]:
         """Return random problems for ``vicinal simulate``, or none if the solver's packages are missing."""
-        from vicinal.mechanisms.convex._simulated import WORKLOADS
+        from vicinal.mechanisms.convex._experiments.workloads import WORKLOADS
 
-        return WORKLOADS if all(map(find_spec, _PACKAGES)) else {}
+        return WORKLOADS if all(map(find_spec, _SOLVER_PACKAGES)) else {}
 
     def quantities(self, found: Result) -> Iterator[Quantity]:
         """Yield the quantities to display: the error of the price search, and the agents' use and taxes.

@@ -6,17 +6,22 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from vicinal.interface._standing import PRIVATE, StandingAdapter, check_keys, read_choice
+from vicinal._standing.adapters.base import (
+    PRIVATE_KEY_MESSAGE,
+    StandingAdapter,
+    check_input_keys,
+    read_choice_index,
+)
 from vicinal.interface.errors import invalid
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
+    from vicinal._standing.member.mechanism_interface import Vector
     from vicinal.interface.game import PrivateInput
-    from vicinal.node._standing.pool import Vector
 
 
-class GameAdapter(StandingAdapter):
+class DynamicGameAdapter(StandingAdapter):
     """The adapter that runs a dynamic game in a standing network. Each player's private input is its
     initial type. A member that only relays messages has an empty input.
     """
@@ -27,15 +32,15 @@ class GameAdapter(StandingAdapter):
         players = self.spec.environment.players
         for member, player in players.items() if isinstance(players, dict) else ():
             if player.type is not None:
-                raise invalid(f"environment.players.{member}.type", "given", PRIVATE)
+                raise invalid(f"environment.players.{member}.type", "given", PRIVATE_KEY_MESSAGE)
         self._placeholders = self.build_private_inputs(self.spec)
         self.run_precheck(self._placeholders)
 
     def read_input(self, member: str, values: Mapping[str, Any], fallback: Vector) -> PrivateInput:
         own, section = self._placeholders[member], self.spec.environment
         if "type" not in own:
-            check_keys(values, ())
+            check_input_keys(values, ())
             return own
         key, types = ("cost", section.costs) if "cost" in own else ("name", section.players[member].types)
-        kind = read_choice(values, "type", types)
+        kind = read_choice_index(values, "type", types)
         return {**own, "type": kind, key: types[kind]}

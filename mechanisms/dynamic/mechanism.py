@@ -5,17 +5,17 @@ from __future__ import annotations
 import math
 from typing import TYPE_CHECKING, Any, ClassVar, cast
 
-from vicinal.interface.errors import Invalid, Problem, shown
+from vicinal.interface.errors import Invalid, Problem, format_for_error
 from vicinal.interface.game import Precheck
 from vicinal.interface.legend import Quantity
-from vicinal.interface.mechanism import Mechanism, ProtocolGuarantees, later
+from vicinal.interface.mechanism import Mechanism, ProtocolGuarantees, lazy_method
 from vicinal.interface.outcome import Column, OutcomeSpec
-from vicinal.mechanisms.dynamic.book import MOST_BYTES
-from vicinal.mechanisms.dynamic.deviations import DynamicGameDeviations
-from vicinal.mechanisms.dynamic.inapplicable_checks import NOT_APPLICABLE
-from vicinal.mechanisms.dynamic.schema import dynamic_rules
-from vicinal.mechanisms.dynamic.sections import DynamicMechanism, _unexpected
-from vicinal.mechanisms.dynamic.terms import doubtful, playing
+from vicinal.mechanisms.dynamic._evaluation.inapplicable_checks import NOT_APPLICABLE
+from vicinal.mechanisms.dynamic._experiments.deviations import DynamicGameDeviations
+from vicinal.mechanisms.dynamic._protocol.policy import MAX_TABLE_BYTES
+from vicinal.mechanisms.dynamic._protocol.requirements import select_players, why_not_equilibrium
+from vicinal.mechanisms.dynamic._protocol.schema import dynamic_rules
+from vicinal.mechanisms.dynamic._scenario.sections import DynamicMechanismSection, off_path_update_rule
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping
@@ -25,20 +25,20 @@ if TYPE_CHECKING:
     from vicinal.interface.checks import Check
     from vicinal.interface.game import Game, Rules
     from vicinal.interface.section import Section
-    from vicinal.mechanisms.dynamic.schema import DynamicGameRules
-    from vicinal.runner.judge.recorded_run import RecordedRun
-    from vicinal.runner.judge.result import Result
+    from vicinal.mechanisms.dynamic._protocol.schema import DynamicGameRules
+    from vicinal.runner._judge.recorded_run import RecordedRun
+    from vicinal.runner._judge.result import Result
     from vicinal.topologies.model import Scenario
 
 # The default limit on grid refinements in a finite game. In each refinement, the solver adds the beliefs that
 # play can reach to its grid of beliefs, and solves the game again.
-REFINED = 10
+DEFAULT_REFINEMENTS = 10
 # The maximum number of supports in a game. A support says which actions each type plays. The solver
 # enumerates all supports, so this limit bounds its memory and time.
-MOST_PATTERNS = 100_000
+MAX_SUPPORT_PATTERNS = 100_000
 # The maximum size of a game, measured as the number of pure strategy profiles times the number of beliefs on
 # the grid. Within this limit, solving one stage takes seconds.
-MOST_TRIED = 1_000_000
+MAX_PURE_CANDIDATES = 1_000_000
 
 
 class DynamicGame(Mechanism):
@@ -47,7 +47,7 @@ class DynamicGame(Mechanism):
     outcome = OutcomeSpec(
         allocation=Column("allocation", "actions_of"),
         payment=None,
-        table_layout="vicinal.mechanisms.dynamic._outcome:list_columns",
+        table_layout="vicinal.mechanisms.dynamic._evaluation.outcome_columns:list_outcome_columns",
     )
     judge_accepts_sampled_record = True
     protocol_guarantees = ProtocolGuarantees(
@@ -56,8 +56,8 @@ class DynamicGame(Mechanism):
     outcome_keys = Mechanism.outcome_keys | {"actions_of", "believed", "payoffs"}
     name = "dynamic-game"
     environments = ("contribution", "typed-game")
-    section: ClassVar[type[Section]] = DynamicMechanism
-    protocols: ClassVar[Mapping[str, str]] = {"rounds": "vicinal.mechanisms.dynamic.agent:play"}
+    section: ClassVar[type[Section]] = DynamicMechanismSection
+    protocols: ClassVar[Mapping[str, str]] = {"rounds": "vicinal.mechanisms.dynamic._protocol.agent:play"}
     agreed = ("play_rounds", "players", "actions", "beliefs", "table", "sweeps", "residual", "reached")
     # Remove an agent only if it announces its departure, not if it falls silent. A silent agent may return
     # and restart the game. The players would then commit to their first actions with commitments that they
@@ -70,20 +70,20 @@ class DynamicGame(Mechanism):
         "gain": "expected gain from the best unilateral deviation",
         "learned": "largest distance of a final belief from the true type",
     }
-    estimate_footprint = later("vicinal.mechanisms.dynamic._footprint:estimate")
+    estimate_footprint = lazy_method("vicinal.mechanisms.dynamic._scenario.footprint:estimate_memory")
 
     def rules(self, spec: Scenario) -> Rules:
         """Return the game and the solver settings that make all agents select the same equilibrium."""
         mechanism, environment = spec.mechanism, spec.environment
         return {
             **super().rules(spec),
-            "game": spec_rules(spec),
-            "unexpected": _unexpected(spec),
+            "game": public_game_description(spec),
+            "unexpected": off_path_update_rule(spec),
             **({"relative": True} if spec.defaults > 1 else {}),
             "stages": environment.stages,
             "endless": environment.endless,
             "grid": mechanism.grid - 1,
-            "refine": (0 if environment.endless else REFINED)
+            "refine": (0 if environment.endless else DEFAULT_REFINEMENTS)
             if mechanism.refine is None
             else mechanism.refine,
         }
@@ -102,20 +102,23 @@ class DynamicGame(Mechanism):
         else:
             many = len(game.get("players", list(graph)))
             types, actions = [len(game["costs"])] * many, [2] * many
-        if spec.mechanism.unexpected == "intuitive2" and ({*types, *actions} - {2} or _moving(rules)):
+        if spec.mechanism.unexpected == "intuitive2" and (
+            {*types, *actions} - {2} or _has_type_transitions(rules)
+        ):
             expected = '"keep", because "intuitive2" needs two constant types and two actions'
             raise Invalid(Problem("mechanism.unexpected", 'got "intuitive2"', expected))
         patterns = math.prod((2**a - 1) ** k for k, a in zip(types, actions, strict=True))
-        if patterns > MOST_PATTERNS:
+        if patterns > MAX_SUPPORT_PATTERNS:
             got = f"{len(types)} players with their types and actions have {patterns:,} support patterns"
-            expected = f"at most {MOST_PATTERNS:,}: fewer players, types or actions"
+            expected = f"at most {MAX_SUPPORT_PATTERNS:,}: fewer players, types or actions"
             raise Invalid(Problem("environment", got, expected))
         points = math.prod(math.comb(rules["grid"] + k - 1, k - 1) for k in types)
         bytes_ = 8 * points * (sum(types) + sum(k * a for k, a in zip(types, actions, strict=True)))
         tried = points * math.prod(a**k for k, a in zip(types, actions, strict=True))
-        if bytes_ > MOST_BYTES or tried > MOST_TRIED:
+        if bytes_ > MAX_TABLE_BYTES or tried > MAX_PURE_CANDIDATES:
             got = (
-                f"got {shown(spec.mechanism.grid)}, which makes {points:,} beliefs about {len(types)} players"
+                f"got {format_for_error(spec.mechanism.grid)}, "
+                f"which makes {points:,} beliefs about {len(types)} players"
             )
             expected = "a smaller number, or fewer players: all patterns are tried at all beliefs"
             raise Invalid(Problem("mechanism.grid", got, expected))
@@ -124,11 +127,11 @@ class DynamicGame(Mechanism):
         """Solve the game before the run, and check that there is an equilibrium at every belief on the grid.
         The solution is cached for evaluating the run afterwards.
         """
-        from vicinal.mechanisms.dynamic.solver import solver
+        from vicinal.mechanisms.dynamic._protocol.solver import cached_solver
 
         rules = dynamic_rules(game)
-        players = playing(rules, sorted(game.private))
-        solved = solver(rules, players)
+        players = select_players(rules, sorted(game.private))
+        solved = cached_solver(rules, players)
         book = solved.solve_policy()
         found = book.measure_equilibrium_error()
         return Precheck(
@@ -137,11 +140,11 @@ class DynamicGame(Mechanism):
                 "sweeps": len(solved.swept),
                 "residual": f"{found.residual:.1e}",
             },
-            doubt=doubtful(book, found),
+            doubt=why_not_equilibrium(book, found),
         )
 
-    judge = later("vicinal.mechanisms.dynamic.judge:judge")
-    checks = later("vicinal.mechanisms.dynamic.judge:laws")
+    judge = lazy_method("vicinal.mechanisms.dynamic._evaluation.judge:judge")
+    checks = lazy_method("vicinal.mechanisms.dynamic._evaluation.judge:guarantee_checks")
 
     def verify(self, evidence: RecordedRun) -> Iterable[Check]:
         """Judge the run again. The judge itself recomputes every agent's result."""
@@ -165,10 +168,10 @@ class DynamicGame(Mechanism):
             "allocation", "actions", "Actions", "number of the action", found.actions_of, each="stage"
         )
 
-    workloads = later("vicinal.mechanisms.dynamic.simulated:WORKLOADS")
+    workloads = lazy_method("vicinal.mechanisms.dynamic._experiments.workloads:WORKLOADS")
 
 
-def spec_rules(spec: Scenario) -> Rules:
+def public_game_description(spec: Scenario) -> Rules:
     """Return the public description of the scenario's game."""
     from vicinal.interface import plugins
 
@@ -177,5 +180,5 @@ def spec_rules(spec: Scenario) -> Rules:
     return rules
 
 
-def _moving(rules: DynamicGameRules) -> bool:
+def _has_type_transitions(rules: DynamicGameRules) -> bool:
     return any("moves" in own for own in rules["game"].get("agents", {}).values())

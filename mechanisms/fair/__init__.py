@@ -1,10 +1,10 @@
 """Fair sharing of one good among agents with private types, who have an incentive to exaggerate."""
 
 FAMILIES = {
-    "fair": "mechanism:Fair",
-    "fair-bayesian": "mechanism:Bayesian",
-    "clarke": "mechanism:Clarke",
-    "peak-price": "mechanism:PeakPrice",
+    "fair": "mechanism:DominantFairSharing",
+    "fair-bayesian": "mechanism:BayesianFairSharing",
+    "clarke": "mechanism:ClarkeSharing",
+    "peak-price": "mechanism:PeakLoadPricing",
 }
-ENVIRONMENTS = {"types": "environment:Types"}
-REPRODUCTIONS = {"chapter5": "reproduction.reproduction:Chapter5"}
+ENVIRONMENTS = {"types": "_scenario.environment:PrivateTypesEnvironment"}
+REPRODUCTIONS = {"chapter5": "_experiments.reproduction.chapter5:Chapter5"}

@@ -19,14 +19,14 @@ from typing import TYPE_CHECKING, Any
 
 import networkx as nx
 
-from vicinal.mechanisms.fair.allocation import SharingProblem, allocate
+from vicinal.mechanisms.fair._protocol.allocation import SharingProblem, fair_shares_by_type
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping, Sequence
 
 
 @dataclass(frozen=True, slots=True)
-class Feeder:
+class SimBenchFeeder:
     """The data read from a SimBench grid.
 
     Attributes:
@@ -45,7 +45,7 @@ class Feeder:
     often: Callable[[float], float]
 
 
-def neighbours(buses: Mapping[str, int], lines: Iterable[tuple[int, int]]) -> list[tuple[str, str]]:
+def neighbouring_loads(buses: Mapping[str, int], lines: Iterable[tuple[int, int]]) -> list[tuple[str, str]]:
     """Return the pairs of loads that are neighbours along the power lines. A bus without loads is merged into
     the nearest bus that has a load.
 
@@ -69,25 +69,25 @@ def neighbours(buses: Mapping[str, int], lines: Iterable[tuple[int, int]]) -> li
     return sorted(found)
 
 
-def halves(values: Iterable[float]) -> tuple[float, float, float]:
+def split_into_two_clusters(values: Iterable[float]) -> tuple[float, float, float]:
     """Split the values into two clusters by least squares.
 
     Return the lower mean, the upper mean, and the smallest value in the upper cluster.
     """
     ordered = sorted(values)
 
-    def off(k: int) -> float:
+    def squared_error(k: int) -> float:
         return math.fsum(
             math.fsum((x - math.fsum(part) / len(part)) ** 2 for x in part)
             for part in (ordered[:k], ordered[k:])
         )
 
-    split = min(range(1, len(ordered)), key=off)
+    split = min(range(1, len(ordered)), key=squared_error)
     low, high = ordered[:split], ordered[split:]
     return math.fsum(low) / len(low), math.fsum(high) / len(high), high[0]
 
 
-def cost_for(setting: SharingProblem, counts: tuple[int, ...], part: float) -> float:
+def choose_supply_cost(setting: SharingProblem, counts: tuple[int, ...], part: float) -> float:
     """Choose the coefficient of the quadratic supply cost so that electricity is scarce.
 
     With this coefficient, the optimal supply is the fraction ``part`` of what the loads would consume at
@@ -97,20 +97,22 @@ def cost_for(setting: SharingProblem, counts: tuple[int, ...], part: float) -> f
     low, high = 0.0, setting.types[-1] / (2.0 * part * wanted)
     for _ in range(60):
         middle = 0.5 * (low + high)
-        shares = allocate(SharingProblem("grid", setting.types, 0.0, middle, setting.minimum), counts)
+        shares = fair_shares_by_type(
+            SharingProblem("grid", setting.types, 0.0, middle, setting.minimum), counts
+        )
         taken = math.fsum(n * x for n, x in zip(counts, shares, strict=True))
         low, high = (middle, high) if taken > part * wanted else (low, middle)
     return low
 
 
-def scenario(feeder: Feeder, part: float, eps: float) -> str:
+def build_scenario_toml(feeder: SimBenchFeeder, part: float, eps: float) -> str:
     """Return a scenario, as TOML text, in which the loads of a power grid share its supply fairly.
 
     Args:
         part: the fraction of the demand that is efficient to supply.
         eps: the fairness parameter, in units of 1 / the highest valuation.
     """
-    low, high, least_high = halves(feeder.demand.values())
+    low, high, least_high = split_into_two_clusters(feeder.demand.values())
     types = (round(0.5 * low, 4), round(0.5 * high, 4))
     if not 0.0 < types[0] < types[1] or min(feeder.demand.values()) < 0.0:
         got = f"loads take {min(feeder.demand.values()):g} to {max(feeder.demand.values()):g} kW"
@@ -118,9 +120,9 @@ def scenario(feeder: Feeder, part: float, eps: float) -> str:
     kinds = {load: int(kw >= least_high) for load, kw in feeder.demand.items()}
     counts = (len(kinds) - sum(kinds.values()), sum(kinds.values()))
     minimum = round(min(feeder.demand.values()), 4)
-    cost = cost_for(SharingProblem("grid", types, minimum=minimum), counts, part)
+    cost = choose_supply_cost(SharingProblem("grid", types, minimum=minimum), counts, part)
     likely = min(max(round(feeder.often(least_high), 3), 0.001), 0.999)
-    edges = neighbours(feeder.buses, feeder.lines)
+    edges = neighbouring_loads(feeder.buses, feeder.lines)
     rows = "\n".join(f'    ["{a}", "{b}"],' for a, b in edges)
     values = "\n".join(f"{load} = {types[kind]}" for load, kind in sorted(kinds.items()))
     total = math.fsum(feeder.demand.values())
@@ -154,7 +156,7 @@ minimum = {minimum}
 """
 
 
-def _agent_ids(names: Sequence[str]) -> list[str]:
+def _load_names_to_agent_ids(names: Sequence[str]) -> list[str]:
     """Convert SimBench load names to distinct agent ids. Drop the subnet name at the start of each load name,
     unless it is needed to tell the loads apart.
     """
@@ -168,7 +170,7 @@ def _agent_ids(names: Sequence[str]) -> list[str]:
     return [f"{k}-{clean(name)}" for k, name in enumerate(names)]
 
 
-def _connections(net: Any) -> list[tuple[int, int]]:
+def _connected_bus_pairs(net: Any) -> list[tuple[int, int]]:
     """Return the pairs of buses that a line, a transformer or a closed bus coupler joins."""
     couplers = net.switch[(net.switch.et == "b") & net.switch.closed]
     ends = [
@@ -179,7 +181,7 @@ def _connections(net: Any) -> list[tuple[int, int]]:
     return [pair for first, second in ends for pair in zip(first.tolist(), second.tolist(), strict=True)]
 
 
-def read(code: str, time: str | None) -> Feeder:
+def read_simbench_grid(code: str, time: str | None) -> SimBenchFeeder:
     """Read a grid from SimBench at the given quarter hour, by default at its peak load.
 
     Raises:
@@ -193,7 +195,7 @@ def read(code: str, time: str | None) -> Feeder:
         raise SystemExit(f"{code}: not a SimBench grid; expected a code like 1-LV-rural2--0-sw")
     net = simbench.get_simbench_net(code)
     profiles = net.profiles["load"]
-    names = _agent_ids(list(net.load.name))
+    names = _load_names_to_agent_ids(list(net.load.name))
     kilowatts = {
         name: profiles[f"{profile}_pload"].to_numpy() * mega * 1000.0
         for name, profile, mega in zip(names, net.load.profile, net.load.p_mw, strict=True)
@@ -209,11 +211,11 @@ def read(code: str, time: str | None) -> Feeder:
     def often(kw: float) -> float:
         return float(sum((own[clock] >= kw).mean() for own in kilowatts.values()) / len(kilowatts))
 
-    return Feeder(
+    return SimBenchFeeder(
         code,
         time,
         dict(zip(names, net.load.bus.tolist(), strict=True)),
-        _connections(net),
+        _connected_bus_pairs(net),
         {name: float(own[at]) for name, own in kilowatts.items()},
         often,
     )
@@ -235,9 +237,9 @@ def main() -> None:
         parser.error(f"--part {given.part:g}: expected a number in (0, 1]")
     if not 0.0 <= given.eps < math.inf:
         parser.error(f"--eps {given.eps:g}: expected a finite number >= 0")
-    feeder = read(given.grid, given.at)
+    feeder = read_simbench_grid(given.grid, given.at)
     try:
-        sys.stdout.write(scenario(feeder, given.part, given.eps))
+        sys.stdout.write(build_scenario_toml(feeder, given.part, given.eps))
     except ValueError as error:
         parser.error(f"{given.grid}: {error}")
 

@@ -6,10 +6,11 @@ from typing import TYPE_CHECKING, Any, ClassVar
 
 from vicinal.interface.errors import Invalid, Problem
 from vicinal.interface.legend import Quantity
-from vicinal.interface.mechanism import Mechanism, ProtocolGuarantees, later
+from vicinal.interface.mechanism import Mechanism, ProtocolGuarantees, lazy_method
 from vicinal.interface.outcome import Column, OutcomeSpec
-from vicinal.mechanisms.fair import alone, environment, sections
-from vicinal.mechanisms.fair.deviations import FairSharingDeviations
+from vicinal.mechanisms.fair._experiments.deviations import FairSharingDeviations
+from vicinal.mechanisms.fair._protocol import unique_taxes
+from vicinal.mechanisms.fair._scenario import environment, sections
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
@@ -18,12 +19,12 @@ if TYPE_CHECKING:
 
     from vicinal.interface.game import Game, Precheck, Rules, Workload
     from vicinal.interface.section import Section
-    from vicinal.runner.judge.result import Result
+    from vicinal.runner._judge.result import Result
     from vicinal.topologies.model import Scenario
 
 
-SHARING = "vicinal.mechanisms.fair.agent:sharing"
-BUYING = "vicinal.mechanisms.fair.agent:buying"
+SHARING_PROTOCOL = "vicinal.mechanisms.fair._protocol.agent:sharing"
+PEAK_PRICE_PROTOCOL = "vicinal.mechanisms.fair._protocol.agent:buying"
 
 
 class FairSharingMechanism(Mechanism):
@@ -36,23 +37,23 @@ class FairSharingMechanism(Mechanism):
     )
     environments = ("types",)
     agreed = ("counts", "play_rounds")
-    protocols: ClassVar[Mapping[str, str]] = {"rounds": SHARING}
-    deviations = FairSharingDeviations(SHARING)
+    protocols: ClassVar[Mapping[str, str]] = {"rounds": SHARING_PROTOCOL}
+    deviations = FairSharingDeviations(SHARING_PROTOCOL)
     says = "type reports, first committed and then revealed, relayed by all agents"
     measures: ClassVar[Mapping[str, str]] = {
         "gini": "Gini index of the agents' valuations of their shares",
         "peak": "total allocation",
     }
-    estimate_footprint = later("vicinal.mechanisms.fair._footprint:estimate_reports")
+    estimate_footprint = lazy_method("vicinal.mechanisms.fair._scenario.footprint:estimate_reports_memory")
 
     def rules(self, spec: Scenario) -> Rules:
         """Return the public rules, including the environment's parameters."""
-        rules = {**super().rules(spec), **environment.rules_of(spec.environment)}
+        rules = {**super().rules(spec), **environment.public_parameters(spec.environment)}
         return rules if spec.defaults == 1 else {**rules, "scaled": True}
 
-    judge = later("vicinal.mechanisms.fair.judge:judge")
-    checks = later("vicinal.mechanisms.fair.judge:laws")
-    verify = later("vicinal.mechanisms.fair._checking:checked")
+    judge = lazy_method("vicinal.mechanisms.fair._evaluation.judge:judge")
+    checks = lazy_method("vicinal.mechanisms.fair._evaluation.judge:guarantee_checks")
+    verify = lazy_method("vicinal.mechanisms.fair._evaluation.recomputation:check_recorded_run")
 
     def upgrade_stored_result(self, found: Mapping[str, Any]) -> dict[str, Any]:
         """Fill in the keys missing from a result saved by version 0.1.
@@ -64,7 +65,9 @@ class FairSharingMechanism(Mechanism):
 
     def quantities(self, found: Result) -> Iterator[Quantity]:
         """Yield the quantities to plot: how many reported types each agent knows, and its share and tax."""
-        yield _known({i: [float(part.size)] for part in found.components for i in part.reported})
+        yield _known_types_quantity(
+            {i: [float(part.size)] for part in found.components for i in part.reported}
+        )
         yield Quantity(
             "allocation",
             "allocations",
@@ -80,16 +83,16 @@ class FairSharingMechanism(Mechanism):
 
     def target(self, game: Game) -> Quantity | None:
         """Return the goal against which progress is measured: every agent knows all reported types."""
-        return _known({i: [float(len(game.private))] for i in game.private})
+        return _known_types_quantity({i: [float(len(game.private))] for i in game.private})
 
     def workloads(self) -> Mapping[str, Workload]:
         """Return the generator of random instances for ``vicinal simulate``."""
-        from vicinal.mechanisms.fair.simulated import workloads
+        from vicinal.mechanisms.fair._experiments.workloads import workloads
 
         return workloads(self.name)
 
 
-def _known(targets: Mapping[str, Sequence[float]]) -> Quantity:
+def _known_types_quantity(targets: Mapping[str, Sequence[float]]) -> Quantity:
     return Quantity(
         "known",
         "reports",
@@ -102,13 +105,13 @@ def _known(targets: Mapping[str, Sequence[float]]) -> Quantity:
     )
 
 
-class Fair(FairSharingMechanism):
+class DominantFairSharing(FairSharingMechanism):
     """Fair sharing in which truthful reporting is a dominant strategy. The fairness parameter eps must not
     exceed a limit that is computed before the run.
     """
 
     name = "fair"
-    section: ClassVar[type[Section]] = sections.FairMechanism
+    section: ClassVar[type[Section]] = sections.FairMechanismSection
     measures: ClassVar[Mapping[str, str]] = {
         **FairSharingMechanism.measures,
         "eps_max": "largest eps at which truthful reporting can be dominant; null if unlimited",
@@ -125,19 +128,19 @@ class Fair(FairSharingMechanism):
         """Check that taxes can make truthful reporting dominant at the requested fairness parameter eps, and
         compute the largest eps at which they can.
         """
-        from vicinal.mechanisms.fair.precheck import dominant
+        from vicinal.mechanisms.fair._evaluation.precheck import require_dominant_taxes
 
-        return dominant(game)
+        return require_dominant_taxes(game)
 
 
-class Bayesian(FairSharingMechanism):
+class BayesianFairSharing(FairSharingMechanism):
     """Fair sharing in which truthful reporting is optimal in expectation, rather than dominant. This
     weaker guarantee allows taxes that sum to zero.
     """
 
     name = "fair-bayesian"
-    section: ClassVar[type[Section]] = sections.BayesianMechanism
-    estimate_footprint = later("vicinal.mechanisms.fair._footprint:estimate_bayesian")
+    section: ClassVar[type[Section]] = sections.BayesianMechanismSection
+    estimate_footprint = lazy_method("vicinal.mechanisms.fair._scenario.footprint:estimate_bayesian_memory")
 
     def check(self, spec: Scenario) -> None:
         """Check that ``mechanism.taxes`` and ``mechanism.nudge`` suit the environment's types and
@@ -159,34 +162,35 @@ class Bayesian(FairSharingMechanism):
         """Reject ``taxes = "unique"`` if there are too many agents. That setting needs a table with a tax for
         every agent and every combination of types.
         """
-        numbers = alone.size(len(spec.environment.types), len(graph))
-        if spec.mechanism.taxes == "unique" and numbers > alone.MOST:
+        numbers = unique_taxes.table_size(len(spec.environment.types), len(graph))
+        if spec.mechanism.taxes == "unique" and numbers > unique_taxes.MAX_TABLE_ENTRIES:
             got = f'got "unique" for {len(graph)} agents of {len(spec.environment.types)} types'
             expected = (
-                f"fewer agents: the table would have {numbers:,} taxes, and the limit is {alone.MOST:,}"
+                f"fewer agents: the table would have {numbers:,} taxes, "
+                f"and the limit is {unique_taxes.MAX_TABLE_ENTRIES:,}"
             )
             raise Invalid(Problem("mechanism.taxes", got, expected))
 
-    precheck_game = later("vicinal.mechanisms.fair.precheck:bayesian")
+    precheck_game = lazy_method("vicinal.mechanisms.fair._evaluation.precheck:require_bayesian_taxes")
 
 
-class Clarke(FairSharingMechanism):
+class ClarkeSharing(FairSharingMechanism):
     """A baseline: the efficient allocation with Vickrey-Clarke-Groves taxes."""
 
     name = "clarke"
-    section: ClassVar[type[Section]] = sections.ClarkeMechanism
+    section: ClassVar[type[Section]] = sections.ClarkeMechanismSection
 
 
-class PeakPrice(FairSharingMechanism):
+class PeakLoadPricing(FairSharingMechanism):
     """A baseline in which agents do not reveal their types: the supplier posts one price for all of them."""
 
     name = "peak-price"
-    section: ClassVar[type[Section]] = sections.PeakPriceMechanism
+    section: ClassVar[type[Section]] = sections.PeakPriceMechanismSection
     protocol_guarantees = FairSharingMechanism.protocol_guarantees
-    protocols: ClassVar[Mapping[str, str]] = {"rounds": BUYING}
-    deviations = FairSharingDeviations(BUYING)
+    protocols: ClassVar[Mapping[str, str]] = {"rounds": PEAK_PRICE_PROTOCOL}
+    deviations = FairSharingDeviations(PEAK_PRICE_PROTOCOL)
     says = ""
-    estimate_footprint = later("vicinal.mechanisms.fair._footprint:estimate_survey")
+    estimate_footprint = lazy_method("vicinal.mechanisms.fair._scenario.footprint:estimate_peak_price_memory")
 
     def check(self, spec: Scenario) -> None:
         """Check that the scenario uses the electricity model (valuation ``grid``). No other model has a

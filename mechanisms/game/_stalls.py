@@ -9,7 +9,7 @@ import math
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from vicinal.node.consensus._progress import ProgressMonitor
+from vicinal.node.consensus._stall_detection import StallMonitor
 
 if TYPE_CHECKING:
     from vicinal.mechanisms.game._schema import GoodsRules
@@ -19,9 +19,9 @@ if TYPE_CHECKING:
 # Agents give up after enough rounds to shrink the initial error by this factor in exact arithmetic. This
 # factor is about 1e8 times smaller than the precision of a float64, so any remaining error is due to
 # rounding.
-_REDUCTION = 1e-24
-_FEWEST_ROUNDS = 1000
-_REASON = "rounding errors keep the residual above its threshold; raise stopping.tolerance"
+_REQUIRED_ERROR_REDUCTION = 1e-24
+_MIN_ROUNDS = 1000
+_STALL_REASON = "rounding errors keep the residual above its threshold; raise stopping.tolerance"
 
 
 def sufficient_rounds(rules: GoodsRules, bound: float, diameter: int) -> int | None:
@@ -36,7 +36,7 @@ def sufficient_rounds(rules: GoodsRules, bound: float, diameter: int) -> int | N
     # to agree to stop. Second, on a tree the residual can be 2^diameter times the error in the convergence
     # proof. A round may only halve the residual, so closing that gap can take one round per hop.
     gap = 1.0 - max(bound, 0.5)
-    rounds = max(_FEWEST_ROUNDS, math.ceil(-math.log(_REDUCTION) / gap) + 10 * diameter)
+    rounds = max(_MIN_ROUNDS, math.ceil(-math.log(_REQUIRED_ERROR_REDUCTION) / gap) + 10 * diameter)
     match rules["learning"]:
         case "cournot":
             return rounds
@@ -47,25 +47,25 @@ def sufficient_rounds(rules: GoodsRules, bound: float, diameter: int) -> int | N
     return None
 
 
-def mark_stalled(played: PlayResult, limit: int | None) -> PlayResult:
+def mark_if_stalled(played: PlayResult, limit: int | None) -> PlayResult:
     """Mark the result as stalled if play ran until the round limit from ``sufficient_rounds``. Otherwise
     return it unchanged.
     """
-    return replace(played, satisfied=False, stalled=_REASON) if played.rounds == limit else played
+    return replace(played, satisfied=False, stalled=_STALL_REASON) if played.rounds == limit else played
 
 
-class AsynchronousStalls:
+class AsynchronousStallDetector:
     """A detector that makes all agents give up together when asynchronous play stops making progress.
 
     It wraps an agent's play and stopping rule, so that the agents stop in the same round of that rule.
 
     A proved contraction makes at least one step per round of the stopping rule, so ``sufficient_rounds``
-    applies. Without a proof, a ``ProgressMonitor`` follows the demands.
+    applies. Without a proof, a ``StallMonitor`` follows the demands.
     """
 
     def __init__(self, rules: GoodsRules) -> None:
         self._rules = rules
-        self._monitor = ProgressMonitor(enabled=bool(rules.get("detect_stall")))
+        self._monitor = StallMonitor(enabled=bool(rules.get("detect_stall")))
         self._reason: str | None = None
 
     def wrap_stopping_rule(self, counters: Factory, bound: float, diameter: int, resume: object) -> Protocol:
@@ -93,5 +93,5 @@ class AsynchronousStalls:
         while True:
             _, _, round_ = say.snapshot
             if limit is not None and round_ >= limit and say.report is None:
-                say.report, self._reason = True, _REASON
+                say.report, self._reason = True, _STALL_REASON
             say = counters.send((yield say))

@@ -9,7 +9,7 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from vicinal.mechanisms.game._stalls import mark_stalled, sufficient_rounds
+from vicinal.mechanisms.game._stalls import mark_if_stalled, sufficient_rounds
 from vicinal.node.consensus.extremes import maximum
 from vicinal.node.protocol import together
 
@@ -22,10 +22,10 @@ if TYPE_CHECKING:
 
 # Stall detection divides the rounds of play into windows of equal length, and finds the largest residual in
 # each. Play has stalled if that residual exceeds this fraction of its value in the previous window.
-PROGRESS = 0.999
+STALLED_RESIDUAL_RATIO = 0.999
 
 
-def supervise(
+def play_with_stopping_rule(
     play: Callable[[int | None, Any], Protocol],
     stopping: Callable[[Any], Protocol],
     rules: GoodsRules,
@@ -66,7 +66,7 @@ def supervise(
             say = running.send(heard)
         except StopIteration as stop:
             played = stop.value
-            return mark_stalled(played, limit)
+            return mark_if_stalled(played, limit)
         if not window:
             continue
         state = say.snapshot[0]
@@ -74,7 +74,7 @@ def supervise(
         peak = max(peak, residual)
         if rounds % window == 0:
             (peak,) = yield from maximum((peak,), diameter)
-            if peak > PROGRESS * previous:
+            if peak > STALLED_RESIDUAL_RATIO * previous:
                 break
             peak, previous = 0.0, peak
     # Play has stalled, so run one last round to get a result. In this round, a dummy protocol replaces the

@@ -53,17 +53,17 @@ class AllocationResult:
     stalled: str | None = None
 
 
-def rows_of(message: Matrix | None) -> tuple[tuple[float, ...], ...]:
+def to_nested_tuples(message: Matrix | None) -> tuple[tuple[float, ...], ...]:
     """Convert a message array to nested tuples."""
     return () if message is None else tuple(map(tuple, message.tolist()))
 
 
-def goods_of(rules: GoodsRules) -> int:
+def count_goods(rules: GoodsRules) -> int:
     """Return the number of private goods K, or of features P of a public good."""
     return len(rules["capacities"]) if "capacities" in rules else int(rules["features"])
 
 
-def scale_of(rules: GoodsRules, agents: int) -> float:
+def allocation_error_scale(rules: GoodsRules, agents: int) -> float:
     """Return the reference quantity of goods for allocation errors. The allowed error is this quantity
     times ``stopping.tolerance``.
 

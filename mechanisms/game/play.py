@@ -133,7 +133,7 @@ def repeated_play(
     else:
         message, residual, quiet, rounds, memory = resume
         learning.restore(memory)
-    respond = _best(contract) if answer is None else answer
+    respond = _best_response_answer(contract) if answer is None else answer
     measured = record if rounds == 0 else None
     while True:
         heard = yield Say(
@@ -173,7 +173,7 @@ def repeated_play(
         message = reply
 
 
-def _best(contract: Contract[View]) -> Answer:
+def _best_response_answer(contract: Contract[View]) -> Answer:
     return lambda round_, view: contract.best_response(view)
 
 

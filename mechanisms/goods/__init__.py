@@ -8,7 +8,7 @@ FAMILIES = {
     "public-goods": "mechanism:PublicGoodsMechanism",
 }
 ENVIRONMENTS = {
-    "private-goods": "environment:PrivateGoodsEnvironment",
-    "public-goods": "environment:PublicGoodsEnvironment",
+    "private-goods": "_scenario.environment:PrivateGoodsEnvironment",
+    "public-goods": "_scenario.environment:PublicGoodsEnvironment",
 }
-REPRODUCTIONS = {"chapter4": "reproduction.reproduction:Chapter4"}
+REPRODUCTIONS = {"chapter4": "_experiments.reproduction.chapter4:Chapter4"}

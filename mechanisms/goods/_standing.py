@@ -10,28 +10,37 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from vicinal.interface._standing import StandingAdapter
-from vicinal.interface._standing_bids import count_steps, judge_accuracy, run_mechanism, take_fingerprint
-from vicinal.interface.errors import did_you_mean, invalid, shown
-from vicinal.mechanisms.goods import _settings
-from vicinal.mechanisms.goods._scales import bounds_of
+from vicinal._standing.adapters.base import StandingAdapter
+from vicinal._standing.adapters.bids import (
+    count_rounding_units,
+    hash_json_data,
+    run_mechanism,
+    verify_accuracy,
+)
+from vicinal._standing.member.mechanism_interface import AggregationTerms, MechanismRun, Proposal
+from vicinal.interface.errors import did_you_mean, format_for_error, invalid
+from vicinal.mechanisms.goods._protocol.scales import share_bounds
+from vicinal.mechanisms.goods._scenario import solver_settings
 from vicinal.node import utilities
-from vicinal.node._standing.pool import Bid, Proposal, Terms
-from vicinal.node.consensus.spanning_tree import LARGEST, convergecast
-from vicinal.topologies import custom
-from vicinal.topologies.families import CustomFamily, Utilities, sections_of
-from vicinal.topologies.valuations import draw_utilities
+from vicinal.node.consensus.spanning_tree import MAX_INPUT_MAGNITUDE, convergecast
+from vicinal.topologies._sections.utility_families import (
+    CustomFamily,
+    StandaloneUtilitiesSection,
+    group_into_sections,
+)
+from vicinal.topologies._user_code import loading
+from vicinal.topologies._utility_sampling import build_utility_specs
 
 if TYPE_CHECKING:
     from collections.abc import Generator, Mapping
 
+    from vicinal._standing.member.mechanism_interface import DecisionContext, OutcomeVerdict, RollCall, Vector
     from vicinal.interface.environment import Environment
     from vicinal.interface.game import PrivateInput, Rules
-    from vicinal.node._standing.pool import Occasion, RollCall, Vector, Verdict
     from vicinal.node.protocol import AgentConfig, Heard, Say
     from vicinal.node.protocol.numbers import Vector as Array
 
-_BOUNDS = ("floor", "ceiling")
+_BOUND_KEYS = ("floor", "ceiling")
 
 
 class GoodsAdapter(StandingAdapter):
@@ -39,7 +48,7 @@ class GoodsAdapter(StandingAdapter):
     utility, with an optional floor and ceiling on its share.
     """
 
-    common_keys = _BOUNDS
+    common_keys = _BOUND_KEYS
 
     @classmethod
     def fill_required_keys(cls, section: dict[str, Any], environment: Environment, *, pooled: bool) -> None:
@@ -51,12 +60,12 @@ class GoodsAdapter(StandingAdapter):
     def check_public_settings(self) -> None:
         if self.network.pooled:
             self.list_capacities()
-            _settings.require_search(self.spec, "fallback", "given")
+            solver_settings.require_price_search(self.spec, "fallback", "given")
         placeholders = self.build_private_inputs(self.spec)
         for own in placeholders.values() if self.network.pooled else ():
             if min(own["floor"]) < 0.0:
                 expected = "at least 0 with [fallback]: a limit cannot oblige a member to supply"
-                raise invalid("environment.floor", f"got {shown(own['floor'])}", expected)
+                raise invalid("environment.floor", f"got {format_for_error(own['floor'])}", expected)
 
     def public_settings(self) -> dict[str, object]:
         return {key: x for key, x in super().public_settings().items() if key not in ("floors", "ceilings")}
@@ -73,24 +82,28 @@ class GoodsAdapter(StandingAdapter):
     def check_fallback(self, member: str, share: Vector) -> None:
         floor = self._read_bounds(member, {})["floor"]
         if np.greater(floor, share).any():
-            raise invalid(f"fallback.{member}", f"got {shown(share)}", f"at least its floor, {shown(floor)}")
+            raise invalid(
+                f"fallback.{member}",
+                f"got {format_for_error(share)}",
+                f"at least its floor, {format_for_error(floor)}",
+            )
 
     def list_user_code(self, member: str, values: Mapping[str, Any]) -> Mapping[str, str]:
         return {"class": str(values["class"])} if "class" in values else {}
 
     def read_input(self, member: str, values: Mapping[str, Any], fallback: Vector) -> PrivateInput:
-        own = self._read_utility(member, {key: x for key, x in values.items() if key not in _BOUNDS})
+        own = self._read_utility(member, {key: x for key, x in values.items() if key not in _BOUND_KEYS})
         bounds = self._read_bounds(member, values)
         needs_separable = bounds or self.rules.get("at_most") or self.rules.get("solver") == "price-search"
         if needs_separable and not utilities.build(own).separable:
             expected = "a sum over single goods, which fallback shares, bounds and the price search need"
             raise invalid("family", "the goods depend on each other", expected)
         if 0.0 in own.get("theta", ()):
-            _settings.require_search(self.spec, "theta", "got 0")
+            solver_settings.require_price_search(self.spec, "theta", "got 0")
         if self.network.pooled:
             if np.greater(bounds["floor"], fallback).any():
-                expected = f"at most the fallback share, {shown(fallback)}"
-                raise invalid("floor", f"got {shown(bounds['floor'])}", expected)
+                expected = f"at most the fallback share, {format_for_error(fallback)}"
+                raise invalid("floor", f"got {format_for_error(bounds['floor'])}", expected)
             # Round the slopes of linear utilities to 12 digits, so that near ties such as 0.3 and 0.1 + 0.2
             # become exact. The price search cannot tell such slopes apart, so its shares could otherwise fail
             # the accuracy check.
@@ -99,7 +112,9 @@ class GoodsAdapter(StandingAdapter):
                     own["sigma"][k] = float(f"{own['sigma'][k]:.12g}")
         return own | bounds
 
-    def create_mechanism_run(self, member: str, private: PrivateInput, occasion: Occasion) -> Bid:
+    def create_mechanism_run(
+        self, member: str, private: PrivateInput, occasion: DecisionContext
+    ) -> MechanismRun:
         if self.network.pooled:
             return _GoodsBid(self.rules, private, occasion, self.step)
         return super().create_mechanism_run(member, private, occasion)
@@ -111,24 +126,30 @@ class GoodsAdapter(StandingAdapter):
         )
         if family not in known:
             expected = f"one of {', '.join(known)}{did_you_mean(str(family), known)}"
-            raise invalid("family", f"got {shown(family)}", expected)
-        section = Utilities.model_validate({"utilities": sections_of({member: values})[0]}).utilities
-        public = self.spec.environment.model_copy(update={"eta": _settings.eta_of(self.spec)})
+            raise invalid("family", f"got {format_for_error(family)}", expected)
+        section = StandaloneUtilitiesSection.model_validate(
+            {"utilities": group_into_sections({member: values})[0]}
+        ).utilities
+        public = self.spec.environment.model_copy(update={"eta": solver_settings.curvature_bound(self.spec)})
         if isinstance(section, CustomFamily):
-            return custom.utilities(
-                section, section.agents or {}, public.goods, _settings.eta_of(self.spec) or math.inf, None
+            return loading.check_custom_utilities(
+                section,
+                section.agents or {},
+                public.goods,
+                solver_settings.curvature_bound(self.spec) or math.inf,
+                None,
             )[member]
-        return draw_utilities(section, public, [member], 0)[member]
+        return build_utility_specs(section, public, [member], 0)[member]
 
     def _read_bounds(self, member: str, values: Mapping[str, Any]) -> dict[str, list[float]]:
         """Return the floor and ceiling on a member's share. The member's private input can tighten the
         public bounds, but not loosen them.
         """
         section, bounds = self.spec.environment, {}
-        for key, narrower in zip(_BOUNDS, (np.max, np.min), strict=True):
+        for key, narrower in zip(_BOUND_KEYS, (np.max, np.min), strict=True):
             public = (getattr(section, f"{key}s", None) or {}).get(member, getattr(section, key, None))
             if key in values:
-                got, several = f"got {shown(values[key])}", isinstance(values[key], list)
+                got, several = f"got {format_for_error(values[key])}", isinstance(values[key], list)
                 numbers = values[key] if several else [values[key]] * section.goods
                 if not getattr(section, "bounded", False):
                     raise invalid(key, got, "no such key, unless the network file has environment.floor")
@@ -141,20 +162,20 @@ class GoodsAdapter(StandingAdapter):
             ]:
                 bounds[key] = narrower(given, axis=0).tolist()
         if np.greater(bounds.get("floor", -math.inf), bounds.get("ceiling", math.inf)).any():
-            expected = f"at least the floor, {shown(bounds['floor'])}"
-            raise invalid("ceiling", f"got {shown(bounds['ceiling'])}", expected)
+            expected = f"at least the floor, {format_for_error(bounds['floor'])}"
+            raise invalid("ceiling", f"got {format_for_error(bounds['ceiling'])}", expected)
         return bounds
 
 
-class _GoodsBid(Bid):
+class _GoodsBid(MechanismRun):
     """One member's part in a decision that pools the participants' fallback shares of each good and
     reallocates them. A fallback share is what a member may use without a decision.
     """
 
-    def __init__(self, rules: Rules, private: PrivateInput, occasion: Occasion, step: float) -> None:
+    def __init__(self, rules: Rules, private: PrivateInput, occasion: DecisionContext, step: float) -> None:
         self._rules, self._private, self._occasion, self._step = rules, private, occasion, step
         self._utility = utility = utilities.build(private)
-        self._low, self._high = bounds_of(utility)
+        self._low, self._high = share_bounds(utility)
         self._linear, self._slope = utility.curvature[0] == 0.0, utility.gradient(self._low)
         # The demand at price 0 may be infinite, so cap it just above the capacity. That is enough to show
         # that the good is scarce.
@@ -162,11 +183,11 @@ class _GoodsBid(Bid):
         # An upper bound on how much demand changes per unit of price. It is 0 for a linear utility, whose
         # demand only jumps.
         self._response = 1.0 / np.where(self._linear, np.inf, utility.curvature[0])
-        self.terms = Terms(
+        self.terms = AggregationTerms(
             (*self._wanted.tolist(), *self._response.tolist()),
             (float(self._linear.any()), *self._slope.tolist()),
         )
-        self.fingerprint = take_fingerprint(rules, private, occasion.fallback, step)
+        self.fingerprint = hash_json_data(rules, private, occasion.fallback, step)
 
     def run_protocol(self, config: AgentConfig, roll: RollCall) -> Generator[Say, Heard, Proposal]:
         wanted, response = np.reshape(roll.totals.sums, (2, -1))
@@ -188,24 +209,24 @@ class _GoodsBid(Bid):
         payment = float(price @ (share - self._occasion.fallback)) + 0.0
         demand, distance = self._demand_and_distance_bound(share, price)
         return Proposal(
-            steps=count_steps(share, self._step, roll.members),
+            steps=count_rounding_units(share, self._step, roll.members),
             price=tuple(price.tolist()),
             payment=payment,
-            terms=Terms(
+            terms=AggregationTerms(
                 (payment, *demand.tolist(), *distance.tolist()),
                 (float(not converged), *price.tolist(), *(-price).tolist()),
             ),
             result={"allocation": share.tolist()},
         )
 
-    def verify_outcome(self, roll: RollCall, totals: Terms) -> Verdict:
+    def verify_outcome(self, roll: RollCall, totals: AggregationTerms) -> OutcomeVerdict:
         demand, distance = np.reshape(totals.sums[1:], (2, -1))
         highest, negated = np.reshape(totals.maxima[1:], (2, -1))
         disagreement = 2 * (highest + negated) * roll.totals.sums[len(demand) :]
         excess = demand - roll.pool
         unbalanced = np.where(highest > 0.0, np.abs(excess), np.maximum(excess, 0.0))
         error = float((distance + unbalanced + disagreement).max())
-        return judge_accuracy(
+        return verify_accuracy(
             error, totals.sums[0], roll.members * self._step, converged=not totals.maxima[0]
         )
 
@@ -220,7 +241,7 @@ class _GoodsBid(Bid):
         """
         margin = 0.01 * self._step / members
         least = np.where(self._linear & (share < self._high - margin), np.maximum(own, self._slope), own)
-        most = np.where(self._linear & (share > self._low + margin), self._slope, LARGEST)
+        most = np.where(self._linear & (share > self._low + margin), self._slope, MAX_INPUT_MAGNITUDE)
         found = yield from convergecast(member, maxima=[*least, *-most])
         least, negated = np.reshape(found.maxima, (2, -1))
         return np.asarray(np.maximum(np.minimum(least, -negated), 0.0) + 0.0)

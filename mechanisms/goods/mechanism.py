@@ -5,29 +5,29 @@ from __future__ import annotations
 import sys
 from typing import TYPE_CHECKING, ClassVar
 
-from vicinal.interface.errors import Invalid, Problem, shown
+from vicinal.interface.errors import Invalid, Problem, format_for_error
 from vicinal.interface.legend import Quantity
-from vicinal.interface.mechanism import Mechanism, ProtocolGuarantees, later
+from vicinal.interface.mechanism import Mechanism, ProtocolGuarantees, lazy_method
 from vicinal.interface.outcome import Column, OutcomeSpec
-from vicinal.mechanisms.goods import _settings, sections
-from vicinal.mechanisms.goods.deviations import GoodsDeviations
-from vicinal.mechanisms.goods.environment import PrivateGoodsEnvironment, PublicGoodsEnvironment
+from vicinal.mechanisms.goods._experiments.deviations import GoodsDeviations
+from vicinal.mechanisms.goods._scenario import sections, solver_settings
+from vicinal.mechanisms.goods._scenario.environment import PrivateGoodsEnvironment, PublicGoodsEnvironment
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
     from vicinal.interface.game import Amounts, Game, Rules, Workload
     from vicinal.interface.section import Section
-    from vicinal.runner.judge.result import Result
+    from vicinal.runner._judge.result import Result
     from vicinal.topologies.model import Scenario
 
 
 # The smallest ``stopping.tolerance`` that a scenario may set. It repeats
 # ``vicinal.mechanisms.game.play.ROUNDING`` to avoid importing that module.
-FINEST = 16 * sys.float_info.epsilon
+MIN_TOLERANCE = 16 * sys.float_info.epsilon
 
 
-def shared_rules(spec: Scenario) -> Rules:
+def common_goods_rules(spec: Scenario) -> Rules:
     """Return the public rules common to all goods mechanisms: the goods, learning dynamics and stopping rule.
 
     Private goods have ``capacities`` and public goods have ``features``. ``max_rounds`` is present only if
@@ -38,7 +38,7 @@ def shared_rules(spec: Scenario) -> Rules:
     public = isinstance(environment, sections.PublicGoodsSection)
     limit = {"max_rounds": stopping.max_rounds} if stopping.max_rounds is not None else {}
     window = {"dynamics": learning.dynamics, "k": learning.k}
-    solver = _settings.solver_of(spec)
+    solver = solver_settings.selected_solver(spec)
     scale = 1.0 if public and stopping.scale is None and solver is None else stopping.scale
     unproved = getattr(spec.mechanism, "unguaranteed", False) or getattr(environment, "bounded", False)
     return {
@@ -47,7 +47,7 @@ def shared_rules(spec: Scenario) -> Rules:
         **({"at_most": True} if getattr(environment, "at_most", None) else {}),
         **({"solver": solver} if solver else {}),
         **({"detect_stall": True} if unproved and spec.defaults > 1 else {}),
-        "eta": _settings.eta_of(spec),
+        "eta": solver_settings.curvature_bound(spec),
         "learning": window if learning.k is not None else learning.dynamics,
         "stopping": {"rule": stopping.rule, "tolerance": stopping.tolerance, "scale": scale, **limit},
     }
@@ -65,25 +65,27 @@ class GoodsMechanism(Mechanism):
     diagnostics = frozenset({"residual", "play_rounds", "stopped"})
     takes_learning = True
     protocols: ClassVar[Mapping[str, str]] = {
-        "rounds": "vicinal.mechanisms.goods.agent:allocate",
-        "free": "vicinal.mechanisms.goods.free_play:allocate_freely",
+        "rounds": "vicinal.mechanisms.goods._protocol.agent:allocate",
+        "free": "vicinal.mechanisms.goods._protocol.asynchronous:allocate_freely",
     }
 
     def check(self, spec: Scenario) -> None:
         """Raise Invalid if the solver, learning dynamics or stopping settings are inconsistent."""
-        _settings.check_solver(spec)
+        solver_settings.check_solver_settings(spec)
         problem = None
         if spec.synchrony.mode == "free" and spec.learning.dynamics != "cournot":
             expected = '"cournot", because synchrony.mode = "free": averages would depend on tick rates'
-            problem = Problem("learning.dynamics", f"got {shown(spec.learning.dynamics)}", expected)
+            problem = Problem(
+                "learning.dynamics", f"got {format_for_error(spec.learning.dynamics)}", expected
+            )
         elif spec.stopping.rule != "counters":
             expected = '"counters"; the window rule applies only to estimates of one common value'
-            problem = Problem("stopping.rule", f"got {shown(spec.stopping.rule)}", expected)
-        elif spec.stopping.tolerance < FINEST:
-            expected = f"at least {FINEST:.2g}: double precision cannot resolve less"
+            problem = Problem("stopping.rule", f"got {format_for_error(spec.stopping.rule)}", expected)
+        elif spec.stopping.tolerance < MIN_TOLERANCE:
+            expected = f"at least {MIN_TOLERANCE:.2g}: double precision cannot resolve less"
             problem = Problem("stopping.tolerance", f"got {spec.stopping.tolerance}", expected)
         elif (
-            _settings.solver_of(spec) is None
+            solver_settings.selected_solver(spec) is None
             and spec.stopping.scale is None
             and not any(getattr(spec.environment, "capacities", (1.0,)))
         ):
@@ -102,16 +104,18 @@ class GoodsMechanism(Mechanism):
         ):
             if got != wanted:
                 why = "shares have a floor or ceiling: accuracy is proved only for best response in rounds"
-                raise Invalid(Problem(key, f"got {shown(got)}", f"{shown(wanted)}, because {why}"))
+                raise Invalid(
+                    Problem(key, f"got {format_for_error(got)}", f"{format_for_error(wanted)}, because {why}")
+                )
 
-    judge = later("vicinal.mechanisms.goods.judge:judge")
-    checks = later("vicinal.mechanisms.goods.judge:laws")
-    verify = later("vicinal.mechanisms.goods.checking.checks:_lines")
+    judge = lazy_method("vicinal.mechanisms.goods._evaluation.judge:judge")
+    checks = lazy_method("vicinal.mechanisms.goods._evaluation.judge:guarantee_checks")
+    verify = lazy_method("vicinal.mechanisms.goods._evaluation.checking.checks:check_recorded_run")
 
     def quantities(self, found: Result) -> Iterator[Quantity]:
         """Yield the quantities to plot: shares, prices, taxes and residuals."""
         private = bool(found.multiplier)
-        yield _allocation(private, found.allocation, found.optimal_allocation)
+        yield _allocation_quantity(private, found.allocation, found.optimal_allocation)
         yield Quantity(
             "price",
             "prices",
@@ -135,12 +139,12 @@ class GoodsMechanism(Mechanism):
         private = "features" not in game.rules
         kind = PrivateGoodsEnvironment if private else PublicGoodsEnvironment
         try:
-            return _allocation(private, {}, kind().optimum(game))
+            return _allocation_quantity(private, {}, kind().optimum(game))
         except UtilityError:
             return None
 
 
-def _allocation(private: bool, values: Amounts, targets: Amounts) -> Quantity:
+def _allocation_quantity(private: bool, values: Amounts, targets: Amounts) -> Quantity:
     each = "good" if private else "feature"
     return Quantity(
         "allocation",
@@ -162,9 +166,11 @@ class PrivateGoodsMechanism(GoodsMechanism):
     environments = ("private-goods",)
     section: ClassVar[type[Section]] = sections.GoodsMechanismSection
     protocol_guarantees = GoodsMechanism.protocol_guarantees
-    deviations = GoodsDeviations("vicinal.mechanisms.goods.strategies:allocating")
+    deviations = GoodsDeviations("vicinal.mechanisms.goods._protocol.strategies:allocating")
     says = "its sender's demand, and damped copies of all other demands that have reached it"
-    estimate_footprint = later("vicinal.mechanisms.goods._footprint:estimate_tables")
+    estimate_footprint = lazy_method(
+        "vicinal.mechanisms.goods._scenario.footprint:estimate_full_table_memory"
+    )
 
     def rules(self, spec: Scenario) -> Rules:
         """Return the public rules that all agents receive. The keys ``xi``, ``delta`` and ``unguaranteed``
@@ -174,21 +180,23 @@ class PrivateGoodsMechanism(GoodsMechanism):
         explicit = {"xi": mechanism.xi, "delta": mechanism.delta}
         return {
             "mechanism": self.name,
-            **shared_rules(spec),
+            **common_goods_rules(spec),
             "parameters": mechanism.parameters,
             **({"unguaranteed": True} if mechanism.unguaranteed else {}),
             **(explicit if mechanism.parameters == "explicit" else {}),
         }
 
-    precheck_game = later("vicinal.mechanisms.goods.precheck:forecast")
-    _prepare = later("vicinal.mechanisms.goods.agent:prepare")
-    _rebuild = later("vicinal.mechanisms.goods.checking.contracts_again:_tables")
+    precheck_game = lazy_method("vicinal.mechanisms.goods._evaluation.precheck:precheck_contraction")
+    _prepare = lazy_method("vicinal.mechanisms.goods._protocol.agent:prepare")
+    _rebuild = lazy_method(
+        "vicinal.mechanisms.goods._evaluation.checking.rebuilt_contracts:rebuild_full_table_contracts"
+    )
 
     def workloads(self) -> Mapping[str, Workload]:
         """Return the random workloads for ``vicinal simulate``."""
-        from vicinal.mechanisms.goods import simulated
+        from vicinal.mechanisms.goods._experiments import workloads
 
-        return simulated.workloads(self.name)
+        return workloads.workloads(self.name)
 
 
 class PublicGoodsMechanism(PrivateGoodsMechanism):

@@ -6,15 +6,16 @@ from typing import TYPE_CHECKING, Any, ClassVar, Literal
 
 from pydantic import Field
 
+from vicinal.interface._stored_protocols import stored_protocol_name
 from vicinal.interface.checks import CONTRACTION, NASH, RATIONALITY, TAXES, inapplicable
 from vicinal.interface.errors import Invalid, Problem
-from vicinal.interface.mechanism import Mechanism, ProtocolGuarantees, later
+from vicinal.interface.mechanism import Mechanism, ProtocolGuarantees, lazy_method
 from vicinal.interface.outcome import OutcomeSpec
 from vicinal.interface.section import Section
-from vicinal.mechanisms._result_fields import compare_fields
-from vicinal.mechanisms.maxmin.deviations import MaxminDeviations
-from vicinal.mechanisms.trading.environment import Bandwidth
-from vicinal.mechanisms.trading.mechanism import amounts_of, check_stopping
+from vicinal.mechanisms._result_fields import compare_result_fields
+from vicinal.mechanisms.maxmin._experiments.deviations import MaxminDeviations
+from vicinal.mechanisms.trading._scenario.environment import BandwidthEnvironment
+from vicinal.mechanisms.trading.mechanism import bandwidth_quantity, check_stopping
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
@@ -22,12 +23,12 @@ if TYPE_CHECKING:
     from vicinal.interface.checks import Check
     from vicinal.interface.game import Game, Rules, Workload
     from vicinal.interface.legend import Quantity
-    from vicinal.runner.judge.recorded_run import RecordedRun
-    from vicinal.runner.judge.result import Result
+    from vicinal.runner._judge.recorded_run import RecordedRun
+    from vicinal.runner._judge.result import Result
     from vicinal.topologies.model import Scenario
 
 
-class MaxminMechanism(Section):
+class MaxminSection(Section):
     """The [mechanism] section, which selects whether each agent reports its own needs or those of
     all agents.
     """
@@ -47,8 +48,8 @@ class Maxmin(Mechanism):
     protocol_guarantees = ProtocolGuarantees(deterministic=True, standard_counts=True)
     name = "maxmin"
     environments = ("bandwidth",)
-    section: ClassVar[type[Section]] = MaxminMechanism
-    protocols: ClassVar[Mapping[str, str]] = {"rounds": "vicinal.mechanisms.maxmin.agent:maxmin"}
+    section: ClassVar[type[Section]] = MaxminSection
+    protocols: ClassVar[Mapping[str, str]] = {"rounds": "vicinal.mechanisms.maxmin._protocol.agent:maxmin"}
     deviations = MaxminDeviations()
     not_applicable: ClassVar[Mapping[str, str]] = {
         NASH: "agents report once and do not iterate towards an equilibrium",
@@ -57,7 +58,9 @@ class Maxmin(Mechanism):
         CONTRACTION: "the outcome is computed exactly by flooding, without an iteration",
     }
     says = "the links that the sender reports needing, or the smallest share that it has seen"
-    estimate_footprint = later("vicinal.mechanisms.trading._footprint:estimate_maxmin")
+    estimate_footprint = lazy_method(
+        "vicinal.mechanisms.trading._scenario.footprint:estimate_maxmin_footprint"
+    )
 
     def check(self, spec: Scenario) -> None:
         """Raise Invalid if the scenario has settings that maxmin does not support.
@@ -79,14 +82,14 @@ class Maxmin(Mechanism):
         """
         return super().rules(spec) | ({"coefficients": True} if spec.environment.amounts_per_job() else {})
 
-    judge = later("vicinal.mechanisms.maxmin.judge:judge")
-    checks = later("vicinal.mechanisms.maxmin.judge:laws")
+    judge = lazy_method("vicinal.mechanisms.maxmin._evaluation.judge:evaluate_run")
+    checks = lazy_method("vicinal.mechanisms.maxmin._evaluation.judge:list_checks")
 
     def verify(self, evidence: RecordedRun) -> Iterator[Check]:
         """Recompute the agents' results and evaluate the checks again."""
-        from vicinal.mechanisms.maxmin._recompute import recompute
+        from vicinal.mechanisms.maxmin._evaluation.recompute import recompute_result_fields
 
-        yield compare_fields(evidence.results, recompute(evidence))
+        yield compare_result_fields(evidence.results, recompute_result_fields(evidence))
         yield from self.plugin_hooks.checks(evidence.judged())
 
     def may_skip_measurements(self, rules: Mapping[str, Any]) -> bool:
@@ -97,21 +100,25 @@ class Maxmin(Mechanism):
 
     def quantities(self, found: Result) -> Iterator[Quantity]:
         """Yield each agent's allocated and optimal bandwidth for display."""
-        yield amounts_of(found.allocation, found.optimal_allocation)
+        yield bandwidth_quantity(found.allocation, found.optimal_allocation)
 
     def target(self, game: Game) -> Quantity:
         """Return each agent's optimal bandwidth, computed centrally."""
-        return amounts_of({}, Bandwidth().optimum(game))
+        return bandwidth_quantity({}, BandwidthEnvironment().optimum(game))
 
     def workloads(self) -> Mapping[str, Workload]:
         """Return the test problems for ``vicinal simulate``. They are the random instances that the
         trading-post mechanism also uses.
         """
-        from vicinal.mechanisms.trading.simulated import workload
+        from vicinal.mechanisms.trading._experiments.workloads import build_bandwidth_workload
 
         return {
-            "rounds": workload(
-                {"mechanism": self.name, "truth": "dominant", "life": self.plugin_hooks.protocols["rounds"]}
+            "rounds": build_bandwidth_workload(
+                {
+                    "mechanism": self.name,
+                    "truth": "dominant",
+                    "life": stored_protocol_name(self.plugin_hooks.protocols["rounds"]),
+                }
             )
         }
 

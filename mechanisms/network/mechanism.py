@@ -7,13 +7,13 @@ from typing import TYPE_CHECKING, Any, ClassVar
 from vicinal.interface.checks import CONTRACTION, NASH
 from vicinal.interface.game import Precheck
 from vicinal.interface.legend import Quantity
-from vicinal.interface.mechanism import Mechanism, ProtocolGuarantees, later
+from vicinal.interface.mechanism import Mechanism, ProtocolGuarantees, lazy_method
 from vicinal.interface.outcome import Column, OutcomeSpec
-from vicinal.mechanisms.network.deviations import NetworkDeviations
-from vicinal.mechanisms.network.environment import rules as scenario
-from vicinal.mechanisms.network.environment.environment import SharedLinks
-from vicinal.mechanisms.network.environment.sections import NetworkMechanism
-from vicinal.mechanisms.network.schema import network_rules
+from vicinal.mechanisms.network._experiments.deviations import NetworkDeviations
+from vicinal.mechanisms.network._protocol.schema import network_rules
+from vicinal.mechanisms.network._scenario import rules as scenario
+from vicinal.mechanisms.network._scenario.environment import SharedLinks
+from vicinal.mechanisms.network._scenario.sections import LinkMechanismSection
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
@@ -21,11 +21,11 @@ if TYPE_CHECKING:
     from vicinal.interface.checks import Check
     from vicinal.interface.game import Amounts, Game, Workload
     from vicinal.interface.section import Section
-    from vicinal.runner.judge.result import Result
-    from vicinal.runner.record.parquet import Record
+    from vicinal.runner._judge.result import Result
+    from vicinal.runner._record.parquet import Record
 
 
-class Unicast(Mechanism):
+class UnicastMechanism(Mechanism):
     """The unicast mechanism, which is also the base class of the other two network mechanisms."""
 
     outcome = OutcomeSpec(payment=Column("tax", "taxes"), extra=(Column("price", "prices"),))
@@ -36,8 +36,10 @@ class Unicast(Mechanism):
     outcome_keys = Mechanism.outcome_keys | {"quoted_prices", "used"}
     name = "unicast"
     environments = ("network",)
-    section: ClassVar[type[Section]] = NetworkMechanism
-    protocols: ClassVar[Mapping[str, str]] = {"rounds": "vicinal.mechanisms.network.agent.protocol:network"}
+    section: ClassVar[type[Section]] = LinkMechanismSection
+    protocols: ClassVar[Mapping[str, str]] = {
+        "rounds": "vicinal.mechanisms.network._protocol.agent.protocol:run_network_agent"
+    }
     agreed = ("factor", "depth", "moves", "steps", "gap", "satisfied")
     diagnostics = frozenset({"depth", "moves", "steps", "gap", "proved"})
     # An agent may leave only by announcing it. An agent that merely stops responding may still be using its
@@ -50,16 +52,16 @@ class Unicast(Mechanism):
         "prove the accuracy of allocations, not of messages",
         CONTRACTION: "price-taking dynamics with momentum and restarts; no bound per round is claimed",
     }
-    estimate_footprint = later("vicinal.mechanisms.network._footprint:estimate")
+    estimate_footprint = lazy_method("vicinal.mechanisms.network._scenario.footprint:estimate_footprint")
 
-    check = staticmethod(scenario.check)
-    rules = staticmethod(scenario.rules)
+    check = staticmethod(scenario.check_sections)
+    rules = staticmethod(scenario.build_public_rules)
 
     def precheck_game(self, game: Game, *, thorough: bool = False) -> Precheck:
         """Check before the run that no agent gains by deviating from the optimum or loses by taking part."""
-        from vicinal.mechanisms.network.judging.equilibrium import found
+        from vicinal.mechanisms.network._evaluation.precheck import find_precheck_problem
 
-        problem = found(game)
+        problem = find_precheck_problem(game)
         good = (
             f"none of the {len(game.private)} agents was found to gain by deviating or to lose "
             "by participating"
@@ -77,37 +79,40 @@ class Unicast(Mechanism):
             remark=remark,
         )
 
-    judge = later("vicinal.mechanisms.network.judging.judge:judge")
+    judge = lazy_method("vicinal.mechanisms.network._evaluation.judge:judge")
 
     def checks(self, found: Result) -> Iterator[Check]:
         """Yield the checks of the outcome and of the mechanism's guarantees."""
-        from vicinal.mechanisms.network.judging import promises
+        from vicinal.mechanisms.network._evaluation import result_checks
 
-        yield from promises.outcome(found)
-        yield from promises.promises(found)
+        yield from result_checks.optimum_comparison_rows(found)
+        yield from result_checks.guarantee_checks(found)
 
-    verify = later("vicinal.mechanisms.network.judging.checking:_generate_lines")
+    verify = lazy_method("vicinal.mechanisms.network._evaluation.recorded_run_checks:generate_checks")
 
     def upgrade_stored_result(self, found: Mapping[str, Any]) -> dict[str, Any]:
-        """Add the field ``play_rounds``, the rounds spent on price iteration, to a result from an older
-        version.
+        """Add the field ``count_price_rounds``, the rounds spent on price iteration, to a result from an
+        older version.
         """
-        from vicinal.mechanisms.network.judging.judge import play_rounds
+        from vicinal.mechanisms.network._evaluation.judge import count_price_rounds
 
-        return {"play_rounds": play_rounds(found, int(found["diameter"])), **found}
+        return {"play_rounds": count_price_rounds(found, int(found["diameter"])), **found}
 
     def trim_record_to_outcome(self, record: Record, found: Mapping[str, Any]) -> Record:
         """Return the run's record, cut off after the iteration that produced the final allocation."""
-        from vicinal.mechanisms.network.judging.record import last_step, to_outcome
+        from vicinal.mechanisms.network._evaluation.iteration_metrics import (
+            final_iteration_index,
+            truncate_record,
+        )
 
-        last = last_step(int(found["steps"]), int(found["stopped_unsatisfied"]))
-        return to_outcome(record, last)
+        last = final_iteration_index(int(found["steps"]), int(found["stopped_unsatisfied"]))
+        return truncate_record(record, last)
 
     def quantities(self, found: Result) -> Iterator[Quantity]:
         """Yield the quantities to plot: allocations, prices, taxes, residuals, loads and the duality gap."""
-        from vicinal.mechanisms.network.judging import drawn
+        from vicinal.mechanisms.network._evaluation import plot_series
 
-        yield _allocation(found.allocation, found.optimal_allocation)
+        yield _allocation_quantity(found.allocation, found.optimal_allocation)
         yield Quantity(
             "link_price",
             "prices",
@@ -117,7 +122,7 @@ class Unicast(Mechanism):
             {name: [price] for name, price in found.link_prices.items()},
             of="link",
             distance="error of link prices",
-            read=drawn.link_prices,
+            read=plot_series.link_price_series,
         )
         yield Quantity("price", "net prices", "Net prices", "money per unit", found.prices)
         taxes = {i: [tax] for i, tax in found.taxes.items()}
@@ -125,7 +130,13 @@ class Unicast(Mechanism):
         yield Quantity("residual", "residuals", "Residuals", "fraction of capacity", log=True)
         used = {name: [part] for name, part in found.used.items()}
         yield Quantity(
-            "load", "loads", "Loads of links", "fraction of capacity", used, of="link", read=drawn.loads
+            "load",
+            "loads",
+            "Loads of links",
+            "fraction of capacity",
+            used,
+            of="link",
+            read=plot_series.link_load_series,
         )
         scale = abs(found.optimal_welfare) or 1.0
         yield Quantity(
@@ -135,21 +146,21 @@ class Unicast(Mechanism):
             "fraction of welfare",
             distance="proved gap,\nfraction of welfare",
             log=True,
-            read=lambda record, game, part: drawn.gap(record, scale),
+            read=lambda record, game, part: plot_series.relative_gap_series(record, scale),
         )
 
     def target(self, game: Game) -> Quantity:
         """Return the optimal allocation, to which the run should converge."""
-        return _allocation({}, SharedLinks().optimum(game))
+        return _allocation_quantity({}, SharedLinks().optimum(game))
 
     def workloads(self) -> Mapping[str, Workload]:
         """Return the random workloads for ``vicinal simulate``."""
-        from vicinal.mechanisms.network import simulated
+        from vicinal.mechanisms.network._experiments import workloads
 
-        return simulated.workloads(self.name)
+        return workloads.workloads_for(self.name)
 
 
-def _allocation(values: Amounts, targets: Amounts) -> Quantity:
+def _allocation_quantity(values: Amounts, targets: Amounts) -> Quantity:
     return Quantity(
         "allocation",
         "allocations",
@@ -162,13 +173,13 @@ def _allocation(values: Amounts, targets: Amounts) -> Quantity:
     )
 
 
-class Multicast(Unicast):
+class MulticastMechanism(UnicastMechanism):
     """The multicast mechanism, in which the receivers of a stream share the cost of a link."""
 
     name = "multicast"
 
 
-class Linear(Unicast):
+class LinearMechanism(UnicastMechanism):
     """The mechanism for general linear constraints and for public goods shared by groups."""
 
     name = "linear"

@@ -1,12 +1,12 @@
 """The two-sided proportional mechanism, in which buyers and sellers trade at a common price."""
 
 FAMILIES = {
-    "proportional": "mechanism:Proportional",
-    "proportional-gossip": "mechanism:Gossip",
+    "proportional": "mechanism:ProportionalMarket",
+    "proportional-gossip": "mechanism:GossipMarket",
     "proportional-network": "network_mechanism:ProportionalNetwork",
 }
 ENVIRONMENTS = {
-    "two-sided-market": "environment:TwoSidedMarket",
-    "two-sided-network": "network_environment:TwoSidedNetwork",
+    "two-sided-market": "_scenario.environment:TwoSidedMarket",
+    "two-sided-network": "_scenario.network_environment:TwoSidedNetwork",
 }
-REPRODUCTIONS = {"proportional": "reproduction.reproduction:Markets"}
+REPRODUCTIONS = {"proportional": "_experiments.reproduction.reproduction:MarketReproduction"}

@@ -4,32 +4,38 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, cast
 
-from vicinal.interface._standing import PRIVATE, StandingAdapter, check_keys
-from vicinal.interface._standing_bids import (
-    RepeatedBid,
+from vicinal._standing.adapters.base import PRIVATE_KEY_MESSAGE, StandingAdapter, check_input_keys
+from vicinal._standing.adapters.bids import RepeatedMechanismRun
+from vicinal._standing.member.mechanism_interface import AggregationTerms, MechanismRun, NoDecision, Proposal
+from vicinal.interface.errors import Invalid, format_key_path, invalid
+from vicinal.mechanisms.proportional._evaluation.welfare_guarantee import find_marginal_cost_violation
+from vicinal.mechanisms.proportional._protocol.agent import RESOURCE
+from vicinal.mechanisms.proportional._protocol.bidding import (
+    CONSUMER,
+    MIN_TOLERANCE,
+    SUPPLIER,
+    minimum_suppliers,
 )
-from vicinal.interface.errors import Invalid, invalid, key_path
-from vicinal.mechanisms.proportional.agent import RESOURCE
-from vicinal.mechanisms.proportional.bidding import CONSUMER, MIN_TOLERANCE, SUPPLIER, fewest_suppliers
-from vicinal.mechanisms.proportional.curves import build
-from vicinal.mechanisms.proportional.drawing import check_defaults, checked_curve
-from vicinal.mechanisms.proportional.environment import _given
-from vicinal.mechanisms.proportional.guarantee import bends
-from vicinal.mechanisms.proportional.sections import PlayerSection
-from vicinal.node._standing.pool import Bid, NoDecision, Proposal, Terms
-from vicinal.node.consensus.spanning_tree import LARGEST
+from vicinal.mechanisms.proportional._protocol.curves import build_curve
+from vicinal.mechanisms.proportional._scenario.curve_inputs import (
+    reject_features_after_0_1,
+    validate_player_curve,
+)
+from vicinal.mechanisms.proportional._scenario.environment import listed_private_inputs
+from vicinal.mechanisms.proportional._scenario.sections import PlayerSection
+from vicinal.node.consensus.spanning_tree import MAX_INPUT_MAGNITUDE
 from vicinal.node.protocol.errors import AgentError
 
 if TYPE_CHECKING:
     from collections.abc import Generator, Mapping
 
+    from vicinal._standing.member.mechanism_interface import DecisionContext, RollCall, Vector
     from vicinal.interface.environment import Environment
     from vicinal.interface.game import PrivateInput
-    from vicinal.mechanisms.proportional.schema import MarketInput, MarketRules
-    from vicinal.node._standing.pool import Occasion, RollCall, Vector
+    from vicinal.mechanisms.proportional._protocol.schema import MarketInput, MarketRules
     from vicinal.node.protocol import AgentConfig, Heard, Say
 
-_CURVES = ("valuation", "cost")
+_CURVE_KEYS = ("valuation", "cost")
 
 
 class MarketAdapter(StandingAdapter):
@@ -42,43 +48,55 @@ class MarketAdapter(StandingAdapter):
 
     @classmethod
     def fill_required_keys(cls, section: dict[str, Any], environment: Environment, *, pooled: bool) -> None:
-        for member, player in _list_players(section).items():
+        for member, player in _well_formed_players(section).items():
             for key in sorted(player.keys() & PlayerSection.model_fields.keys()):
-                raise invalid(key_path(("environment", "players", member, key)), "given", PRIVATE)
+                raise invalid(
+                    format_key_path(("environment", "players", member, key)), "given", PRIVATE_KEY_MESSAGE
+                )
 
     def check_public_settings(self) -> None:
         if self.rules.get("guarantee") and (self.rules["answers"], self.rules["power"]) != ("strategic", 1.0):
             raise invalid("mechanism.guarantee", "got true", "strategic answers and power = 1 with it")
 
     def list_user_code(self, member: str, values: Mapping[str, Any]) -> Mapping[str, str]:
-        forms = {key: str(values[key].get("form")) for key in _CURVES if isinstance(values.get(key), dict)}
+        forms = {
+            key: str(values[key].get("form")) for key in _CURVE_KEYS if isinstance(values.get(key), dict)
+        }
         return {f"{key}.form": form for key, form in forms.items() if ":" in form}
 
     def merge_input_update(self, base: Mapping[str, Any], update: Mapping[str, Any]) -> dict[str, Any]:
-        changes_side = any(key in update and key not in base for key in _CURVES)
+        changes_side = any(key in update and key not in base for key in _CURVE_KEYS)
         return super().merge_input_update({} if changes_side else base, update)
 
     def read_input(self, member: str, values: Mapping[str, Any], fallback: Vector) -> PrivateInput:
         if member == self.spec.environment.resource:
-            check_keys(values, ())
+            check_input_keys(values, ())
             return {"role": RESOURCE}
-        own = _given(self.scenario_with_changes({"environment.players": {member: dict(values)}}).environment, [member])[member]
-        check_defaults({member: own}, self.spec.defaults)
+        own = listed_private_inputs(
+            self.scenario_with_changes({"environment.players": {member: dict(values)}}).environment, [member]
+        )[member]
+        reject_features_after_0_1({member: own}, self.spec.defaults)
         # The total supply is not yet known, so validate the valuation only for amounts from 0 to 1.
         # ``_MarketBid.play`` validates it again once the participants have been counted.
-        checked_curve(member, own, 1.0, "input")
+        validate_player_curve(member, own, 1.0, "input")
         covered = self.rules.get("guarantee") and own["role"] == SUPPLIER
-        if covered and (why := bends(build(own["cost"]), own.get("capacity", 1.0))):
+        if covered and (
+            why := find_marginal_cost_violation(build_curve(own["cost"]), own.get("capacity", 1.0))
+        ):
             raise invalid("cost", why, "a convex slope that starts at 0, because mechanism.guarantee = true")
         return dict(own)
 
-    def create_mechanism_run(self, member: str, private: PrivateInput, occasion: Occasion) -> Bid:
+    def create_mechanism_run(
+        self, member: str, private: PrivateInput, occasion: DecisionContext
+    ) -> MechanismRun:
         bid = _MarketBid(self.mechanism, self.rules, private, occasion)
         capacity = private.get("capacity", 1.0)
         if private["role"] == SUPPLIER:
-            bid.terms = Terms((0.0, 1.0, capacity), (capacity, -capacity))
+            bid.terms = AggregationTerms((0.0, 1.0, capacity), (capacity, -capacity))
         else:
-            bid.terms = Terms((float(private["role"] == CONSUMER), 0.0, 0.0), (0.0, -LARGEST))
+            bid.terms = AggregationTerms(
+                (float(private["role"] == CONSUMER), 0.0, 0.0), (0.0, -MAX_INPUT_MAGNITUDE)
+            )
         return bid
 
 
@@ -90,7 +108,7 @@ class NetworkMarketAdapter(MarketAdapter):
     @classmethod
     def fill_required_keys(cls, section: dict[str, Any], environment: Environment, *, pooled: bool) -> None:
         super().fill_required_keys(section, environment, pooled=pooled)
-        for player in _list_players(section).values():
+        for player in _well_formed_players(section).values():
             player["cost" if "edge" in player else "valuation"] = {"form": "linear", "slope": 1.0}
 
     def check_public_settings(self) -> None:
@@ -98,19 +116,19 @@ class NetworkMarketAdapter(MarketAdapter):
 
     def read_input(self, member: str, values: Mapping[str, Any], fallback: Vector) -> PrivateInput:
         public = self.network.written["players"].get(member)
-        check_keys(values, (), () if public is None else PlayerSection.model_fields)
+        check_input_keys(values, (), () if public is None else PlayerSection.model_fields)
         changes = {} if public is None else {f"environment.players.{member}": {**public, **values}}
         return self.build_private_inputs(self.scenario_with_changes(changes))[member]
 
 
-class _MarketBid(RepeatedBid):
+class _MarketBid(RepeatedMechanismRun):
     """One player's protocol for one market decision. Before bidding, it checks the conditions that depend
     on several players' inputs, such as whether there are enough suppliers.
     """
 
     def run_protocol(self, config: AgentConfig, roll: RollCall) -> Generator[Say, Heard, Proposal]:
         (consumers, suppliers, supply), (largest, negated) = roll.totals.sums, roll.totals.maxima
-        needed = fewest_suppliers(cast("MarketRules", {"answers": None, **self.rules}))
+        needed = minimum_suppliers(cast("MarketRules", {"answers": None, **self.rules}))
         if not consumers or suppliers < needed:
             raise NoDecision(
                 f"the market has {consumers:g} consumers and {suppliers:g} suppliers; it needs 1 and {needed}"
@@ -121,13 +139,13 @@ class _MarketBid(RepeatedBid):
             raise NoDecision("the smallest supplier would be lost in rounding; raise stopping.tolerance")
         if self.private["role"] == CONSUMER:
             try:
-                checked_curve(config.agent, cast("MarketInput", self.private), supply, "valuation")
+                validate_player_curve(config.agent, cast("MarketInput", self.private), supply, "valuation")
             except Invalid as error:
                 raise AgentError(str(error)) from None
         return (yield from super().run_protocol(config, roll))
 
 
-def _list_players(section: Mapping[str, Any]) -> dict[str, dict[str, Any]]:
+def _well_formed_players(section: Mapping[str, Any]) -> dict[str, dict[str, Any]]:
     """Return the well-formed entries of an unvalidated ``players`` table. Malformed entries are skipped
     here, and reported later when the scenario is validated.
     """

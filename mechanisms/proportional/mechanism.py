@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, ClassVar
 
-from vicinal.interface.errors import Invalid, Problem, shown
+from vicinal.interface.errors import Invalid, Problem, format_for_error
 from vicinal.interface.game import Precheck
 from vicinal.interface.legend import Quantity
-from vicinal.interface.mechanism import Mechanism, ProtocolGuarantees, later
+from vicinal.interface.mechanism import Mechanism, ProtocolGuarantees, lazy_method
 from vicinal.interface.outcome import Column, OutcomeSpec
-from vicinal.mechanisms.proportional.bidding import MIN_TOLERANCE
-from vicinal.mechanisms.proportional.deviations import MarketDeviations
-from vicinal.mechanisms.proportional.schema import market_inputs, market_rules
-from vicinal.mechanisms.proportional.sections import GossipSection, MechanismSection
+from vicinal.mechanisms.proportional._experiments.deviations import MarketDeviations
+from vicinal.mechanisms.proportional._protocol.bidding import MIN_TOLERANCE
+from vicinal.mechanisms.proportional._protocol.schema import market_inputs, market_rules
+from vicinal.mechanisms.proportional._scenario.sections import GossipSection, MarketMechanismSection
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
@@ -21,11 +21,11 @@ if TYPE_CHECKING:
 
     from vicinal.interface.game import Amounts, Game, Rules
     from vicinal.interface.section import Section
-    from vicinal.runner.judge.result import Result
+    from vicinal.runner._judge.result import Result
     from vicinal.topologies.model import Scenario
 
 
-class Proportional(Mechanism):
+class ProportionalMarket(Mechanism):
     """A market that allocates a good in proportion to bids. One agent, the resource agent, sums the bids."""
 
     outcome = OutcomeSpec(payment=Column("tax", "taxes"))
@@ -36,8 +36,10 @@ class Proportional(Mechanism):
     outcome_keys = Mechanism.outcome_keys | {"price", "payoffs"}
     name = "proportional"
     environments = ("two-sided-market",)
-    section: ClassVar[type[Section]] = MechanismSection
-    protocols: ClassVar[Mapping[str, str]] = {"rounds": "vicinal.mechanisms.proportional.agent:proportional"}
+    section: ClassVar[type[Section]] = MarketMechanismSection
+    protocols: ClassVar[Mapping[str, str]] = {
+        "rounds": "vicinal.mechanisms.proportional._protocol.agent:market_protocol"
+    }
     agreed = ("play_rounds", "total", "price")
     diagnostics = frozenset({"play_rounds"})
     deviations = MarketDeviations()
@@ -46,7 +48,7 @@ class Proportional(Mechanism):
         "ratio": "welfare as a fraction of the optimum",
         "price_error": "relative error of the price",
     }
-    estimate_footprint = later("vicinal.mechanisms.proportional._footprint:estimate")
+    estimate_footprint = lazy_method("vicinal.mechanisms.proportional._scenario.footprint:estimate_footprint")
 
     def check(self, spec: Scenario) -> None:
         """Raise Invalid if the tolerance is below rounding error, or if price-taking players are combined
@@ -57,7 +59,7 @@ class Proportional(Mechanism):
             expected = f"at least {MIN_TOLERANCE:g}, or rounding keeps players from ever converging"
             raise Invalid(Problem("stopping.tolerance", f"got {spec.stopping.tolerance!r}", expected))
         if mechanism.answers == "price-taking" and mechanism.dynamics != "posting":
-            got = f"got {shown(mechanism.dynamics)}"
+            got = f"got {format_for_error(mechanism.dynamics)}"
             expected = '"posting", because mechanism.answers = "price-taking": best bids are strategic'
             raise Invalid(Problem("mechanism.dynamics", got, expected))
 
@@ -66,12 +68,12 @@ class Proportional(Mechanism):
         resource = spec.environment.resource
         players = set(graph) - {resource}
         if resource not in graph or any(set(graph[i]) != {resource} for i in players):
-            expected = f'links = "hub": a star around the resource agent {shown(resource)}'
+            expected = f'links = "hub": a star around the resource agent {format_for_error(resource)}'
             raise Invalid(Problem("topology", "does not match the market", expected))
 
     def rules(self, spec: Scenario) -> Rules:
         """Return the settings that all agents know, including the id of the agent that sums the bids."""
-        return {**super().rules(spec), **safeguards(spec), "resource": spec.environment.resource}
+        return {**super().rules(spec), **safeguard_rules(spec), "resource": spec.environment.resource}
 
     def precheck_game(self, game: Game, *, thorough: bool = False) -> Precheck | None:
         """Check the market before a run. Also predict its price and welfare if ``thorough`` is set, or if the
@@ -80,14 +82,17 @@ class Proportional(Mechanism):
         Refuse the run if a required guarantee is not proved for this market, or if price takers have linear
         curves under the rules of version 0.1.
         """
-        from vicinal.mechanisms.proportional.equilibrium import Players
-        from vicinal.mechanisms.proportional.guarantee import unfit, worst_ratio
+        from vicinal.mechanisms.proportional._evaluation.equilibrium import MarketPlayers
+        from vicinal.mechanisms.proportional._evaluation.welfare_guarantee import (
+            why_guarantee_does_not_apply,
+            worst_welfare_ratio,
+        )
 
-        if (refusal := refuse_capacities(game)) is not None:
+        if (refusal := check_capacity_spread(game)) is not None:
             return refusal
         rules = market_rules(game)
         needs_curvature = rules["answers"] == "price-taking" and not rules.get("safeguarded")
-        if needs_curvature and (straight := _straight(game)) is not None:
+        if needs_curvature and (straight := _find_linear_player(game)) is not None:
             return Precheck(
                 refuse='mechanism.answers: got "price-taking", and the curve of '
                 f'{straight} is linear, so its amount is not unique at one price; expected "strategic", or '
@@ -95,8 +100,8 @@ class Proportional(Mechanism):
             )
         if not (thorough or rules["guarantee"]):
             return None
-        players = Players.from_game(game)
-        why = unfit(game, players)
+        players = MarketPlayers.from_game(game)
+        why = why_guarantee_does_not_apply(game, players)
         if why is not None and rules["guarantee"]:
             return Precheck(
                 refuse=f"mechanism.guarantee: got true, and {why}; expected strategic answers, power = 1, "
@@ -104,7 +109,7 @@ class Proportional(Mechanism):
             )
         best = players.optimum()
         nash = best if rules["answers"] == "price-taking" else players.nash_equilibrium()
-        least = worst_ratio(players.market.suppliers) if why is None else f"not proved: {why}"
+        least = worst_welfare_ratio(players.market.suppliers) if why is None else f"not proved: {why}"
         facts = {
             "suppliers": players.market.suppliers,
             "equilibrium price": nash.price,
@@ -114,9 +119,9 @@ class Proportional(Mechanism):
         }
         return Precheck(title="predicted outcome of the market", facts=facts)
 
-    judge = later("vicinal.mechanisms.proportional.judge:judge")
-    checks = later("vicinal.mechanisms.proportional.judge:laws")
-    verify = later("vicinal.mechanisms.proportional._checking:checked")
+    judge = lazy_method("vicinal.mechanisms.proportional._evaluation.judge:judge")
+    checks = lazy_method("vicinal.mechanisms.proportional._evaluation.judge:market_checks")
+    verify = lazy_method("vicinal.mechanisms.proportional._evaluation.recompute:check_market_run")
 
     def upgrade_stored_result(self, found: Mapping[str, Any]) -> dict[str, Any]:
         """Upgrade a result stored by version 0.1 by adding the keys that it lacks.
@@ -127,7 +132,7 @@ class Proportional(Mechanism):
 
     def quantities(self, found: Result) -> Iterator[Quantity]:
         """Yield the quantities to display: amounts, price, payments and residuals."""
-        yield _amounts(found.allocation, found.target, price_taking=found.price_taking)
+        yield _amounts_quantity(found.allocation, found.target, price_taking=found.price_taking)
         price, target = found.price[0], found.target_price[0]
         there = found.components[0].reported
         yield Quantity(
@@ -148,16 +153,16 @@ class Proportional(Mechanism):
         """Return how much each player should trade: its equilibrium amount, or its welfare-maximising amount
         if players are price takers.
         """
-        from vicinal.mechanisms.proportional.equilibrium import Players
+        from vicinal.mechanisms.proportional._evaluation.equilibrium import MarketPlayers
 
-        taking, players = market_rules(game)["answers"] == "price-taking", Players.from_game(game)
+        taking, players = market_rules(game)["answers"] == "price-taking", MarketPlayers.from_game(game)
         cleared = players.optimum() if taking else players.nash_equilibrium()
-        return _amounts({}, {i: [x] for i, x in cleared.amounts.items()}, price_taking=taking)
+        return _amounts_quantity({}, {i: [x] for i, x in cleared.amounts.items()}, price_taking=taking)
 
-    workloads = later("vicinal.mechanisms.proportional.simulated:WORKLOADS")
+    workloads = lazy_method("vicinal.mechanisms.proportional._experiments.workloads:WORKLOADS")
 
 
-class Gossip(Proportional):
+class GossipMarket(ProportionalMarket):
     """The proportional market in which no single agent collects the bids. Players sum their bids by
     exchanging messages with their neighbours.
     """
@@ -165,9 +170,11 @@ class Gossip(Proportional):
     name = "proportional-gossip"
     section = GossipSection
     says = "the sender's contribution to the distributed sum of all bids"
-    protocols: ClassVar[Mapping[str, str]] = {"rounds": "vicinal.mechanisms.proportional.gossip:gossiping"}
-    protocol_guarantees = Proportional.protocol_guarantees
-    estimate_footprint = Proportional.estimate_footprint
+    protocols: ClassVar[Mapping[str, str]] = {
+        "rounds": "vicinal.mechanisms.proportional._protocol.gossip:run_gossip_player"
+    }
+    protocol_guarantees = ProportionalMarket.protocol_guarantees
+    estimate_footprint = ProportionalMarket.estimate_footprint
 
     def check_graph(self, spec: Scenario, graph: nx.DiGraph, directed: bool) -> None:
         """Raise Invalid unless the graph is undirected and contains only consumers and suppliers."""
@@ -176,16 +183,17 @@ class Gossip(Proportional):
             raise Invalid(Problem("topology", "has directed edges", expected))
         if spec.environment.resource in graph:
             expected = (
-                f"players only; the resource agent belongs to mechanism.name = {shown(Proportional.name)}"
+                "players only; "
+                f"the resource agent belongs to mechanism.name = {format_for_error(ProportionalMarket.name)}"
             )
-            got = f"has the resource agent {shown(spec.environment.resource)}"
+            got = f"has the resource agent {format_for_error(spec.environment.resource)}"
             raise Invalid(Problem("topology", got, expected))
 
     def rules(self, spec: Scenario) -> Rules:
         """Return the settings that all players know. No central agent sums the bids, so none is named."""
-        return {**Mechanism.rules(self, spec), **safeguards(spec)}
+        return {**Mechanism.rules(self, spec), **safeguard_rules(spec)}
 
-    workloads = later("vicinal.mechanisms.proportional.simulated:AMONG_PLAYERS")
+    workloads = lazy_method("vicinal.mechanisms.proportional._experiments.workloads:GOSSIP_WORKLOADS")
 
 
 def upgrade_result(found: Mapping[str, Any]) -> dict[str, Any]:
@@ -199,7 +207,7 @@ def upgrade_result(found: Mapping[str, Any]) -> dict[str, Any]:
     }
 
 
-def safeguards(spec: Scenario) -> Rules:
+def safeguard_rules(spec: Scenario) -> Rules:
     """Return the setting that enables the market features added after version 0.1, or {} if the scenario asks
     for that version's defaults.
 
@@ -209,7 +217,7 @@ def safeguards(spec: Scenario) -> Rules:
     return {} if spec.defaults == 1 else {"safeguarded": True}
 
 
-def refuse_capacities(game: Game) -> Precheck | None:
+def check_capacity_spread(game: Game) -> Precheck | None:
     """Check that no supplier's capacity is so small that rounding would hide it in the sum of bids. Return a
     ``Precheck`` that refuses the run if capacities differ too much, and None otherwise.
     """
@@ -225,7 +233,7 @@ def refuse_capacities(game: Game) -> Precheck | None:
     )
 
 
-def _amounts(values: Amounts, targets: Amounts, *, price_taking: bool) -> Quantity:
+def _amounts_quantity(values: Amounts, targets: Amounts, *, price_taking: bool) -> Quantity:
     return Quantity(
         "allocation",
         "allocations",
@@ -240,7 +248,7 @@ def _amounts(values: Amounts, targets: Amounts, *, price_taking: bool) -> Quanti
     )
 
 
-def _straight(game: Game) -> str | None:
+def _find_linear_player(game: Game) -> str | None:
     """Return the id of a player whose valuation or cost is linear, or None if there is none."""
     for i, own in market_inputs(game).items():
         curve = own.get("valuation") or own.get("cost") or {"form": ""}

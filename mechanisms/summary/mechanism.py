@@ -6,17 +6,17 @@ from typing import TYPE_CHECKING, ClassVar, Literal
 
 from pydantic import Field, model_validator
 
-from vicinal.interface.errors import invalid, shown
+from vicinal.interface.errors import format_for_error, invalid
 from vicinal.interface.game import Precheck
-from vicinal.interface.mechanism import later
+from vicinal.interface.mechanism import lazy_method
 from vicinal.interface.section import Section
 from vicinal.mechanisms.game._schema import goods_rules
-from vicinal.mechanisms.goods._scales import search_reason
-from vicinal.mechanisms.goods.deviations import GoodsDeviations
-from vicinal.mechanisms.goods.mechanism import GoodsMechanism, shared_rules
-from vicinal.mechanisms.goods.sections import _SOLVERS, _Solver
-from vicinal.mechanisms.summary.variants import CAP
-from vicinal.topologies.values import crossed
+from vicinal.mechanisms.goods._experiments.deviations import GoodsDeviations
+from vicinal.mechanisms.goods._protocol.scales import why_price_search
+from vicinal.mechanisms.goods._scenario.sections import SOLVER_DESCRIPTION, SolverName
+from vicinal.mechanisms.goods.mechanism import GoodsMechanism, common_goods_rules
+from vicinal.mechanisms.summary._protocol.variants import DEFAULT_WEIGHT_CAP
+from vicinal.topologies._sections.value_types import conflicting_key_error
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -24,11 +24,11 @@ if TYPE_CHECKING:
     import networkx as nx
 
     from vicinal.interface.game import Game, Rules, Workload
-    from vicinal.mechanisms.summary.weights import SummaryParameters
+    from vicinal.mechanisms.summary._protocol.weights import SummaryParameters
     from vicinal.topologies.model import Scenario
 
 
-class SummaryMechanism(Section):
+class SummarySection(Section):
     """The ``[mechanism]`` section of the summary mechanism, for private or public goods (docs/summary.md)."""
 
     name: Literal["summary"] = Field(description="the name of a mechanism")
@@ -47,21 +47,23 @@ class SummaryMechanism(Section):
     delta: float | None = Field(
         default=None, gt=0, description='a finite number > 0, with parameters = "explicit"'
     )
-    solver: _Solver | None = Field(default=None, description=_SOLVERS)
+    solver: SolverName | None = Field(default=None, description=SOLVER_DESCRIPTION)
     unguaranteed: bool = Field(
         default=False,
         description="true or false: whether to run even if convergence is not proved",
     )
 
     @model_validator(mode="after")
-    def _check_keys_fit_variant(self) -> SummaryMechanism:
+    def _check_keys_fit_variant(self) -> SummarySection:
         if self.cap is not None and self.variant != "weighted":
-            raise crossed("cap", self.cap, f'no such key, because mechanism.variant = "{self.variant}"')
+            raise conflicting_key_error(
+                "cap", self.cap, f'no such key, because mechanism.variant = "{self.variant}"'
+            )
         if self.parameters == "explicit" and self.delta is None:
-            raise crossed("delta", None, 'a number, because mechanism.parameters = "explicit"')
+            raise conflicting_key_error("delta", None, 'a number, because mechanism.parameters = "explicit"')
         if self.parameters != "explicit" and self.delta is not None:
             expected = f'no such key, because mechanism.parameters = "{self.parameters}"'
-            raise crossed("delta", self.delta, expected)
+            raise conflicting_key_error("delta", self.delta, expected)
         return self
 
 
@@ -70,24 +72,24 @@ class TreeSummary(GoodsMechanism):
 
     name = "summary"
     environments = ("private-goods", "public-goods")
-    section: ClassVar[type[Section]] = SummaryMechanism
+    section: ClassVar[type[Section]] = SummarySection
     protocol_guarantees = GoodsMechanism.protocol_guarantees
     protocols: ClassVar[Mapping[str, str]] = {
-        "rounds": "vicinal.mechanisms.summary.agent:scalable",
-        "free": "vicinal.mechanisms.summary.agent:scalable_freely",
+        "rounds": "vicinal.mechanisms.summary._protocol.agent:run_summary_agent",
+        "free": "vicinal.mechanisms.summary._protocol.agent:run_summary_agent_async",
     }
-    deviations = GoodsDeviations("vicinal.mechanisms.summary.strategies:scaling")
-    _prepare = later("vicinal.mechanisms.summary.agent:prepare")
-    _rebuild = later("vicinal.mechanisms.summary._checking:rebuild_contracts")
+    deviations = GoodsDeviations("vicinal.mechanisms.summary._protocol.strategies:deviating_protocol")
+    _prepare = lazy_method("vicinal.mechanisms.summary._protocol.agent:run_setup_phase")
+    _rebuild = lazy_method("vicinal.mechanisms.summary._evaluation.rebuilt_contracts:rebuild_contracts")
     says = "its sender's demand, and the sums of the demands behind it on the spanning tree"
-    estimate_footprint = later("vicinal.mechanisms.goods._footprint:estimate_summary")
+    estimate_footprint = lazy_method("vicinal.mechanisms.goods._scenario.footprint:estimate_summary_memory")
 
     def check(self, spec: Scenario) -> None:
         """Raise Invalid if the variant does not suit the environment or other settings are inconsistent."""
         variant, kind = spec.mechanism.variant, spec.environment.kind
         if kind != self.environments[0] and variant != "anchored":
-            expected = f'"anchored", because environment.kind = {shown(kind)}'
-            raise invalid("mechanism.variant", f"got {shown(variant)}", expected)
+            expected = f'"anchored", because environment.kind = {format_for_error(kind)}'
+            raise invalid("mechanism.variant", f"got {format_for_error(variant)}", expected)
         super().check(spec)
 
     def check_graph(self, spec: Scenario, graph: nx.DiGraph, directed: bool) -> None:
@@ -100,7 +102,7 @@ class TreeSummary(GoodsMechanism):
             expected = "an undirected graph; the spanning tree carries sums both ways on every edge"
             raise invalid("topology", "has one-way edges", expected)
         if cap is not None and cap * len(graph) < 1:
-            got, least = f"got {shown(cap)} for {len(graph)} agents", 1 / len(graph)
+            got, least = f"got {format_for_error(cap)} for {len(graph)} agents", 1 / len(graph)
             expected = f"at least 1/N = {least:.6g}: the weights have to sum to 1"
             raise invalid("mechanism.cap", got, expected)
 
@@ -109,10 +111,10 @@ class TreeSummary(GoodsMechanism):
         agent's weight, is present only for the "weighted" variant.
         """
         mechanism = spec.mechanism
-        cap = {"cap": CAP if mechanism.cap is None else mechanism.cap}
+        cap = {"cap": DEFAULT_WEIGHT_CAP if mechanism.cap is None else mechanism.cap}
         return {
             "mechanism": self.name,
-            **shared_rules(spec),
+            **common_goods_rules(spec),
             "variant": mechanism.variant,
             "parameters": mechanism.parameters,
             **(cap if mechanism.variant == "weighted" else {}),
@@ -124,19 +126,19 @@ class TreeSummary(GoodsMechanism):
         """Predict the price scale and whether convergence is proved. Both depend on the utilities and not on
         the graph.
         """
-        if reason := search_reason(goods_rules(game.rules), game.private.values()):
+        if reason := why_price_search(goods_rules(game.rules), game.private.values()):
             return Precheck(facts={"solver": f"price-search, because {reason}"})
         try:
-            agreed = foreseen_terms(game)
+            agreed = predict_parameters(game)
         except ValueError as error:
             return Precheck(refuse=f"mechanism: {error}")
         delta = " ".join(f"{x:.4f}" for x in agreed.delta.tolist())
         doubt = None
         rules = goods_rules(game.rules)
         if rules.get("bounded"):
-            from vicinal.mechanisms.goods.judge import undetermined
+            from vicinal.mechanisms.goods._evaluation.judge import bounds_convergence_warning
 
-            doubt = undetermined(game)
+            doubt = bounds_convergence_warning(game)
         if not agreed.guaranteed:
             doubt = (
                 f"no guarantee: variant {rules['variant']!r} at delta = {agreed.delta.tolist()} has the "
@@ -149,12 +151,12 @@ class TreeSummary(GoodsMechanism):
 
     def workloads(self) -> Mapping[str, Workload]:
         """Return the random workloads for ``vicinal simulate``."""
-        from vicinal.mechanisms.summary.simulated import WORKLOADS
+        from vicinal.mechanisms.summary._experiments.workloads import WORKLOADS
 
         return WORKLOADS
 
 
-def foreseen_terms(game: Game) -> SummaryParameters:
+def predict_parameters(game: Game) -> SummaryParameters:
     """Predict the parameters that the agents will agree on, without running the protocol.
 
     Each agent has its own weight. The result holds that of the first agent in ``game.private``.
@@ -162,13 +164,13 @@ def foreseen_terms(game: Game) -> SummaryParameters:
     Raises:
         ValueError: if a parameter is invalid.
     """
-    from vicinal.mechanisms.summary import weights
+    from vicinal.mechanisms.summary._protocol import weights
     from vicinal.node.utilities import build
-    from vicinal.node.utilities.many import _join_quadratics
+    from vicinal.node.utilities.batch import join_quadratics
 
     rules = goods_rules(game.rules)
-    if (joined := _join_quadratics(game.private.values())) is not None:
-        low, high = weights._joined_bounds(joined, len(game.private), rules)
-        return weights._shared_terms(low, high, True, rules, "features" in rules, diameter=2)
-    everybody = [weights.contribution_of(build(own), rules) for own in game.private.values()]
-    return weights.foreseen(everybody, rules, "features" in rules)
+    if (joined := join_quadratics(game.private.values())) is not None:
+        low, high = weights.stacked_curvature_bounds(joined, len(game.private), rules)
+        return weights.compute_shared_parameters(low, high, True, rules, "features" in rules, diameter=2)
+    everybody = [weights.curvature_bounds_of_utility(build(own), rules) for own in game.private.values()]
+    return weights.compute_parameters_centrally(everybody, rules, "features" in rules)

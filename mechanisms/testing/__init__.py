@@ -12,15 +12,15 @@ Every check is seeded and needs no network. docs/conformance.md has a worked exa
 from __future__ import annotations
 
 from vicinal.mechanisms.testing.alterations import Alteration, undetected_alterations
-from vicinal.mechanisms.testing.cases import Case, check_case
-from vicinal.mechanisms.testing.dynamics import check_learning
-from vicinal.mechanisms.testing.mechanisms import check_mechanism
-from vicinal.mechanisms.testing.norms import Contraction
+from vicinal.mechanisms.testing.contract_checks import check_mechanism
+from vicinal.mechanisms.testing.contraction import Contraction
+from vicinal.mechanisms.testing.learning_checks import check_learning
 from vicinal.mechanisms.testing.problems import Common, Problem, Shares
 from vicinal.mechanisms.testing.report import BrokenLaw, Finding, Report
 from vicinal.mechanisms.testing.round_numbers import SHAPES, round_number_case
-from vicinal.mechanisms.testing.scenarios import check_scenario
-from vicinal.mechanisms.testing.valuations import check_utility
+from vicinal.mechanisms.testing.scenario_checks import check_scenario
+from vicinal.mechanisms.testing.unit_invariance import Case, check_case
+from vicinal.mechanisms.testing.utility_checks import check_utility
 
 __all__ = [
     "SHAPES",

@@ -11,16 +11,16 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Iterator, Mapping
 
     from vicinal.interface.game import Results
-    from vicinal.runner.judge.recorded_run import RecordedRun
+    from vicinal.runner._judge.recorded_run import RecordedRun
 
 # A result field is treated as rounding noise if all its numbers are below this fraction of the largest number
 # in the outcome.
-_NEGLIGIBLE = 1e-6
+_NEGLIGIBLE_FRACTION = 1e-6
 # These result fields describe communication, so they are not altered by default. ``vicinal check`` bounds
 # them and compares them between agents, but does not recompute them.
-_COUNTS = frozenset({"diameter", "play_rounds"})
+_UNCHECKED_COUNT_FIELDS = frozenset({"diameter", "play_rounds"})
 
-_Keys = tuple[str | int, ...]
+_KeyPath = tuple[str | int, ...]
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,7 +32,7 @@ class Alteration:
         values: the new value for each agent whose result changes.
     """
 
-    keys: _Keys
+    keys: _KeyPath
     values: Mapping[str, Any]
 
     def __str__(self) -> str:
@@ -58,65 +58,65 @@ def undetected_alterations(
     Raises:
         ValueError: if the unaltered run fails, or no agent reports one of ``fields``.
     """
-    from vicinal.runner.judge.recorded_run import gather
+    from vicinal.runner._judge.recorded_run import load_recorded_run
 
-    evidence = gather(Path(directory))
-    if failed := _first_failure(evidence):
+    evidence = load_recorded_run(Path(directory))
+    if failed := _find_rejection_reason(evidence):
         raise ValueError(f"{directory}: the unaltered run fails ({failed}); use a run that passes")
     results = evidence.results
     reported = {name for result in results.values() for name in result}
     if unknown := set(fields or ()) - reported:
         raise ValueError(f"no agent reports {sorted(unknown)}; expected some of {sorted(reported)}")
-    outcome = reported - evidence.loaded.family.plugin_hooks.diagnostics - _COUNTS
-    largest = max(_magnitude(results, name) for name in outcome) or 1.0
+    outcome = reported - evidence.loaded.family.plugin_hooks.diagnostics - _UNCHECKED_COUNT_FIELDS
+    largest = max(_measure_field_magnitude(results, name) for name in outcome) or 1.0
     alterations: list[Alteration] = []
     for name in sorted(outcome if fields is None else fields):
-        size = _magnitude(results, name)
-        step = shift * (size if size > _NEGLIGIBLE * largest else largest)
-        alterations += _alterations(results, name, step)
-    return [one for one in alterations if not _first_failure(_apply(one, evidence))]
+        size = _measure_field_magnitude(results, name)
+        step = shift * (size if size > _NEGLIGIBLE_FRACTION * largest else largest)
+        alterations += _generate_alterations(results, name, step)
+    return [one for one in alterations if not _find_rejection_reason(_apply_alteration(one, evidence))]
 
 
-def _first_failure(evidence: RecordedRun) -> str | None:
+def _find_rejection_reason(evidence: RecordedRun) -> str | None:
     """Return why ``vicinal check`` rejects the agents' recorded results, or None if it accepts them."""
-    from vicinal.runner.commands.check._consistency import check_accounts
-    from vicinal.runner.commands.check.judging import _account_lines
+    from vicinal.runner._check.consistency import check_final_reports
+    from vicinal.runner._check.run_checks import final_report_checks
     from vicinal.runner.errors import UserError
 
     try:
         failures = (
             f"{line.name}: {line.flaw or line.text}"
-            for line in _account_lines(evidence)
+            for line in final_report_checks(evidence)
             if line.verdict == "fail"
         )
-        flaws = (check_accounts(part).flaw for part in evidence.components or (evidence,))
+        flaws = (check_final_reports(part).flaw for part in evidence.components or (evidence,))
         return next(filter(None, flaws), None) or next(failures, None)
     except UserError as error:
         return str(error)
 
 
-def _entries(value: Any, keys: _Keys) -> Iterator[tuple[_Keys, Any]]:
+def _walk_scalars(value: Any, keys: _KeyPath) -> Iterator[tuple[_KeyPath, Any]]:
     """Yield every scalar in a nested value, with the keys that lead to it."""
     if isinstance(value, dict | list):
         for key, item in value.items() if isinstance(value, dict) else enumerate(value):
-            yield from _entries(item, (*keys, key))
+            yield from _walk_scalars(item, (*keys, key))
     elif value is not None:
         yield keys, value
 
 
-def _magnitude(results: Results, name: str) -> float:
-    values = (value for result in results.values() for _, value in _entries(result.get(name), ()))
+def _measure_field_magnitude(results: Results, name: str) -> float:
+    values = (value for result in results.values() for _, value in _walk_scalars(result.get(name), ()))
     return max((abs(value) for value in values if isinstance(value, float)), default=0.0)
 
 
-def _alterations(results: Results, name: str, step: float) -> Iterator[Alteration]:
-    entries: dict[_Keys, dict[str, Any]] = {}
+def _generate_alterations(results: Results, name: str, step: float) -> Iterator[Alteration]:
+    entries: dict[_KeyPath, dict[str, Any]] = {}
     for agent, result in results.items():
-        for keys, value in _entries(result.get(name), (name,)):
+        for keys, value in _walk_scalars(result.get(name), (name,)):
             entries.setdefault(keys, {})[agent] = value
     ordered = list(entries)
     for keys in ordered[:1] + ordered[1:][-1:]:
-        shifted = {agent: _shift(value, step) for agent, value in entries[keys].items()}
+        shifted = {agent: _shift_scalar(value, step) for agent, value in entries[keys].items()}
         zeroed = {
             agent: type(value)(0)
             for agent, value in entries[keys].items()
@@ -132,7 +132,7 @@ def _alterations(results: Results, name: str, step: float) -> Iterator[Alteratio
                 yield Alteration(keys, {pick(values): values[pick(values)]})
 
 
-def _shift(value: Any, step: float) -> Any:
+def _shift_scalar(value: Any, step: float) -> Any:
     match value:
         case bool():
             return not value
@@ -143,7 +143,7 @@ def _shift(value: Any, step: float) -> Any:
     return value + step
 
 
-def _apply(alteration: Alteration, evidence: RecordedRun) -> RecordedRun:
+def _apply_alteration(alteration: Alteration, evidence: RecordedRun) -> RecordedRun:
     accounts = copy.deepcopy(evidence.accounts)
     for agent, value in alteration.values.items():
         container = accounts[agent]["result"]

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from vicinal.mechanisms.testing.instance import flat, largest, unflat
+from vicinal.mechanisms.testing.instance import flatten_profile, max_abs_entry, unflatten_profile
 
 if TYPE_CHECKING:
     from vicinal.mechanisms.testing.instance import Instance, Profile
@@ -15,17 +15,17 @@ if TYPE_CHECKING:
 # Limits for the equilibrium search, which has three phases: up to _FIRST rounds of best responses, Newton's
 # method, and up to _LAST more rounds. Newton's method needs a Jacobian, which is computed only if the
 # messages hold at most _JACOBIAN numbers in total.
-_FIRST, _LAST, _JACOBIAN = 50, 5_000, 1500
+_WARM_UP_ROUNDS, _MAX_FINAL_ROUNDS, _MAX_JACOBIAN_SIZE = 50, 5_000, 1500
 
 
-def residual(instance: Instance, profile: Profile) -> float:
+def measure_nash_residual(instance: Instance, profile: Profile) -> float:
     """Return how far the agents' messages are from a Nash equilibrium, as a relative error.
 
     This is the largest difference between any agent's message and its best response. It is divided by the
     largest magnitude in the messages, or by 1 if that is larger.
     """
-    off = flat(instance.replies(profile)) - flat(profile)
-    return float(np.abs(off).max()) / max(1.0, largest(profile))
+    off = flatten_profile(instance.replies(profile)) - flatten_profile(profile)
+    return float(np.abs(off).max()) / max(1.0, max_abs_entry(profile))
 
 
 def find_nash(instance: Instance, accuracy: float = 1e-12) -> tuple[Profile | None, str]:
@@ -40,39 +40,48 @@ def find_nash(instance: Instance, accuracy: float = 1e-12) -> tuple[Profile | No
         The profile and the method that found it, or None and a description of the failure.
     """
     profile: Profile = instance.opening()
-    profile, rest, rounds = _play(instance, profile, _FIRST, accuracy)
+    profile, rest, rounds = _iterate_best_responses(instance, profile, _WARM_UP_ROUNDS, accuracy)
     if rest <= accuracy:
         return profile, f"{rounds} rounds of best response"
-    solved, rest = _newton(instance, profile, accuracy)
+    solved, rest = _refine_by_newton(instance, profile, accuracy)
     if rest <= 1e-9:
         return solved, "Newton's method"
-    profile, rest, rounds = _play(instance, profile, _LAST, accuracy)
+    profile, rest, rounds = _iterate_best_responses(instance, profile, _MAX_FINAL_ROUNDS, accuracy)
     if rest <= 1e-9:
-        return profile, f"{_FIRST + rounds} rounds of best response"
-    return None, f"neither {_LAST} rounds of best response nor Newton's method end in a fixed point"
+        return profile, f"{_WARM_UP_ROUNDS + rounds} rounds of best response"
+    return (
+        None,
+        f"neither {_MAX_FINAL_ROUNDS} rounds of best response nor Newton's method end in a fixed point",
+    )
 
 
-def jacobian(instance: Instance, profile: Profile) -> Matrix | None:
+def best_response_jacobian(instance: Instance, profile: Profile) -> Matrix | None:
     """Return the Jacobian of all agents' best responses with respect to all messages, by forward differences.
     Return None if the messages hold more than 1500 numbers in total.
     """
-    at, step = flat(profile), 1e-4 * max(1.0, largest(profile))
-    if at.size > _JACOBIAN:
+    at, step = flatten_profile(profile), 1e-4 * max(1.0, max_abs_entry(profile))
+    if at.size > _MAX_JACOBIAN_SIZE:
         return None
-    origin = flat(instance.replies(profile))
+    origin = flatten_profile(instance.replies(profile))
     columns = np.empty((at.size, at.size))
     for k in range(at.size):
         moved = at.copy()
         moved[k] += step
-        columns[:, k] = (flat(instance.replies(unflat(moved, profile))) - origin) / (moved[k] - at[k])
+        columns[:, k] = (flatten_profile(instance.replies(unflatten_profile(moved, profile))) - origin) / (
+            moved[k] - at[k]
+        )
     return columns
 
 
-def _play(instance: Instance, profile: Profile, rounds: int, accuracy: float) -> tuple[Profile, float, int]:
+def _iterate_best_responses(
+    instance: Instance, profile: Profile, rounds: int, accuracy: float
+) -> tuple[Profile, float, int]:
     rest = float("inf")
     for k in range(rounds):
         replies = instance.replies(profile)
-        rest = float(np.abs(flat(replies) - flat(profile)).max()) / max(1.0, largest(profile))
+        rest = float(np.abs(flatten_profile(replies) - flatten_profile(profile)).max()) / max(
+            1.0, max_abs_entry(profile)
+        )
         # Stop on convergence or divergence. Writing "not <" makes NaN count as divergence.
         if rest <= accuracy or not rest < 1e12:
             return profile, rest, k
@@ -80,16 +89,16 @@ def _play(instance: Instance, profile: Profile, rounds: int, accuracy: float) ->
     return profile, rest, rounds
 
 
-def _newton(instance: Instance, profile: Profile, accuracy: float) -> tuple[Profile, float]:
-    rest = residual(instance, profile)
+def _refine_by_newton(instance: Instance, profile: Profile, accuracy: float) -> tuple[Profile, float]:
+    rest = measure_nash_residual(instance, profile)
     if not rest < 1.0:  # best responses diverged, so restart from the opening messages
         profile = instance.opening()
-        rest = residual(instance, profile)
+        rest = measure_nash_residual(instance, profile)
     while rest > accuracy:
-        slope = jacobian(instance, profile)
+        slope = best_response_jacobian(instance, profile)
         if slope is None or not np.isfinite(slope).all():
             break
-        off = flat(instance.replies(profile)) - flat(profile)
+        off = flatten_profile(instance.replies(profile)) - flatten_profile(profile)
         # Solve for the Newton step by least squares, because the system can be singular, for example when a
         # best response copies another message. If it copies and adds a constant, the system has no solution.
         # In that case the fit is poor, and Newton's method is abandoned.
@@ -99,8 +108,8 @@ def _newton(instance: Instance, profile: Profile, accuracy: float) -> tuple[Prof
             break
         before = rest
         for part in 0.5 ** np.arange(12):
-            following = unflat(flat(profile) + part * step, profile)
-            new = residual(instance, following)
+            following = unflatten_profile(flatten_profile(profile) + part * step, profile)
+            new = measure_nash_residual(instance, following)
             if new < rest:
                 profile, rest = following, new
                 break

@@ -10,19 +10,19 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from vicinal.node.protocol.agent_config import AgentId
 from vicinal.node.protocol.numbers import Matrix
-from vicinal.node.protocol.part import AgentId
 
 if TYPE_CHECKING:
     from vicinal.interface.contract import Contract, Outcome
-    from vicinal.mechanisms.testing.norms import Contraction
+    from vicinal.mechanisms.testing.contraction import Contraction
     from vicinal.mechanisms.testing.problems import Problem
     from vicinal.node.protocol.numbers import Vector
     from vicinal.node.utilities import Utility
 
-Hears = Mapping[AgentId, tuple[AgentId, ...]]
+InNeighbourMap = Mapping[AgentId, tuple[AgentId, ...]]
 Profile = Mapping[AgentId, Matrix]
-Build = Callable[[Hears, "Mapping[AgentId, Utility]"], "Mapping[AgentId, Contract[Any]]"]
+Build = Callable[[InNeighbourMap, "Mapping[AgentId, Utility]"], "Mapping[AgentId, Contract[Any]]"]
 Draw = Callable[[AgentId, np.random.Generator], Matrix]
 
 
@@ -75,7 +75,7 @@ class Instance:
     """
 
     build: Build
-    hears: Hears
+    hears: InNeighbourMap
     utilities: Mapping[AgentId, Utility]
     problem: Problem | None
     contraction: Contraction | None
@@ -111,7 +111,7 @@ class Instance:
         """The typical size of the numbers in random test messages. It is the largest absolute value in the
         equilibrium messages, but at least 1. If no equilibrium is known, it is 10.
         """
-        return 10.0 if self.nash is None else max(1.0, largest(self.nash))
+        return 10.0 if self.nash is None else max(1.0, max_abs_entry(self.nash))
 
     def random(self, salt: int, scale: float = 1.0) -> dict[AgentId, Matrix]:
         """Sample a random message for every agent. By default its entries are normal with mean 0, and their
@@ -160,18 +160,18 @@ class Instance:
         return self.utilities[agent].value(outcome.allocation) - float(outcome.tax)
 
 
-def largest(profile: Profile) -> float:
+def max_abs_entry(profile: Profile) -> float:
     """Return the largest absolute value in any agent's message."""
     return max((float(np.abs(m).max()) for m in profile.values() if m.size), default=0.0)
 
 
-def flat(profile: Profile) -> Vector:
+def flatten_profile(profile: Profile) -> Vector:
     """Concatenate all agents' messages into one vector, in order of agent id."""
     return np.concatenate([profile[i].ravel() for i in sorted(profile)])
 
 
-def unflat(numbers: Vector, like: Profile) -> dict[AgentId, Matrix]:
-    """Split a vector from ``flat`` into messages with the same shapes as in ``like``."""
+def unflatten_profile(numbers: Vector, like: Profile) -> dict[AgentId, Matrix]:
+    """Split a vector from ``flatten_profile`` into messages with the same shapes as in ``like``."""
     result, start = {}, 0
     for i in sorted(like):
         result[i] = numbers[start : start + like[i].size].reshape(like[i].shape)
@@ -179,12 +179,12 @@ def unflat(numbers: Vector, like: Profile) -> dict[AgentId, Matrix]:
     return result
 
 
-def same_bits(one: Any, other: Any) -> bool:
+def are_bit_identical(one: Any, other: Any) -> bool:
     """Return whether two outcomes or arrays are equal bit for bit."""
     if isinstance(one, np.ndarray):
         return isinstance(other, np.ndarray) and one.shape == other.shape and one.tobytes() == other.tobytes()
     return (
-        same_bits(one.allocation, other.allocation)
-        and same_bits(one.price, other.price)
+        are_bit_identical(one.allocation, other.allocation)
+        and are_bit_identical(one.price, other.price)
         and np.float64(one.tax).tobytes() == np.float64(other.tax).tobytes()
     )

@@ -14,8 +14,8 @@ import numpy as np
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
+    from vicinal.node.protocol.agent_config import AgentId
     from vicinal.node.protocol.numbers import Vector
-    from vicinal.node.protocol.part import AgentId
     from vicinal.node.utilities import Utility
 
 
@@ -61,7 +61,7 @@ class Shares:
         """
         rows = np.array([allocation[i] for i in sorted(allocation)])
         total = np.array([math.fsum(column) for column in rows.T.tolist()])
-        return float(np.abs(total - self.capacities).max()) / _size(rows)
+        return float(np.abs(total - self.capacities).max()) / _allocation_scale(rows)
 
     def inefficiency(
         self, allocation: Mapping[AgentId, Vector], utilities: Mapping[AgentId, Utility]
@@ -79,7 +79,11 @@ class Shares:
         least = np.array([utilities[i].curvature[0].min() for i in agents])
         middle = (slopes / least[:, None]).sum(axis=0) / (1 / least).sum()
         spread = math.sqrt(float((np.square(slopes - middle).sum(axis=1) / least).sum()))
-        return spread / math.sqrt(float(least.min())) / _size(np.array([allocation[i] for i in agents]))
+        return (
+            spread
+            / math.sqrt(float(least.min()))
+            / _allocation_scale(np.array([allocation[i] for i in agents]))
+        )
 
     def outside(self, agent: AgentId, agents: int) -> Vector:
         """Return what an agent gets if it opts out: an equal share of each good, free of charge."""
@@ -102,7 +106,7 @@ class Common:
     def infeasibility(self, allocation: Mapping[AgentId, Vector]) -> float:
         """Return the largest relative difference between two agents' levels of the good."""
         rows = np.array([allocation[i] for i in sorted(allocation)])
-        return float(np.ptp(rows, axis=0).max()) / _size(rows)
+        return float(np.ptp(rows, axis=0).max()) / _allocation_scale(rows)
 
     def inefficiency(
         self, allocation: Mapping[AgentId, Vector], utilities: Mapping[AgentId, Utility]
@@ -118,12 +122,12 @@ class Common:
         slopes = np.array([utilities[i].gradient(middle) for i in agents])
         total = np.array([math.fsum(column) for column in slopes.T.tolist()])
         least = math.fsum(float(utilities[i].curvature[0].min()) for i in agents)
-        return float(np.linalg.norm(total)) / least / _size(rows)
+        return float(np.linalg.norm(total)) / least / _allocation_scale(rows)
 
     def outside(self, agent: AgentId, agents: int) -> Vector:
         """Return what an agent gets if it opts out: none of the public good."""
         return np.zeros(self.features)
 
 
-def _size(rows: Vector) -> float:
+def _allocation_scale(rows: Vector) -> float:
     return max(1.0, float(np.abs(rows).max()))

@@ -11,7 +11,7 @@ if TYPE_CHECKING:
 
 # Maps a check's name to a more descriptive label for printing. The names themselves cannot change, because
 # users' programs read them from ``Finding.law``.
-_LABELS = {
+_PRINTED_LABELS = {
     "refuses other bodies": "rejects invalid messages",
     "within what was heard": "beliefs in convex hull",
     "loads again": "resolved scenario loads",
@@ -22,16 +22,16 @@ _LABELS = {
 }
 
 
-def _finding_name(label: str) -> str:
+def finding_name_from_label(label: str) -> str:
     """Convert a check's printed label to its name in ``Finding.law``. Any string that is not a label is
     returned unchanged.
     """
-    return next((name for name, printed in _LABELS.items() if printed == label), label)
+    return next((name for name, printed in _PRINTED_LABELS.items() if printed == label), label)
 
 
-def _label(name: str) -> str:
+def _label_from_finding_name(name: str) -> str:
     """Return the label under which the check with this name is printed."""
-    return name.replace("law", "check", 1) if name.startswith("law: ") else _LABELS.get(name, name)
+    return name.replace("law", "check", 1) if name.startswith("law: ") else _PRINTED_LABELS.get(name, name)
 
 
 class BrokenLaw(AssertionError):
@@ -61,10 +61,10 @@ class Finding:
 
     def __str__(self) -> str:
         if self.number is None:
-            return f"   --    {_label(self.law):<24} {'':24} {self.reason}"
+            return f"   --    {_label_from_finding_name(self.law):<24} {'':24} {self.reason}"
         mark, sign = (" BROKEN ", ">") if self.broken else (" holds  ", "<=")
         measured = f"{self.number:>12.6g} {sign:>2} {self.allowed:<8.6g}"
-        return f"{mark} {_label(self.law):<24} {measured} {self.reason}".rstrip()
+        return f"{mark} {_label_from_finding_name(self.law):<24} {measured} {self.reason}".rstrip()
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,7 +86,7 @@ class Report:
         Raises:
             ValueError: for an unknown name in ``without``.
         """
-        without = {name if name in laws else _finding_name(name) for name in without}
+        without = {name if name in laws else finding_name_from_label(name) for name in without}
         if unknown := without - set(laws):
             raise ValueError(f"unknown checks {sorted(unknown)}; expected some of {list(laws)}")
         findings: list[Finding] = []
@@ -113,7 +113,7 @@ class Report:
             KeyError: if there is no such finding.
         """
         for finding in self.findings:
-            if law in (finding.law, _label(finding.law)):
+            if law in (finding.law, _label_from_finding_name(finding.law)):
                 return finding
         raise KeyError(f"no finding {law!r}; expected one of {[finding.law for finding in self.findings]}")
 

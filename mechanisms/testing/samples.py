@@ -13,7 +13,7 @@ from vicinal.node.utilities import LogCosh, Quadratic, QuadraticForm
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
 
-    from vicinal.mechanisms.testing.instance import Hears
+    from vicinal.mechanisms.testing.instance import InNeighbourMap
 
 
 def graph(edges: Iterable[tuple[int, int]], directed: bool = False) -> dict[AgentId, tuple[AgentId, ...]]:
@@ -53,7 +53,7 @@ def complete(agents: int) -> dict[AgentId, tuple[AgentId, ...]]:
     return graph((i, j) for i in range(agents) for j in range(i))
 
 
-def routes(hears: Hears) -> Mapping[AgentId, Routes]:
+def routes(hears: InNeighbourMap) -> Mapping[AgentId, Routes]:
     """Run graph discovery, and return each agent's distances and next hops."""
     results: Mapping[AgentId, Routes] = lockstep.run({i: survey(i) for i in hears}, hears).results
     return results
@@ -77,7 +77,7 @@ def quadratics(
     return {i: Quadratic(theta[k], sigma[k]) for k, i in enumerate(names)}
 
 
-def bent(
+def sample_log_cosh_utilities(
     agents: Iterable[AgentId], goods: int = 1, *, eta: float = 4.0, seed: int = 0
 ) -> dict[AgentId, LogCosh]:
     """Sample log-cosh utilities, whose curvature lies in [1/eta, eta] and peaks at a random centre.
@@ -96,7 +96,7 @@ def bent(
     }
 
 
-def woven(
+def sample_coupled_quadratics(
     agents: Iterable[AgentId], goods: int = 2, *, eta: float = 2.0, seed: int = 0
 ) -> dict[AgentId, QuadraticForm]:
     """Sample quadratic utilities that couple the goods, with random eigenvectors for each agent.

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from vicinal.interface._standing import StandingAdapter, check_keys
-from vicinal.interface.errors import invalid, listed, shown
+from vicinal._standing.adapters.base import StandingAdapter, check_input_keys
+from vicinal.interface.errors import format_for_error, format_name_list, invalid
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
+    from vicinal._standing.member.mechanism_interface import Vector
     from vicinal.interface.game import PrivateInput
-    from vicinal.node._standing.pool import Vector
 
 
 class NeedsAdapter(StandingAdapter):
@@ -29,12 +29,14 @@ class NeedsAdapter(StandingAdapter):
 
     def read_input(self, member: str, values: Mapping[str, Any], fallback: Vector) -> PrivateInput:
         own = dict(self._public[member])
-        check_keys(values, (), ["needs"] if own["needs"] and not self.spec.environment.informed else [])
+        check_input_keys(values, (), ["needs"] if own["needs"] and not self.spec.environment.informed else [])
         if "needs" not in values:
             return own
         needs, allowed = values["needs"], list(own["needs"])
         if not isinstance(needs, list) or not all(link in allowed for link in needs):
-            raise invalid("needs", f"got {shown(needs)}", f"a list with any of {listed(allowed)}")
+            raise invalid(
+                "needs", f"got {format_for_error(needs)}", f"a list with any of {format_name_list(allowed)}"
+            )
         for key in own.keys() & {"needs", "coefficients", "opening"}:
             own[key] = {link: value for link, value in own[key].items() if link in needs}
         if not needs:

@@ -6,14 +6,14 @@ import math
 from typing import TYPE_CHECKING, ClassVar
 
 from vicinal.interface.checks import CONTRACTION, NASH, RATIONALITY, TAXES, inapplicable
-from vicinal.interface.errors import Invalid, Problem, shown
+from vicinal.interface.errors import Invalid, Problem, format_for_error
 from vicinal.interface.legend import Quantity
-from vicinal.interface.mechanism import Mechanism, ProtocolGuarantees, later
+from vicinal.interface.mechanism import Mechanism, ProtocolGuarantees, lazy_method
 from vicinal.interface.outcome import OutcomeSpec
-from vicinal.mechanisms._result_fields import compare_fields
-from vicinal.mechanisms.trading.deviations import TradingPostDeviations
-from vicinal.mechanisms.trading.environment import Bandwidth
-from vicinal.mechanisms.trading.sections import TradingMechanism
+from vicinal.mechanisms._result_fields import compare_result_fields
+from vicinal.mechanisms.trading._experiments.deviations import TradingPostDeviations
+from vicinal.mechanisms.trading._scenario.environment import BandwidthEnvironment
+from vicinal.mechanisms.trading._scenario.sections import TradingPostSection
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
@@ -23,18 +23,18 @@ if TYPE_CHECKING:
     from vicinal.interface.checks import Check
     from vicinal.interface.game import Amounts, Game, Rules
     from vicinal.interface.section import Section
-    from vicinal.runner.judge.recorded_run import RecordedRun
-    from vicinal.runner.judge.result import Result
+    from vicinal.runner._judge.recorded_run import RecordedRun
+    from vicinal.runner._judge.result import Result
     from vicinal.topologies.model import Scenario
 
 # Prices depend on capacity^(1 - rho), where rho is the welfare exponent. This constant limits the logarithm
 # of that quantity, so that prices and their sums and squares do not overflow.
-LARGEST = 300.0
+MAX_LOG_PRICE = 300.0
 # The welfare exponent rho must stay at least this far below 1. Demand is price^(-1 / (1 - rho)), which would
 # otherwise leave the range of doubles in the early rounds.
-NEAREST = 0.005
+MIN_RHO_GAP = 0.005
 # To avoid underflow, two agents' shares of a link may differ by a factor of at most exp(_WIDEST).
-_WIDEST = 400.0
+_MAX_LOG_SHARE_RATIO = 400.0
 
 
 class TradingPost(Mechanism):
@@ -48,10 +48,10 @@ class TradingPost(Mechanism):
     outcome_keys = Mechanism.outcome_keys | {"bids", "prices", "used"}
     name = "trading-post"
     environments = ("bandwidth",)
-    section: ClassVar[type[Section]] = TradingMechanism
+    section: ClassVar[type[Section]] = TradingPostSection
     protocols: ClassVar[Mapping[str, str]] = {
-        "rounds": "vicinal.mechanisms.trading.agent:trading",
-        "free": "vicinal.mechanisms.trading.freely:trading_freely",
+        "rounds": "vicinal.mechanisms.trading._protocol.agent:run_trading_agent",
+        "free": "vicinal.mechanisms.trading._protocol.asynchronous:asynchronous_trading_protocol",
     }
     deviations = TradingPostDeviations()
     not_applicable: ClassVar[Mapping[str, str]] = {
@@ -65,7 +65,9 @@ class TradingPost(Mechanism):
         "allocation_error": "largest difference to the optimum, relative to the largest amount there",
         "free_links": "links that cost nothing",
     }
-    estimate_footprint = later("vicinal.mechanisms.trading._footprint:estimate_post")
+    estimate_footprint = lazy_method(
+        "vicinal.mechanisms.trading._scenario.footprint:estimate_trading_footprint"
+    )
 
     def check(self, spec: Scenario) -> None:
         """Raise Invalid for unsupported [stopping] keys. In asynchronous mode, also reject the price update
@@ -78,10 +80,14 @@ class TradingPost(Mechanism):
         why = 'because synchrony.mode = "free": longer steps overshoot when bids respond to stale prices'
         if response not in ("auto", "price", "curvature"):
             raise Invalid(
-                Problem("mechanism.response", f"got {shown(response)}", f'"price" or "curvature", {why}')
+                Problem(
+                    "mechanism.response",
+                    f"got {format_for_error(response)}",
+                    f'"price" or "curvature", {why}',
+                )
             )
         if relaxation != 1.0:
-            raise Invalid(Problem("mechanism.relaxation", f"got {shown(relaxation)}", f"1, {why}"))
+            raise Invalid(Problem("mechanism.relaxation", f"got {format_for_error(relaxation)}", f"1, {why}"))
 
     def rules(self, spec: Scenario) -> Rules:
         """Return the settings that all agents know, with the price update rule (``response``) filled in."""
@@ -94,9 +100,9 @@ class TradingPost(Mechanism):
 
     def check_graph(self, spec: Scenario, graph: nx.DiGraph, directed: bool) -> None:
         """Raise Invalid if the welfare exponent rho would make prices or amounts overflow or underflow."""
-        from vicinal.mechanisms.trading.environment import resolve
+        from vicinal.mechanisms.trading._scenario.environment import resolve_links_and_needs
 
-        rho, (links, needs) = spec.mechanism.rho, resolve(spec.environment, spec.seed)
+        rho, (links, needs) = spec.mechanism.rho, resolve_links_and_needs(spec.environment, spec.seed)
         logs, tables = [math.log(supply) for supply in links.values()], spec.environment.amounts_per_job()
         sizes: dict[str, list[float]] = {}
         for i, own in needs.items():
@@ -107,33 +113,33 @@ class TradingPost(Mechanism):
         # A user's share of a link is proportional to need^(-1 / (1 - rho)), where rho is the welfare
         # exponent. To avoid underflow, require rho to be further from 1 when the users' needs differ widely.
         spread = max(max(own) - min(own) for own in sizes.values())
-        nearest = max(NEAREST, math.ceil(1000.0 * spread / _WIDEST) / 1000.0)
+        nearest = max(MIN_RHO_GAP, math.ceil(1000.0 * spread / _MAX_LOG_SHARE_RATIO) / 1000.0)
         # An agent's bandwidth can be as small as a link's capacity divided by the number of agents, so check
         # that value for overflow too.
         largest = max(max(logs), math.log(len(graph)) - min(logs))
-        if (1.0 - rho) * largest > LARGEST or rho > round(1.0 - nearest, 3):
-            low = 1.0 - LARGEST / largest
+        if (1.0 - rho) * largest > MAX_LOG_PRICE or rho > round(1.0 - nearest, 3):
+            low = 1.0 - MAX_LOG_PRICE / largest
             expected = (
                 f"a number from {math.ceil(low)} to {1.0 - nearest:g}, or prices leave the range of doubles"
                 '; for a lower rho use units in which supplies are near 1, or mechanism.name = "maxmin"'
             )
-            raise Invalid(Problem("mechanism.rho", f"got {shown(rho)}", expected))
+            raise Invalid(Problem("mechanism.rho", f"got {format_for_error(rho)}", expected))
 
-    judge = later("vicinal.mechanisms.trading.judge:judge")
-    checks = later("vicinal.mechanisms.trading.judge:laws")
+    judge = lazy_method("vicinal.mechanisms.trading._evaluation.judge:judge")
+    checks = lazy_method("vicinal.mechanisms.trading._evaluation.judge:trading_post_checks")
 
     def verify(self, evidence: RecordedRun) -> Iterator[Check]:
         """Verify a recorded run: recompute the agents' results, and repeat the mechanism's checks."""
-        from vicinal.mechanisms.trading._recompute import recompute
+        from vicinal.mechanisms.trading._evaluation.recompute import find_misreported_fields
 
-        yield compare_fields(evidence.results, recompute(evidence))
+        yield compare_result_fields(evidence.results, find_misreported_fields(evidence))
         yield from self.plugin_hooks.checks(evidence.judged())
 
     def quantities(self, found: Result) -> Iterator[Quantity]:
         """Yield the quantities to display: bandwidths, price curves, link loads and regrets."""
-        from vicinal.mechanisms.trading import drawn
+        from vicinal.mechanisms.trading._evaluation import plot_series
 
-        yield amounts_of(found.allocation, found.optimal_allocation)
+        yield bandwidth_quantity(found.allocation, found.optimal_allocation)
         yield Quantity(
             "link_price",
             "prices",
@@ -141,7 +147,7 @@ class TradingPost(Mechanism):
             "fraction of a budget",
             {j: [q] for j, q in found.prices.items()},
             of="link",
-            read=drawn.link_prices,
+            read=plot_series.link_price_series,
         )
         yield Quantity(
             "load",
@@ -150,7 +156,7 @@ class TradingPost(Mechanism):
             "fraction of the supply",
             {j: [part] for j, part in found.used.items()},
             of="link",
-            read=drawn.loads,
+            read=plot_series.link_load_series,
         )
         yield Quantity(
             "residual",
@@ -162,9 +168,9 @@ class TradingPost(Mechanism):
 
     def target(self, game: Game) -> Quantity:
         """Return each agent's optimal bandwidth, computed centrally."""
-        return amounts_of({}, Bandwidth().optimum(game))
+        return bandwidth_quantity({}, BandwidthEnvironment().optimum(game))
 
-    workloads = later("vicinal.mechanisms.trading.simulated:WORKLOADS")
+    workloads = lazy_method("vicinal.mechanisms.trading._experiments.workloads:WORKLOADS")
 
 
 def check_stopping(spec: Scenario) -> None:
@@ -175,13 +181,13 @@ def check_stopping(spec: Scenario) -> None:
         Invalid: for any other ``stopping.rule``, or if ``stopping.scale`` is set.
     """
     if spec.stopping.rule != "counters":
-        raise Invalid(Problem("stopping.rule", f"got {shown(spec.stopping.rule)}", '"counters"'))
+        raise Invalid(Problem("stopping.rule", f"got {format_for_error(spec.stopping.rule)}", '"counters"'))
     if spec.stopping.scale is not None:
         expected = "no such key; the tolerance is relative"
         raise Invalid(Problem("stopping.scale", f"got {spec.stopping.scale}", expected))
 
 
-def amounts_of(values: Amounts, targets: Amounts) -> Quantity:
+def bandwidth_quantity(values: Amounts, targets: Amounts) -> Quantity:
     """Return the ``Quantity`` that displays each agent's bandwidth beside its optimal value in
     ``targets``.
     """
@@ -197,6 +203,6 @@ def amounts_of(values: Amounts, targets: Amounts) -> Quantity:
     )
 
 
-def absent() -> Iterator[Check]:
+def inapplicable_checks() -> Iterator[Check]:
     """Yield a "not applicable" entry, with its reason, for each check that the trading post does not have."""
     yield from (inapplicable(name, why) for name, why in TradingPost.not_applicable.items())

@@ -1,0 +1,1 @@
+"""Consensus and gossip primitives, from which protocols are composed."""

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 # An agent that has no estimate reports this value to keep the agents from stopping. It cannot report None,
 # because the stopping rule reads None as "unchanged" and would use an outdated estimate.
-VETO = math.inf
+NO_ESTIMATE = math.inf
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,27 +40,29 @@ class AverageResult:
 
 # Doubles overflow at 2^1024, and these limits keep averaging below that. Inputs above LARGEST_INPUT and
 # received values above PLAUSIBLE are rejected. Honest messages always stay below PLAUSIBLE.
-LARGEST_INPUT = 2.0**960
-PLAUSIBLE = 2.0**1000
+MAX_INPUT_MAGNITUDE = 2.0**960
+MAX_PLAUSIBLE_MAGNITUDE = 2.0**1000
 
 
-def finite_input(x: float) -> float:
+def validate_input(x: float) -> float:
     """Validate an input and return it as a float.
 
     Raises:
         ValueError: if it is not finite, or larger than LARGEST_INPUT.
     """
-    if not abs(x) <= LARGEST_INPUT:  # also refuses NaN
+    if not abs(x) <= MAX_INPUT_MAGNITUDE:  # also refuses NaN
         raise ValueError(f"only finite numbers up to 2^960 can be averaged, got {x}")
     return float(x)
 
 
-def plausible(value: object) -> TypeGuard[float]:
+def is_plausible_value(value: object) -> TypeGuard[float]:
     """Return whether a received value is a float that honest averaging could have produced."""
-    return type(value) is float and -PLAUSIBLE <= value <= PLAUSIBLE
+    return type(value) is float and -MAX_PLAUSIBLE_MAGNITUDE <= value <= MAX_PLAUSIBLE_MAGNITUDE
 
 
-def measured(estimate: float | None, residual: float, facts: Mapping[str, float] | None) -> dict[str, float]:
+def round_measurements(
+    estimate: float | None, residual: float, facts: Mapping[str, float] | None
+) -> dict[str, float]:
     """Return the measurements to record for the last round, omitting an infinite residual."""
     rows = dict(facts) if facts is not None else {}
     if estimate is not None:

@@ -39,7 +39,7 @@ def counters(diameter: int, resume: Snapshot | None = None) -> Generator[Say, He
         heard = yield Say(
             (count, stop),
             kind="counters",
-            accepts=counter,
+            accepts=is_counter_message,
             report=stop if round_ > stop else None,
             snapshot=(count, stop, round_),
             survives=True,
@@ -83,7 +83,7 @@ def tree_counters(
         heard = yield Say(
             (count, stop),
             kind="tree-counters",
-            accepts=counter,
+            accepts=is_counter_message,
             report=stop if round_ > stop else None,
             snapshot=(count, stop, round_),
         )
@@ -96,7 +96,7 @@ def tree_counters(
         round_ += 1
 
 
-def counter(body: object, src: AgentId) -> bool:
+def is_counter_message(body: object, src: AgentId) -> bool:
     """Return whether a message body is a valid pair of a convergence counter and the round in which
     to stop.
     """

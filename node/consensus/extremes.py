@@ -14,15 +14,15 @@ Pick = Callable[[float, float], float]
 
 def minimum(values: Numbers, rounds: int) -> Generator[Say, Heard, Numbers]:
     """Compute the minimum of each coordinate over all agents; exact if ``rounds`` >= the diameter."""
-    return _flood(values, rounds, min, "minimum")
+    return _flood_extremes(values, rounds, min, "minimum")
 
 
 def maximum(values: Numbers, rounds: int) -> Generator[Say, Heard, Numbers]:
     """Compute the maximum of each coordinate over all agents; exact if ``rounds`` >= the diameter."""
-    return _flood(values, rounds, max, "maximum")
+    return _flood_extremes(values, rounds, max, "maximum")
 
 
-def _flood(values: Numbers, rounds: int, pick: Pick, kind: str) -> Generator[Say, Heard, Numbers]:
+def _flood_extremes(values: Numbers, rounds: int, pick: Pick, kind: str) -> Generator[Say, Heard, Numbers]:
     """Broadcast the most extreme values seen so far in every round.
 
     Guarantee: the result is exact and bit-identical at all agents if ``rounds`` is at least the diameter. All

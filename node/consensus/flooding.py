@@ -53,8 +53,8 @@ def set_flooding(
         resume: a snapshot, or None.
     """
     if accepts is None:
-        accepts = _like(value)
-    well_formed = _body(accepts)
+        accepts = _validator_like(value)
+    well_formed = _message_validator(accepts)
     if resume is None:
         held: dict[AgentId, tuple[int, Any]] = {me: (version, value)}
         lives = dict.fromkeys(sorted(neighbours), -1)
@@ -115,13 +115,13 @@ def exact_sum(values: Mapping[AgentId, Numbers]) -> Numbers:
     return tuple(math.fsum(column) for column in zip(*(values[i] for i in sorted(values)), strict=True))
 
 
-def _like(value: Any) -> Callable[[Any], bool]:
+def _validator_like(value: Any) -> Callable[[Any], bool]:
     if type(value) is not tuple or not all(type(v) is float and math.isfinite(v) for v in value):
         raise ValueError(f"expected a tuple of finite floats, or a custom validator, got {value!r:.100}")
 
     return reals(len(value))
 
 
-def _body(accepts: Callable[[Any], bool]) -> Accepts:
+def _message_validator(accepts: Callable[[Any], bool]) -> Accepts:
     mark = ID, integer(0, 2**63 - 1)
     return row(exactly(int), many(row(*mark, accepts)), many(row(*mark)))

@@ -7,7 +7,13 @@ from __future__ import annotations
 import math
 from typing import TYPE_CHECKING
 
-from vicinal.node.consensus.average import VETO, AverageResult, finite_input, measured, plausible
+from vicinal.node.consensus.average import (
+    NO_ESTIMATE,
+    AverageResult,
+    is_plausible_value,
+    round_measurements,
+    validate_input,
+)
 from vicinal.node.protocol import AgentId, Heard, Say
 
 if TYPE_CHECKING:
@@ -52,7 +58,7 @@ def flow_updating(
     Raises:
         ValueError: if ``x`` is not finite.
     """
-    x = finite_input(x)
+    x = validate_input(x)
     # Maps each neighbour to (net value transferred to it, its latest estimate of the mean, the step at which
     # it sent that estimate). The estimate is None before the neighbour's first message.
     links: dict[AgentId, tuple[float, float | None, int]]
@@ -73,14 +79,14 @@ def flow_updating(
             if theirs is not None:
                 links[j] = (flow + average - theirs, average, seen)
         stands = len(known) == len(links)
-        report: float | bool = average if stands else VETO
+        report: float | bool = average if stands else NO_ESTIMATE
         heard = yield Say(
             (tick, average),
             to={j: flow for j, (flow, theirs, _) in links.items() if theirs is not None},
             kind="flow",
-            accepts=accepts,
+            accepts=is_flow_message,
             report=report if tolerance is None else quiet and stands,
-            record=measured(average if stands else None, residual, facts if tick == 0 else None),
+            record=round_measurements(average if stands else None, residual, facts if tick == 0 else None),
             snapshot=snapshot,
             survives=True,
         )
@@ -90,7 +96,7 @@ def flow_updating(
             flow, _, seen = links.get(j, (0.0, None, -1))
             if then != seen and j not in heard.gone:
                 told = heard.told.get(j)
-                links[j] = (-told if plausible(told) else flow, theirs, then)
+                links[j] = (-told if is_plausible_value(told) else flow, theirs, then)
         for j in heard.gone:
             links.pop(j, None)
         residual = max((abs(theirs - average) for _, theirs in heard.said.values()), default=math.inf)
@@ -99,12 +105,12 @@ def flow_updating(
             return AverageResult(average, tick, heard.verdict is not None)
 
 
-def accepts(body: object, src: AgentId) -> bool:
+def is_flow_message(body: object, src: AgentId) -> bool:
     """Return whether a message body is a valid pair of the sender's step count and its estimate."""
     return (
         type(body) is tuple
         and len(body) == 2
         and type(body[0]) is int
         and 0 <= body[0] < 2**62
-        and plausible(body[1])
+        and is_plausible_value(body[1])
     )

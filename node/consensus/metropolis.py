@@ -7,7 +7,12 @@ from __future__ import annotations
 import math
 from typing import TYPE_CHECKING
 
-from vicinal.node.consensus.average import AverageResult, finite_input, measured, plausible
+from vicinal.node.consensus.average import (
+    AverageResult,
+    is_plausible_value,
+    round_measurements,
+    validate_input,
+)
 from vicinal.node.protocol import AgentId, Heard, Say
 
 if TYPE_CHECKING:
@@ -50,10 +55,10 @@ def metropolis(
         ValueError: if ``x`` is not finite or ``rho`` is outside [0, 1).
         RuntimeError: if a neighbour has left.
     """
-    squared = square_of(rho)
+    squared = squared_eigenvalue_bound(rho)
     weights: dict[AgentId, float] | None = None
     if resume is None:
-        now = before = finite_input(x)
+        now = before = validate_input(x)
         omega, rounds, quiet, residual = 1.0, 0, False, math.inf
     else:
         now, before, omega, rounds, quiet, residual, known = resume
@@ -65,22 +70,22 @@ def metropolis(
             kind="metropolis-degrees",
             accepts=is_degree,
             report=now if tolerance is None else quiet,
-            record=measured(now, residual, facts),
+            record=round_measurements(now, residual, facts),
             snapshot=(now, before, omega, rounds, quiet, residual, None),
         )
-        _all_there(heard)
+        _require_all_messages(heard)
         weights = {j: 1.0 / (1 + max(degree, other)) for j, other in heard.said.items()}
     own, pairs = 1.0 - math.fsum(weights.values()), tuple(weights.items())
     while True:
         heard = yield Say(
             now,
             kind="metropolis",
-            accepts=lambda body, src: plausible(body),
+            accepts=lambda body, src: is_plausible_value(body),
             report=now if tolerance is None else quiet,
-            record=measured(now, residual, None),
+            record=round_measurements(now, residual, None),
             snapshot=(now, before, omega, rounds, quiet, residual, pairs),
         )
-        _all_there(heard)
+        _require_all_messages(heard)
         residual = max((abs(other - now) for other in heard.said.values()), default=0.0)
         quiet = tolerance is not None and residual <= tolerance
         mixed = own * now
@@ -90,13 +95,13 @@ def metropolis(
             now = mixed
         else:
             now, before = omega * (mixed - before) + before, now
-            omega = next_omega(omega, squared, rounds)
+            omega = next_chebyshev_weight(omega, squared, rounds)
         rounds += 1
         if heard.verdict is not None or rounds == max_rounds:
             return AverageResult(now, rounds, heard.verdict is not None)
 
 
-def square_of(rho: float | None) -> float | None:
+def squared_eigenvalue_bound(rho: float | None) -> float | None:
     """Validate the eigenvalue bound ``rho`` and return its square. Return None if no bound is given.
 
     Raises:
@@ -107,7 +112,7 @@ def square_of(rho: float | None) -> float | None:
     return float(rho) ** 2 if rho is not None else None
 
 
-def next_omega(omega: float, squared: float, rounds: int) -> float:
+def next_chebyshev_weight(omega: float, squared: float, rounds: int) -> float:
     """Return the extrapolation weight for the next round of Chebyshev acceleration. ``omega`` is the current
     weight, and ``rounds`` is the current round, counted from 0.
     """
@@ -119,6 +124,6 @@ def is_degree(body: object, src: AgentId) -> bool:
     return type(body) is int and 1 <= body < 2**31
 
 
-def _all_there(heard: Heard) -> None:
+def _require_all_messages(heard: Heard) -> None:
     if heard.gone:
         raise RuntimeError(f"neighbours {list(heard.gone)} have gone: the weights need a new epoch")

@@ -7,7 +7,13 @@ from __future__ import annotations
 import math
 from typing import TYPE_CHECKING
 
-from vicinal.node.consensus.average import VETO, AverageResult, finite_input, measured, plausible
+from vicinal.node.consensus.average import (
+    NO_ESTIMATE,
+    AverageResult,
+    is_plausible_value,
+    round_measurements,
+    validate_input,
+)
 from vicinal.node.protocol import AgentId, Heard, Say
 
 if TYPE_CHECKING:
@@ -20,7 +26,7 @@ Snapshot = tuple[
 
 # An agent's estimate of the mean is a ratio, and is valid only if its denominator exceeds this threshold.
 # After a restart, the denominator can be zero or negative for a while.
-LEAST = 1e-6
+MIN_DENOMINATOR = 1e-6
 
 
 def ratio(
@@ -66,9 +72,9 @@ def ratio(
         ValueError: if ``x`` or ``weight`` is not finite.
     """
     if resume is None:
-        y, z = finite_input(x), finite_input(weight)
-        estimate = y / z if z > LEAST else None
-        report: float | bool = VETO if estimate is None else estimate
+        y, z = validate_input(x), validate_input(weight)
+        estimate = y / z if z > MIN_DENOMINATOR else None
+        report: float | bool = NO_ESTIMATE if estimate is None else estimate
         if tolerance is not None:
             report = False
         residual, rounds = math.inf, 0
@@ -89,9 +95,9 @@ def ratio(
             next((sums[0], sums[1]) for sums in links.values()) if even else None,
             to={} if even else {j: (sums[0], sums[1]) for j, sums in links.items()},
             kind="ratio",
-            accepts=accepts,
+            accepts=is_running_sums_message,
             report=report,
-            record=measured(estimate, residual, facts if rounds == 0 else None),
+            record=round_measurements(estimate, residual, facts if rounds == 0 else None),
             snapshot=snapshot,
             survives=True,
         )
@@ -99,7 +105,7 @@ def ratio(
         y, z, shares = a, b, list[float]()
         for j, body in heard.said.items():
             offered = heard.told.get(j, body)
-            if offered is None or not accepts(offered, j) or j in heard.gone:
+            if offered is None or not is_running_sums_message(offered, j) or j in heard.gone:
                 continue  # treat an empty or malformed direct message as lost
             s, t = offered
             sums = links.setdefault(j, [0.0, 0.0, 0.0, 0.0])
@@ -113,21 +119,23 @@ def ratio(
             if (sums := links.pop(j, [])) != []:
                 y += sums[0] - sums[2]
                 z += sums[1] - sums[3]
-        stands = z > LEAST
+        stands = z > MIN_DENOMINATOR
         if stands:
             estimate = y / z
         # The residual is the largest difference between this agent's estimate and a neighbour's. Keep its
         # previous value if the neighbours sent nothing new.
         residual = max((abs(e - y / z) for e in shares), default=residual) if stands else math.inf
-        report = y / z if stands else VETO
+        report = y / z if stands else NO_ESTIMATE
         if tolerance is not None:
             report = residual <= tolerance
         if heard.verdict is not None or rounds == max_rounds:
             return AverageResult(estimate, rounds, heard.verdict is not None)
 
 
-def accepts(body: object, src: AgentId) -> bool:
+def is_running_sums_message(body: object, src: AgentId) -> bool:
     """Return whether a message body is empty or a valid pair of running sums."""
     if body is None:
         return True  # the broadcast is empty when each neighbour gets its sums in a direct message
-    return type(body) is tuple and len(body) == 2 and plausible(body[0]) and plausible(body[1])
+    return (
+        type(body) is tuple and len(body) == 2 and is_plausible_value(body[0]) and is_plausible_value(body[1])
+    )

@@ -9,9 +9,9 @@ from dataclasses import dataclass, field
 from functools import lru_cache
 from typing import TYPE_CHECKING, Any
 
-from vicinal.node.consensus.survey import MOST_AGENTS, survey
+from vicinal.node.consensus.survey import MAX_AGENTS, survey
 from vicinal.node.protocol import Heard, Say, together
-from vicinal.node.protocol.part import AgentId
+from vicinal.node.protocol.agent_config import AgentId
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Generator, Mapping, Sequence
@@ -88,9 +88,9 @@ def sealed(
     Raises:
         TypeError: if the value has an unsupported type.
     """
-    own = _bound(me, value, secret, context)
+    own = _create_commitment(me, value, secret, context)
     seals = Records()
-    yield from _flood(me, own.record, seals, rounds, "sealing")
+    yield from _flood_for_rounds(me, own.record, seals, rounds, "sealing")
     return (yield from own.reveal_and_verify(seals, agents, rounds, accepts))
 
 
@@ -107,9 +107,9 @@ def surveyed(
         The routes, and the protocol for the reveal phase, which takes as many rounds as the diameter. All
             agents have committed by then.
     """
-    own, seals = _bound(me, value, secret, context), Records()
+    own, seals = _create_commitment(me, value, secret, context), Records()
     routes: Routes = yield from together(
-        lambda _: survey(me), lambda _: _spread(me, own.record, seals, "sealing")
+        lambda _: survey(me), lambda _: _flood_indefinitely(me, own.record, seals, "sealing")
     )
     return routes, own.reveal_and_verify(seals, routes.agents, routes.diameter, accepts)
 
@@ -137,19 +137,19 @@ class _CommittedAgent:
     ) -> Generator[Say, Heard, RevealedValues]:
         """Reveal the value, and verify every agent's value against its commitment."""
         openings = Records()
-        yield from _flood(self.me, (self.nonce, self.value), openings, rounds, "opening")
-        return _judged(self.context, agents, seals, openings, accepts)
+        yield from _flood_for_rounds(self.me, (self.nonce, self.value), openings, rounds, "opening")
+        return _verify_revealed_values(self.context, agents, seals, openings, accepts)
 
 
-def _bound(me: AgentId, value: object, secret: str, context: str) -> _CommittedAgent:
-    if not _plain(value):
+def _create_commitment(me: AgentId, value: object, secret: str, context: str) -> _CommittedAgent:
+    if not _is_plain_value(value):
         raise TypeError(f"expected None, a bool, number, text, bytes or a tuple of them, got {value!r:.100}")
     return _CommittedAgent(
-        me, value, hmac.digest(secret.encode(), _text(me, context, value), "sha256"), context
+        me, value, hmac.digest(secret.encode(), _commitment_preimage(me, context, value), "sha256"), context
     )
 
 
-def _judged(
+def _verify_revealed_values(
     context: str,
     agents: Sequence[AgentId],
     seals: Records,
@@ -159,7 +159,7 @@ def _judged(
     values: dict[AgentId, Any] = {}
     broken: dict[AgentId, str] = {}
     for i in sorted(agents):
-        fault = _fault(i, context, seals, openings, accepts)
+        fault = _find_commitment_fault(i, context, seals, openings, accepts)
         if fault is None:
             values[i] = openings.values[i]
         else:
@@ -169,7 +169,7 @@ def _judged(
 
 def seal(agent: AgentId, context: str, nonce: bytes, value: object) -> bytes:
     """Return the hash that commits this agent to this value."""
-    return hashlib.sha256(nonce + _text(agent, context, value)).digest()
+    return hashlib.sha256(nonce + _commitment_preimage(agent, context, value)).digest()
 
 
 # Cache the hashes, because all agents in one process verify the same commitments. Only integer values use the
@@ -177,12 +177,12 @@ def seal(agent: AgentId, context: str, nonce: bytes, value: object) -> bytes:
 _cached_seal = lru_cache(maxsize=1 << 13)(seal)
 
 
-def _text(agent: AgentId, context: str, value: object) -> bytes:
+def _commitment_preimage(agent: AgentId, context: str, value: object) -> bytes:
     # Hash the repr, because it distinguishes 1, 1.0 and True, and represents every float exactly.
     return repr((context, agent, value)).encode()
 
 
-def drawn_secret(seed: int, agent: AgentId) -> str:
+def derive_secret(seed: int, agent: AgentId) -> str:
     """Derive an agent's secret from the scenario's seed, for use in its private input.
 
     Agents do not know the seed. Loading the scenario again gives the same secrets.
@@ -190,7 +190,7 @@ def drawn_secret(seed: int, agent: AgentId) -> str:
     return hashlib.sha256(f"sealed/{seed}/{agent}".encode()).hexdigest()
 
 
-def _fault(
+def _find_commitment_fault(
     agent: AgentId,
     context: str,
     seals: Records,
@@ -213,18 +213,20 @@ def _fault(
     return None
 
 
-def _flood(me: AgentId, own: Record, held: Records, rounds: int, kind: str) -> Generator[Say, Heard, None]:
+def _flood_for_rounds(
+    me: AgentId, own: Record, held: Records, rounds: int, kind: str
+) -> Generator[Say, Heard, None]:
     """Flood the agents' commitments or revealed values for a fixed number of rounds, collecting them in
     ``held``.
     """
-    spreading = _spread(me, own, held, kind)
+    spreading = _flood_indefinitely(me, own, held, kind)
     say = next(spreading)
     for _ in range(rounds):
         say = spreading.send((yield say))
     spreading.close()
 
 
-def _spread(me: AgentId, own: Record, held: Records, kind: str) -> Generator[Say, Heard, None]:
+def _flood_indefinitely(me: AgentId, own: Record, held: Records, kind: str) -> Generator[Say, Heard, None]:
     """Flood the agents' records (commitments or revealed values) indefinitely, collecting them in ``held``.
     If two different records of one agent arrive, forward both as proof that it equivocated.
 
@@ -240,7 +242,7 @@ def _spread(me: AgentId, own: Record, held: Records, kind: str) -> Generator[Say
             and set(map(type, body[::width])) <= {str}
             and set(map(type, body[1::width])) <= {bytes}
             and set(map(len, body[1::width])) <= {DIGEST}
-            and (width == 2 or _plain(body[2::width]))
+            and (width == 2 or _is_plain_value(body[2::width]))
         )
 
     digests, values, revealing = held.digests, held.values, width == 3
@@ -257,7 +259,7 @@ def _spread(me: AgentId, own: Record, held: Records, kind: str) -> Generator[Say
                 if (i == j) != (round_ == 0):
                     continue
                 if i not in digests:
-                    if len(digests) < MOST_AGENTS:
+                    if len(digests) < MAX_AGENTS:
                         digests[i] = entry[1]
                         if revealing:
                             values[i] = entry[2]
@@ -270,7 +272,7 @@ def _spread(me: AgentId, own: Record, held: Records, kind: str) -> Generator[Say
                     fresh += entry
 
 
-def _plain(value: object) -> bool:
+def _is_plain_value(value: object) -> bool:
     if type(value) is tuple:
-        return _SCALARS.issuperset(map(type, value)) or all(map(_plain, value))
+        return _SCALARS.issuperset(map(type, value)) or all(map(_is_plain_value, value))
     return type(value) in _SCALARS

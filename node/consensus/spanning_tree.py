@@ -18,22 +18,22 @@ if TYPE_CHECKING:
 
 Numbers = tuple[float, ...]
 # Each coordinate's exact sum is stored as non-overlapping doubles.
-Partial = tuple[Numbers, ...]
+ExactPartialSums = tuple[Numbers, ...]
 # What an agent tells its parent about its subtree: (sums, maxima, largest values of each input list, number
 # of agents, height, diameter).
-Account = tuple[Partial, Numbers, Partial, int, int, int]
+SubtreeAggregate = tuple[ExactPartialSums, Numbers, ExactPartialSums, int, int, int]
 # The message that the root sends down the tree: the aggregate of all agents, the smallest id among the root's
 # children, and the round in which all agents finish.
-Down = tuple[Account, str, int]
-Children = tuple[tuple[str, Account], ...]
-Snapshot = tuple[int, str, int, str, Account | None, Children, Down | None]
+DownwardMessage = tuple[SubtreeAggregate, str, int]
+Children = tuple[tuple[str, SubtreeAggregate], ...]
+Snapshot = tuple[int, str, int, str, SubtreeAggregate | None, Children, DownwardMessage | None]
 
 # The largest allowed input. Doubles of this magnitude can be added 65,536 times without overflow.
-LARGEST = 2.0**1000
+MAX_INPUT_MAGNITUDE = 2.0**1000
 # The maximum number of doubles that may represent one exact sum in a message. Any sum of doubles fits in 2100
 # bits, or 40 non-overlapping doubles.
-_MOST = 48
-_LONG = 2**62
+_MAX_PARTIALS = 48
+_MAX_COUNT = 2**62
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,7 +47,7 @@ class SubtreeSummary:
     """
 
     total: Numbers
-    largest: Partial
+    largest: ExactPartialSums
     agents: int
 
 
@@ -75,7 +75,7 @@ class ConvergecastResult:
 
     total: Numbers
     maxima: Numbers
-    largest: Partial
+    largest: ExactPartialSums
     agents: int
     depth: int
     diameter: int
@@ -141,13 +141,13 @@ def convergecast(
     Raises:
         ValueError: for a number that is too large or not finite.
     """
-    if not all(abs(v) <= LARGEST for v in (*sums, *maxima, *largest)):  # also refuses NaN
+    if not all(abs(v) <= MAX_INPUT_MAGNITUDE for v in (*sums, *maxima, *largest)):  # also refuses NaN
         raise ValueError(
             f"only finite numbers up to 2^1000 can be gathered, got {(*sums, *maxima, *largest)}"
         )
-    accepts = _accepts(len(sums), len(maxima), len(largest), most)
+    accepts = _message_validator(len(sums), len(maxima), len(largest), most)
     # Turn -0.0 into 0.0, so that results are bit-identical.
-    own: Account = (
+    own: SubtreeAggregate = (
         tuple((float(v),) if v else () for v in sums),
         tuple(float(v) + 0.0 for v in maxima),
         tuple((float(v) + 0.0,) for v in largest),
@@ -155,9 +155,9 @@ def convergecast(
         0,
         0,
     )
-    ready: Account | None
+    ready: SubtreeAggregate | None
     children: Children
-    down: Down | None
+    down: DownwardMessage | None
     if resume is None:
         round_, root, hops, parent, ready, children, down = 0, me, 0, me, None, (), None
     else:
@@ -172,7 +172,7 @@ def convergecast(
             snapshot=(round_, root, hops, parent, ready, children, down),
             # Before the final round, this agent's state does not change while its neighbours repeat their
             # messages. Tell the caller for how many such rounds it need not run this agent.
-            steady=down[2] - round_ - 1 if down is not None and ready is not None else _LONG,
+            steady=down[2] - round_ - 1 if down is not None and ready is not None else _MAX_COUNT,
         )
         round_ += 1 + heard.skipped
         if down is None and heard.said != said:  # skip the update if the messages are unchanged
@@ -182,7 +182,7 @@ def convergecast(
                 root, hops, parent = best
                 ready, children = None, ()
             if ready is None:
-                ready, children = _account(me, root, parent, own, said, most)
+                ready, children = _aggregate_subtree(me, root, parent, own, said, most)
                 if ready is not None and parent == me:
                     first = children[0][0] if children else ""
                     down = (ready, first, round_ + ready[4])
@@ -190,17 +190,17 @@ def convergecast(
                 down = said[parent][4]
             body = (root, hops, parent, ready, down)
         if down is not None and ready is not None and round_ >= down[2]:
-            return _gathered(me, root, hops, parent, ready, children, down, round_)
+            return _build_result(me, root, hops, parent, ready, children, down, round_)
 
 
-def _account(
+def _aggregate_subtree(
     me: AgentId,
     root: AgentId,
     parent: AgentId,
-    own: Account,
-    said: Mapping[AgentId, tuple[AgentId, int, AgentId, Account | None, Down | None]],
+    own: SubtreeAggregate,
+    said: Mapping[AgentId, tuple[AgentId, int, AgentId, SubtreeAggregate | None, DownwardMessage | None]],
     most: int,
-) -> tuple[Account | None, Children]:
+) -> tuple[SubtreeAggregate | None, Children]:
     """Combine this agent's values with those of its children in the spanning tree. Return (aggregate of the
     whole subtree, aggregate of each child). If a neighbour still disagrees about the root or a child has not
     reported, return ``(None, ())``.
@@ -216,7 +216,7 @@ def _account(
         children.append((j, account))
     total, maxima, largest, agents, height, diameter = own
     for _, theirs in children:
-        total = tuple(map(exactly, total, theirs[0]))
+        total = tuple(map(add_exactly, total, theirs[0]))
         maxima = tuple(map(max, maxima, theirs[1]))
         largest = tuple(
             tuple(sorted(mine + other, reverse=True)[:most])
@@ -228,27 +228,29 @@ def _account(
     return (total, maxima, largest, agents, height, diameter), tuple(children)
 
 
-def _gathered(
+def _build_result(
     me: AgentId,
     root: AgentId,
     hops: int,
     parent: AgentId,
-    account: Account,
+    account: SubtreeAggregate,
     children: Children,
-    down: Down,
+    down: DownwardMessage,
     rounds: int,
 ) -> ConvergecastResult:
     (sums, maxima, largest, agents, depth, diameter), first, _ = down
-    behind = {j: SubtreeSummary(_rounded(theirs[0]), theirs[2], theirs[3]) for j, theirs in children}
+    behind = {
+        j: SubtreeSummary(_round_partial_sums(theirs[0]), theirs[2], theirs[3]) for j, theirs in children
+    }
     if parent != me:
         # The sum outside this subtree is the total minus the subtree's sum. Subtract before rounding, or a
         # large subtree would swamp a small remainder.
         rest = tuple(whole + tuple(-v for v in own) for whole, own in zip(sums, account[0], strict=True))
         behind[parent] = SubtreeSummary(
-            _rounded(rest), tuple(map(_without, largest, account[2])), agents - account[3]
+            _round_partial_sums(rest), tuple(map(_remove_values, largest, account[2])), agents - account[3]
         )
     return ConvergecastResult(
-        total=_rounded(sums),
+        total=_round_partial_sums(sums),
         maxima=maxima,
         largest=largest,
         agents=agents,
@@ -265,11 +267,11 @@ def _gathered(
     )
 
 
-def _rounded(sums: Partial) -> Numbers:
+def _round_partial_sums(sums: ExactPartialSums) -> Numbers:
     return tuple(math.fsum(column) + 0.0 for column in sums)  # adding 0.0 avoids a negative zero
 
 
-def _without(whole: Numbers, own: Numbers) -> Numbers:
+def _remove_values(whole: Numbers, own: Numbers) -> Numbers:
     """Remove the values of ``own`` from the descending list ``whole``."""
     left = list(whole)
     for v in own:
@@ -278,7 +280,7 @@ def _without(whole: Numbers, own: Numbers) -> Numbers:
     return tuple(left)
 
 
-def exactly(first: Numbers, second: Numbers) -> Numbers:
+def add_exactly(first: Numbers, second: Numbers) -> Numbers:
     """Return the exact sum of both tuples as non-overlapping doubles of increasing magnitude.
 
     Shewchuk's grow-expansion, as ``math.fsum`` keeps its partial sums; no rounding takes place.
@@ -300,8 +302,11 @@ def exactly(first: Numbers, second: Numbers) -> Numbers:
 
 
 @lru_cache(maxsize=64)  # all agents in a process share one validator
-def _accepts(sums: int, maxima: int, largest: int, most: int) -> Accepts:
-    partials, ranked = many(many(REAL, 0, _MOST), sums, sums), many(many(REAL, 1, most), largest, largest)
+def _message_validator(sums: int, maxima: int, largest: int, most: int) -> Accepts:
+    partials, ranked = (
+        many(many(REAL, 0, _MAX_PARTIALS), sums, sums),
+        many(many(REAL, 1, most), largest, largest),
+    )
     account = row(partials, reals(maxima), ranked, COUNT, COUNT, COUNT)
     down = row(account, text(0, 64), integer(0, 2**62 - 1))
     # A message is (root id, hops to the root, parent id, aggregate of the sender's subtree, final result).

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 # The maximum number of agents that discovery accepts, so that a neighbour cannot fill the memory with
 # invented ids. A real network of this size would need a million processes, or tens of gigabytes of memory in
 # a single process.
-MOST_AGENTS = 1 << 20
+MAX_AGENTS = 1 << 20
 _ID_LENGTHS = frozenset(range(1, 65))
 
 
@@ -30,7 +30,7 @@ def _are_ids(ids: object) -> bool:
 
 # A discovery message holds the agent ids that its sender has just learnt, and the largest eccentricity that
 # the sender knows of.
-_NEWS = row(_are_ids, integer(0, 2**64))
+_MESSAGE_SHAPE = row(_are_ids, integer(0, 2**64))
 
 
 def survey(me: AgentId) -> Generator[Say, Heard, Routes]:
@@ -57,7 +57,7 @@ def survey(me: AgentId) -> Generator[Say, Heard, Routes]:
     round_ = 0
     while not (complete and round_ >= 2 * largest + 2):
         round_ += 1
-        heard = yield Say((fresh, largest), kind="survey", accepts=_NEWS)
+        heard = yield Say((fresh, largest), kind="survey", accepts=_MESSAGE_SHAPE)
         found: dict[AgentId, AgentId] = {}
         # Neighbours are sorted by id, so the smallest id becomes the next hop among equally short routes.
         for j, (ids, theirs) in heard.said.items():
@@ -67,11 +67,11 @@ def survey(me: AgentId) -> Generator[Say, Heard, Routes]:
                 if r not in distance and r not in found:
                     found[r] = j
             largest = max(largest, theirs)
-        if len(distance) + len(found) > MOST_AGENTS:
+        if len(distance) + len(found) > MAX_AGENTS:
             most = max(heard.said, key=lambda j: len(heard.said[j][0]))
             raise ValueError(
                 f"neighbour {most} reports {len(heard.said[most][0])} more agents in round {round_}: that "
-                f"would be more than {MOST_AGENTS} in all"
+                f"would be more than {MAX_AGENTS} in all"
             )
         distance.update(dict.fromkeys(found, round_))
         hop.update(found)

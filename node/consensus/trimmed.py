@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from typing import TYPE_CHECKING
 
-from vicinal.node.consensus.average import AverageResult, finite_input, measured
+from vicinal.node.consensus.average import AverageResult, round_measurements, validate_input
 from vicinal.node.protocol import AgentId, Heard, Say
 from vicinal.node.protocol.errors import AgentError
 from vicinal.node.protocol.shapes import COUNT, ID, REAL, row
@@ -24,14 +24,14 @@ class NotRobust(AgentError):
     """
 
 
-def degree_condition(
+def verify_minimum_degree(
     me: AgentId, neighbours: Sequence[AgentId], liars: int, rounds: int
 ) -> Generator[Say, Heard, None]:
     """Verify that every agent has at least ``2 f + 1`` neighbours, where f is ``liars``, the number of
     Byzantine agents to tolerate.
 
     This is necessary for the (2f+1)-robustness of trimmed averaging, because an agent with fewer neighbours
-    forms a cut with all the others (see ``vicinal.node.consensus.robustness``).
+    forms a cut with all the others (see ``vicinal.node.consensus._analysis.robustness``).
 
     Guarantee: if ``rounds`` is at least the diameter, all agents finish in the same round, and either all or
     none raise. Reported degrees are trusted. The runner's check of the graph does not depend on them.
@@ -87,17 +87,17 @@ def trimmed(
     """
     if liars < 0:
         raise ValueError(f"expected f >= 0, got {liars}")
-    now, rounds, residual, quiet = resume if resume is not None else (finite_input(x), 0, math.inf, False)
+    now, rounds, residual, quiet = resume if resume is not None else (validate_input(x), 0, math.inf, False)
     while True:
         heard = yield Say(
             now,
             kind="trimmed",
             accepts=REAL,
             report=now if tolerance is None else quiet,
-            record=measured(now, residual, facts if rounds == 0 else None),
+            record=round_measurements(now, residual, facts if rounds == 0 else None),
             snapshot=(now, rounds, residual, quiet),
         )
-        kept = trim(now, heard.said.values(), liars)
+        kept = drop_extreme_values(now, heard.said.values(), liars)
         residual = max((abs(other - now) for other in kept), default=0.0)
         quiet = tolerance is not None and residual <= tolerance
         # Rounding can move a mean outside the range of its terms. Clamp it, because the algorithm guarantees
@@ -111,7 +111,7 @@ def trimmed(
             return AverageResult(now, rounds, heard.verdict is not None)
 
 
-def trim(own: float, heard: Iterable[float], liars: int) -> list[float]:
+def drop_extreme_values(own: float, heard: Iterable[float], liars: int) -> list[float]:
     """Sort the received values and drop up to ``liars`` extreme ones on each side of ``own``."""
     values = sorted(heard)
     low = min(liars, sum(value < own for value in values))

@@ -47,7 +47,7 @@ def windows(diameter: int, tolerance: float, resume: Snapshot | None = None) -> 
         heard = yield Say(
             () if pair is None else pair,
             kind="windows",
-            accepts=accepts,
+            accepts=is_range_message,
             report=True if stop else None,
             snapshot=(left, pair, stop),
             survives=True,
@@ -62,7 +62,7 @@ def windows(diameter: int, tolerance: float, resume: Snapshot | None = None) -> 
             left, pair = length, (estimate, estimate) if stands else None
 
 
-def accepts(body: object, src: AgentId) -> bool:
+def is_range_message(body: object, src: AgentId) -> bool:
     """Return whether a message body is a valid pair (maximum, minimum) of estimates, or the empty tuple,
     which means that some agent has no estimate.
     """

@@ -6,7 +6,7 @@ Import the common names from here: ``from vicinal.node.protocol import AgentId, 
 
 from __future__ import annotations
 
-from vicinal.node.protocol.part import AgentConfig, AgentId
+from vicinal.node.protocol.agent_config import AgentConfig, AgentId
 from vicinal.node.protocol.protocol import Accepts, Factory, Heard, Protocol, Say, together
 from vicinal.node.protocol.routes import Routes
 

@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from vicinal.node.protocol import AgentConfig, Protocol
 
 
-def add_resume(protocol: Callable[..., Protocol]) -> Callable[..., Protocol]:
+def add_resume_parameter(protocol: Callable[..., Protocol]) -> Callable[..., Protocol]:
     """Return a version of ``protocol`` that can be called with (config, snapshot). If the protocol takes only
     a config, the wrapper ignores the snapshot; otherwise the protocol is returned unchanged.
     """

@@ -25,7 +25,7 @@ def is_user_file(file: str) -> bool:
     return not any(path.is_relative_to(folder) for folder in _list_library_folders())
 
 
-def locate(error: BaseException) -> str:
+def format_user_error_location(error: BaseException) -> str:
     """Return " (FILE, line N)" for the user's innermost frame in a traceback, or "" if there is none."""
     for frame, line in reversed(list(traceback.walk_tb(error.__traceback__))):
         if is_user_file(frame.f_code.co_filename):

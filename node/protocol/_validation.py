@@ -11,19 +11,19 @@ from vicinal.broker import codec
 from vicinal.node.protocol.errors import AgentError
 
 if TYPE_CHECKING:
-    from vicinal.node.protocol.part import AgentId
+    from vicinal.node.protocol.agent_config import AgentId
     from vicinal.node.protocol.protocol import Say
 
 _SHORT = reprlib.Repr()
 _SHORT.maxlevel, _SHORT.maxstring, _SHORT.maxother = 4, 70, 70
 
 
-def show(body: object) -> str:
+def format_body(body: object) -> str:
     """Return a message body as one short line."""
     return " ".join(_SHORT.repr(body).split())[:300]
 
 
-def find_rejection(
+def describe_rejection(
     say: Say, receiver: AgentId, round_: int, sender: AgentId, body: object, *, direct: bool = False
 ) -> str | None:
     """Validate a received body. Return a description of the rejection, or None if the body is valid.
@@ -43,13 +43,13 @@ def find_rejection(
     except Exception as error:
         cause = error
     validator = f"agent {receiver}, round {round_} ({say.kind}): {'accepts_told' if direct else 'accepts'}"
-    message = f"the message {show(body)} from {sender}"
+    message = f"the message {format_body(body)} from {sender}"
     if cause is not None:
         raise AgentError(f"{validator} raised {type(cause).__name__}: {cause}, on {message}") from cause
     return f"{validator} rejected {message}"
 
 
-def as_received(body: Any) -> Any:
+def as_decoded_by_receiver(body: Any) -> Any:
     """Return a body as a receiver would decode it: lists become tuples, and NumPy floats become floats.
 
     Raises:
@@ -73,7 +73,7 @@ def _survives_encoding(items: tuple[Any, ...], depth: int) -> bool:
             if not depth or not _survives_encoding(item, depth - 1):
                 return False
         elif kind is np.ndarray:
-            if item.dtype.char != "d" or not codec.finite(item):
+            if item.dtype.char != "d" or not codec.is_all_finite(item):
                 return False
         elif not (kind is str or kind is int or item is None or kind is bool or kind is bytes):
             return False

@@ -1,10 +1,10 @@
 """Blocks: groups of agents that are stepped together in one process, without a network between them.
 
 A block is a generator, like a single agent's protocol. It yields its members' messages and receives the
-messages of outside agents; messages between members stay inside. ``one_by_one`` builds a block from any
-protocols. A mechanism may provide a faster, vectorised block, which must give bit-identical messages and
-results. ``vicinal.node.protocol.lockstep`` runs a block that holds the whole network, and
-``vicinal.node.protocol.party`` runs a block that holds the agents of one host.
+messages of outside agents; messages between members stay inside. ``step_protocols_in_turn`` builds a block
+from any protocols. A mechanism may provide a faster, vectorised block, which must give bit-identical messages
+and results. ``vicinal.node.protocol.lockstep`` runs a block that holds the whole network, and
+``vicinal.node.protocol.host_group`` runs a block that holds the agents of one host.
 """
 
 from __future__ import annotations
@@ -13,9 +13,9 @@ from collections.abc import Callable, Collection, Generator, Iterator, Mapping, 
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from vicinal.node.protocol._validation import as_received, find_rejection, show
-from vicinal.node.protocol.errors import AgentError, Misaligned
-from vicinal.node.protocol.part import AgentId
+from vicinal.node.protocol._validation import as_decoded_by_receiver, describe_rejection, format_body
+from vicinal.node.protocol.agent_config import AgentId
+from vicinal.node.protocol.errors import AgentError, ProtocolMisaligned
 from vicinal.node.protocol.protocol import Heard, Protocol, Say
 
 if TYPE_CHECKING:
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
 # A function that returns one round's measurements for a group of agents. It maps the name of each measured
 # quantity to an array with one value per agent.
-_Measure = Callable[[], Mapping[str, "Vector"]]
+MeasureAgents = Callable[[], Mapping[str, "Vector"]]
 
 
 @dataclass(slots=True)
@@ -45,7 +45,7 @@ class BlockMessages:
     # ``says``. Recording arrays is faster than recording each agent's values separately. The function must
     # still work when it is called after its round has ended. It must name the same quantities in consecutive
     # rounds. If no agent has measurements, pass the built-in ``dict``.
-    _measure: _Measure | None = None
+    _measure: MeasureAgents | None = None
 
 
 class MemberMessages(Mapping[AgentId, Say]):
@@ -74,12 +74,12 @@ class MemberMessages(Mapping[AgentId, Say]):
 
 
 # The messages that a group of agents receives from agents outside the group, by sender.
-Outside = Mapping[AgentId, Say]
+ExternalMessages = Mapping[AgentId, Say]
 # A generator that steps a group of agents together, and returns each agent's result by id.
-Block = Generator[BlockMessages, Outside, Mapping[AgentId, Any]]
+Block = Generator[BlockMessages, ExternalMessages, Mapping[AgentId, Any]]
 
 
-def all_or_none(over: Flags, round_: int) -> bool:
+def all_stop_together(over: Flags, round_: int) -> bool:
     """Return True if all agents of a group stop in this round, and False if none does. ``over`` holds one
     flag per agent.
 
@@ -87,11 +87,11 @@ def all_or_none(over: Flags, round_: int) -> bool:
         Misaligned: if only some of them stop.
     """
     if over.any() and not over.all():
-        raise Misaligned(f"round {round_}: {int(over.sum())} of {over.size} agents stop")
+        raise ProtocolMisaligned(f"round {round_}: {int(over.sum())} of {over.size} agents stop")
     return bool(over.all())
 
 
-def one_by_one(
+def step_protocols_in_turn(
     protocols: Mapping[AgentId, Protocol],
     hears: Mapping[AgentId, Sequence[AgentId]],
     *,
@@ -123,13 +123,13 @@ def one_by_one(
     while True:
         kinds = {say.kind for say in says.values()}
         if len(kinds) > 1:
-            raise Misaligned(f"round {round_}: agents are in different protocols: {sorted(kinds)}")
+            raise ProtocolMisaligned(f"round {round_}: agents are in different protocols: {sorted(kinds)}")
         private = {i: say.to for i, say in says.items() if say.to}
         outside = yield BlockMessages(kinds.pop(), says, private.keys())
         bodies = {i: say.body for i, say in says.items()}
         if validate:
             for i in sorted(changed):
-                arriving[i] = _transmit(says[i], bodies[i], i, round_)
+                arriving[i] = _simulate_transmission(says[i], bodies[i], i, round_)
         if outside:
             bodies.update((i, say.body) for i, say in outside.items())
             private.update((i, say.to) for i, say in outside.items() if say.to)
@@ -148,7 +148,7 @@ def one_by_one(
                     j: told for j in neighbours if j in private and (told := private[j].get(i)) is not None
                 }
             if validate:
-                _validate(say, i, round_, heard, arriving)
+                _validate_local_messages(say, i, round_, heard, arriving)
             spoke[i] = round_ + 1
             try:
                 following[i] = new = protocols[i].send(heard)
@@ -161,23 +161,25 @@ def one_by_one(
                 raise
         if results:
             if following:
-                raise Misaligned(f"round {round_}: {sorted(results)} returned, {sorted(following)} did not")
+                raise ProtocolMisaligned(
+                    f"round {round_}: {sorted(results)} returned, {sorted(following)} did not"
+                )
             return results
         round_ += 1
         says, changed = following, news
 
 
-def _transmit(say: Say, body: object, sender: AgentId, round_: int) -> object:
+def _simulate_transmission(say: Say, body: object, sender: AgentId, round_: int) -> object:
     """Return a body as it would arrive over a network. Errors name the sender, the round and the body."""
     try:
-        return as_received(body)
+        return as_decoded_by_receiver(body)
     except (TypeError, ValueError) as error:
-        error.args = (f"{error}; the message is {show(body)}",)
+        error.args = (f"{error}; the message is {format_body(body)}",)
         error.add_note(f"agent {sender}, round {round_} ({say.kind})")
         raise
 
 
-def _validate(
+def _validate_local_messages(
     say: Say, receiver: AgentId, round_: int, heard: Heard, arriving: Mapping[AgentId, object]
 ) -> None:
     """Raise AgentError if the receiver's validators reject a message from an agent in the same group.
@@ -185,12 +187,12 @@ def _validate(
     """
     if say.accepts is not None:
         for j in heard.said:
-            if j in arriving and (reason := find_rejection(say, receiver, round_, j, arriving[j])):
+            if j in arriving and (reason := describe_rejection(say, receiver, round_, j, arriving[j])):
                 raise AgentError(reason)
     for j, told in heard.told.items():
         if j in arriving:
-            body = _transmit(say, told, j, round_)
-            if reason := find_rejection(say, receiver, round_, j, body, direct=True):
+            body = _simulate_transmission(say, told, j, round_)
+            if reason := describe_rejection(say, receiver, round_, j, body, direct=True):
                 raise AgentError(reason)
 
 

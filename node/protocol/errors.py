@@ -7,14 +7,14 @@ class AgentError(Exception):
     """An agent cannot continue. The text names the agent, the round and the cause."""
 
 
-class TooFew(AgentError):
+class ComponentTooSmall(AgentError):
     """The agent's connected component is too small for the protocol, or lacks an essential agent.
 
     This is not final: if the missing agents return, the computation restarts.
     """
 
 
-class Misaligned(AgentError):
+class ProtocolMisaligned(AgentError):
     """Neighbours ran different protocols in the same round. This is a protocol bug, not a network fault."""
 
 

@@ -19,7 +19,7 @@ from vicinal.node.protocol.in_rounds import in_rounds
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from vicinal.node.protocol.part import AgentConfig
+    from vicinal.node.protocol.agent_config import AgentConfig
 
 T = TypeVar("T")
 
@@ -68,7 +68,7 @@ class AsynchronousPlan(Generic[T]):
     unpack: Callable[[Any], T]
 
 
-def free_run(
+def run_asynchronously(
     plan: AsynchronousPlan[T], part: AgentConfig, resume: tuple[object, object, object] | None = None
 ) -> Protocol:
     """Run the set-up, then the main protocol until all agents stop, and return the result.
@@ -83,13 +83,17 @@ def free_run(
             one.
     """
     return together(
-        partial(_working, plan),
-        lambda state: in_rounds(partial(_keeping_rounds, plan), part.hears, plan.fold, state, part.heard_by),
+        partial(_run_main_after_setup, plan),
+        lambda state: in_rounds(
+            partial(_run_setup_then_stopping_rule, plan), part.hears, plan.fold, state, part.heard_by
+        ),
         resume,
     )
 
 
-def _keeping_rounds(plan: AsynchronousPlan[T], resume: tuple[int, Any, Any] | None = None) -> Protocol:
+def _run_setup_then_stopping_rule(
+    plan: AsynchronousPlan[T], resume: tuple[int, Any, Any] | None = None
+) -> Protocol:
     """Run the set-up protocol that precedes the main computation, and then the stopping rule. Together
     they form one endless sequence of rounds.
     """
@@ -125,7 +129,7 @@ def _keeping_rounds(plan: AsynchronousPlan[T], resume: tuple[int, Any, Any] | No
         round_ += 1
 
 
-def _working(plan: AsynchronousPlan[T], resume: tuple[Any, int, Any] | None = None) -> Protocol:
+def _run_main_after_setup(plan: AsynchronousPlan[T], resume: tuple[Any, int, Any] | None = None) -> Protocol:
     """Send empty messages until the preparatory (set-up) protocol has finished, then run the main
     protocol.
     """
@@ -145,7 +149,7 @@ def _working(plan: AsynchronousPlan[T], resume: tuple[Any, int, Any] | None = No
             said.body,
             to=said.to,
             kind=said.kind,
-            accepts=_or_waiting(accepts),
+            accepts=_also_accept_waiting(accepts),
             accepts_told=said.accepts_told,
             report=said.report,
             record=said.record,
@@ -168,6 +172,6 @@ def _working(plan: AsynchronousPlan[T], resume: tuple[Any, int, Any] | None = No
             return plan.result(found, end.value, stopped, ticks)
 
 
-def _or_waiting(accepts: Accepts | None) -> Accepts | None:
+def _also_accept_waiting(accepts: Accepts | None) -> Accepts | None:
     """Extend a validator to accept the empty message of a neighbour that is still in set-up."""
     return None if accepts is None else lambda body, src: body is None or accepts(body, src)

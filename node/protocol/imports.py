@@ -6,17 +6,17 @@ import importlib
 import sys
 from typing import TYPE_CHECKING, Any
 
-from vicinal.node.protocol._user_code import locate
+from vicinal.node.protocol._user_code import format_user_error_location
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
 # The default protocol. A process's configuration may name another one. The protocol is called with two
 # arguments: an AgentConfig, and a snapshot to resume from (or None).
-PROTOCOL = "vicinal.interface.registry:protocol_of"
+DEFAULT_PROTOCOL = "vicinal.interface.registry:protocol_of"
 
 
-def extend_path(folders: Iterable[str]) -> None:
+def extend_import_path(folders: Iterable[str]) -> None:
     """Add folders to ``sys.path``.
 
     New folders go last, so that their files never shadow an installed package. If the list includes folders
@@ -33,7 +33,7 @@ def extend_path(folders: Iterable[str]) -> None:
         later = folder
 
 
-def resolve(name: str) -> Any:
+def import_object(name: str) -> Any:
     """Import and return the object ``module:name``.
 
     Raises:
@@ -48,11 +48,13 @@ def resolve(name: str) -> Any:
     except ModuleNotFoundError as error:
         # The module that was not found may be the requested one, or a module that it imports.
         raise ValueError(
-            f"{name!r}: {error}{locate(error)}; expected a module in the scenario's folder or on the path"
+            f"{name!r}: {error}{format_user_error_location(error)}; "
+            "expected a module in the scenario's folder or on the path"
         ) from None
     except Exception as error:
         raise ValueError(
-            f"{name!r}: importing it raised {type(error).__name__}: {error}{locate(error)}; "
+            f"{name!r}: importing it raised {type(error).__name__}: "
+            f"{error}{format_user_error_location(error)}; "
             "expected a module without errors"
         ) from error
     try:

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
     from vicinal.node.protocol import Factory, Protocol
-    from vicinal.node.protocol.part import AgentId
+    from vicinal.node.protocol.agent_config import AgentId
 
 T = TypeVar("T")
 Snapshot = tuple[int, Any, Any, Any, tuple[str, ...]]
@@ -84,8 +84,8 @@ def in_rounds(
                 (round_, say.body, before),
                 to=dict.fromkeys(deaf, round_),
                 kind=f"rounds({say.kind})",
-                accepts=_accepts(round_, say.accepts),
-                accepts_told=_is_round,
+                accepts=_round_validator(round_, say.accepts),
+                accepts_told=_is_round_number,
                 report=say.report,
                 record=say.record,
                 snapshot=None if say.snapshot is None else (round_, before, say.snapshot, report, absent),
@@ -100,7 +100,7 @@ def in_rounds(
                 report = heard.report if report is None else fold(report, heard.report)
             # Validate the stored messages again. If a neighbour was one round ahead, its message for this
             # round arrived before this agent had the validator for it.
-            readable = _accepts(round_, say.accepts)
+            readable = _round_validator(round_, say.accepts)
             bodies = {j: body for j, body in heard.said.items() if body[0] >= round_ and readable(body, j)}
             if not all(j in bodies for j in peers):
                 continue
@@ -116,11 +116,11 @@ def in_rounds(
         generator.close()
 
 
-def _is_round(told: object, src: AgentId) -> bool:
+def _is_round_number(told: object, src: AgentId) -> bool:
     return type(told) is int and told >= 0
 
 
-def _accepts(round_: int, inner: Accepts | None) -> Accepts:
+def _round_validator(round_: int, inner: Accepts | None) -> Accepts:
     def accepts(body: object, src: AgentId) -> bool:
         if type(body) is not tuple or len(body) != 3 or type(body[0]) is not int:
             return False

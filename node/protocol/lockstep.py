@@ -11,21 +11,30 @@ from itertools import islice
 from typing import TYPE_CHECKING, Any
 
 from vicinal.broker import codec
-from vicinal.node.protocol.block import one_by_one
-from vicinal.node.protocol.errors import Misaligned
+from vicinal.node.protocol.block import step_protocols_in_turn
+from vicinal.node.protocol.errors import ProtocolMisaligned
 from vicinal.node.protocol.protocol import Heard, Protocol, Say
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
 
+    from vicinal.node.protocol.agent_config import AgentId
     from vicinal.node.protocol.block import Block, BlockMessages
-    from vicinal.node.protocol.part import AgentId
 
-__all__ = ["CHECKED", "Heard", "LockstepResult", "Misaligned", "Protocol", "Say", "play", "run"]
+__all__ = [
+    "MAX_CHECKED_AGENTS",
+    "Heard",
+    "LockstepResult",
+    "Protocol",
+    "ProtocolMisaligned",
+    "Say",
+    "run",
+    "run_block",
+]
 
 # The simulation checks that messages could be encoded for a real network. It checks the first message of each
 # kind, for only this many agents, since all agents use the same format.
-CHECKED = 100
+MAX_CHECKED_AGENTS = 100
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,10 +75,10 @@ def run(
         if observe is not None:
             observe(round_, spoken.says)
 
-    return play(one_by_one(protocols, hears, validate=True), pass_on)
+    return run_block(step_protocols_in_turn(protocols, hears, validate=True), pass_on)
 
 
-def play(block: Block, observe: Callable[[int, BlockMessages], None]) -> LockstepResult:
+def run_block(block: Block, observe: Callable[[int, BlockMessages], None]) -> LockstepResult:
     """Run ``block``, a generator that steps all agents of the network together, until it returns their
     results.
 
@@ -88,7 +97,7 @@ def play(block: Block, observe: Callable[[int, BlockMessages], None]) -> Lockste
         while True:
             if spoken.kind not in seen:
                 seen.add(spoken.kind)
-                _check(rounds, spoken.says)
+                _check_encodable(rounds, spoken.says)
             observe(rounds, spoken)
             rounds += 1
             spoken = block.send({})
@@ -99,9 +108,9 @@ def play(block: Block, observe: Callable[[int, BlockMessages], None]) -> Lockste
             gc.enable()
 
 
-def _check(round_: int, says: Mapping[AgentId, Say]) -> None:
-    """Check that the messages of the first ``CHECKED`` agents can be encoded."""
-    for i, say in islice(says.items(), CHECKED):
+def _check_encodable(round_: int, says: Mapping[AgentId, Say]) -> None:
+    """Check that the messages of the first ``MAX_CHECKED_AGENTS`` agents can be encoded."""
+    for i, say in islice(says.items(), MAX_CHECKED_AGENTS):
         try:
             codec.encode(codec.Prefix("", i, 0), 0, round_, say.kind, say.body, dict(say.to))
         except (TypeError, ValueError) as error:

@@ -12,8 +12,8 @@ import numpy as np
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
+    from vicinal.node.protocol.agent_config import AgentId
     from vicinal.node.protocol.numbers import Vector
-    from vicinal.node.protocol.part import AgentId
 
 # The fields of ``Routes`` in order, with the distances and next hops listed in the order of the agents.
 PackedRoutes = tuple[str, tuple[str, ...], tuple[int, ...], tuple[str, ...], int, int]

@@ -15,11 +15,11 @@ import numpy as np
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
 
+    from vicinal.node.protocol.agent_config import AgentId
     from vicinal.node.protocol.numbers import Flags, Indices, Vector
-    from vicinal.node.protocol.part import AgentId
 
 
-def each(function: Callable[[float], float], values: Vector) -> Vector:
+def apply_elementwise(function: Callable[[float], float], values: Vector) -> Vector:
     """Apply a scalar function, such as ``math.log``, to every element."""
     return np.fromiter(map(function, values.tolist()), np.float64, len(values))
 
@@ -86,7 +86,7 @@ class Segments:
         return result
 
 
-class Edges(Segments):
+class IncomingEdges(Segments):
     """The incoming edges of a group of agents. Each agent has one list of edges, sorted by the sender's id.
 
     Args:

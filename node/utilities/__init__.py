@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from vicinal.node.utilities._linear import PartlyLinear as _PartlyLinear
+from vicinal.node.utilities._linear import PartlyLinearUtility as _PartlyLinear
 from vicinal.node.utilities.bounded import BoundedUtility
 from vicinal.node.utilities.custom import Custom
 from vicinal.node.utilities.errors import CurvatureLeft, NotFinite, NotInverted, UtilityError
@@ -49,16 +49,16 @@ def build(spec: Mapping[str, Any]) -> Utility:
     """Create an agent's utility function from its description.
 
     Args:
-        spec: ``family`` and its parameters, as ``vicinal.topologies.valuations`` produces them. theta, sigma,
-            low, high, centre and width have K numbers each, and hessian is K x K. A custom utility has class
-            (``module:Class``), goods (K) and parameters (keyword arguments). The optional ``floor`` and
+        spec: ``family`` and its parameters, as ``vicinal.topologies._utility_sampling`` produces them. theta,
+            sigma, low, high, centre and width have K numbers each, and hessian is K x K. A custom utility has
+            class (``module:Class``), goods (K) and parameters (keyword arguments). The optional ``floor`` and
             ``ceiling`` have K numbers each.
 
     Raises:
         ValueError: for an unknown family, or parameters that are missing or out of range.
     """
     if "floor" in spec or "ceiling" in spec:
-        return _bounded(spec)
+        return _build_bounded_utility(spec)
     family = spec.get("family")
     if family not in FAMILIES or set(spec) != {"family", *FAMILIES[family]}:
         expected = "; ".join(f"{name!r} with {', '.join(keys)}" for name, keys in FAMILIES.items())
@@ -77,7 +77,7 @@ def build(spec: Mapping[str, Any]) -> Utility:
     return made
 
 
-def _bounded(spec: Mapping[str, object]) -> BoundedUtility:
+def _build_bounded_utility(spec: Mapping[str, object]) -> BoundedUtility:
     inner = build({key: value for key, value in spec.items() if key not in ("floor", "ceiling")})
     low = np.asarray(spec.get("floor", [-np.inf] * inner.goods), dtype=np.float64)
     high = np.asarray(spec.get("ceiling", [np.inf] * inner.goods), dtype=np.float64)

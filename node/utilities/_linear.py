@@ -12,7 +12,7 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.numbers import Vector
 
 
-class PartlyLinear(Quadratic):
+class PartlyLinearUtility(Quadratic):
     """A quadratic utility whose quadratic coefficient theta may be 0 for some goods, making it linear in
     them.
     """

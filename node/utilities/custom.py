@@ -10,11 +10,16 @@ from typing import TYPE_CHECKING, Protocol
 
 import numpy as np
 
-from vicinal.node.protocol._user_code import locate
-from vicinal.node.protocol.imports import resolve
-from vicinal.node.utilities.checked import GradientChecker
-from vicinal.node.utilities.errors import NotFinite, NotInverted, UtilityError, shown
-from vicinal.node.utilities.inversion import ROUNDING, goal, invert, invert_separable
+from vicinal.node.protocol._user_code import format_user_error_location
+from vicinal.node.protocol.imports import import_object
+from vicinal.node.utilities.errors import NotFinite, NotInverted, UtilityError, format_vector
+from vicinal.node.utilities.gradient_checker import GradientChecker
+from vicinal.node.utilities.inversion import (
+    RELATIVE_ROUNDING_ERROR,
+    demand_tolerance,
+    solve_coupled_demand,
+    solve_separable_demand,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -25,7 +30,7 @@ if TYPE_CHECKING:
 
 # To check a user's gradient, compare it with the change in utility between two allocations that are this far
 # apart. Over such a short distance, a correct gradient predicts the change closely.
-_PROBE = 2.0**-6
+_PROBE_DISTANCE = 2.0**-6
 
 
 class UserUtility(Protocol):
@@ -80,7 +85,7 @@ class Custom:
             raise ValueError(f"{name}: is a utility of {own!r} goods, expected {goods}")
         self._user, self.goods, self._name = user, goods, name
         self.separable = goods == 1 or bool(getattr(user, "separable", False))
-        self.curvature = _bounds(user, goods, self.separable, name)
+        self.curvature = _read_curvature_bounds(user, goods, self.separable, name)
         self._hessian = self._hessian_of if callable(getattr(user, "hessian", None)) else None
         self._proposes = callable(getattr(user, "demand", None))
 
@@ -91,16 +96,17 @@ class Custom:
         Raises:
             ValueError: if that cannot be done, with the cause.
         """
-        made = resolve(name)
+        made = import_object(name)
         if not callable(made):
             raise ValueError(f"{name}: is {type(made).__name__}; expected a class")
-        arguments = {key: _argument(value) for key, value in parameters.items()}
+        arguments = {key: _list_to_array(value) for key, value in parameters.items()}
         try:
             user = made(**arguments)
         except Exception as error:
             # The user's constructor may raise any exception; report it as the cause.
             raise ValueError(
-                f"{name}: {type(error).__name__}: {error}{locate(error)}; expected a class that accepts the "
+                f"{name}: {type(error).__name__}: {error}{format_user_error_location(error)}; "
+                "expected a class that accepts the "
                 f"arguments {', '.join(parameters) or '(none)'}"
             ) from error
         return cls(user, goods, name)
@@ -113,7 +119,7 @@ class Custom:
         """
         value = np.asarray(self._call_user_method("value", x.copy()), dtype=np.float64)
         if value.size != 1 or not np.isfinite(value).all():
-            raise NotFinite(f"{self._name}: value({shown(x)}) is {value}; expected a finite number")
+            raise NotFinite(f"{self._name}: value({format_vector(x)}) is {value}; expected a finite number")
         return float(value.reshape(()))
 
     def gradient(self, x: Vector) -> Vector:
@@ -137,7 +143,7 @@ class Custom:
         """
         ridge = np.broadcast_to(np.asarray(ridge, dtype=np.float64), (self.goods,))
         watch = GradientChecker(self.gradient, self.curvature, self.separable)
-        start, accuracy = self._initial_demand_guess(price, ridge), goal(price)
+        start, accuracy = self._initial_demand_guess(price, ridge), demand_tolerance(price)
         lowest, highest = self.curvature
         aim, noise = accuracy, 0.0
         if np.abs(price).max() < _SMALL_PRICE:
@@ -147,15 +153,17 @@ class Custom:
             if _NO_PRICE < size < _SMALL_PRICE:
                 aim, noise = accuracy * size, float(accuracy.max())
         if self.separable:
-            x = invert_separable(watch.gradient, price, ridge, self.curvature, start, aim, noise)
+            x = solve_separable_demand(watch.gradient, price, ridge, self.curvature, start, aim, noise)
         else:
             bounds = float(lowest[0]), float(highest[0])
-            x = invert(watch.gradient, price, ridge, bounds, start, aim, noise, hessian=self._hessian)
+            x = solve_coupled_demand(
+                watch.gradient, price, ridge, bounds, start, aim, noise, hessian=self._hessian
+            )
         g = watch.probe_around(x)
         # Check that the computed demand satisfies the first-order condition. This catches a utility that
         # wrongly claims to be a sum over single goods.
         residual = g - ridge * x - price
-        rounding = ROUNDING * (np.abs(g) + np.abs(price) + (highest + ridge) * np.abs(x).sum())
+        rounding = RELATIVE_ROUNDING_ERROR * (np.abs(g) + np.abs(price) + (highest + ridge) * np.abs(x).sum())
         allowed = np.maximum(accuracy, rounding)
         if not (np.abs(residual) <= allowed).all():
             raise NotInverted(price, x, residual, allowed)
@@ -173,14 +181,15 @@ class Custom:
         g = GradientChecker(self.gradient, self.curvature, self.separable).probe_around(x)
         value = self.value(x)
         for k in range(self.goods):
-            for step in (_PROBE, -_PROBE):
+            for step in (_PROBE_DISTANCE, -_PROBE_DISTANCE):
                 y = x.copy()
                 y[k] = step
                 rise, least, most = self.value(y) - value, self.gradient(y)[k] * step, g[k] * step
-                slack = ROUNDING * (1.0 + 2.0 * abs(value) + abs(least) + abs(most))
+                slack = RELATIVE_ROUNDING_ERROR * (1.0 + 2.0 * abs(value) + abs(least) + abs(most))
                 if not least - slack <= rise <= most + slack:
                     raise UtilityError(
-                        f"{self._name}: good {k}: value and gradient disagree: from {shown(x)} to {shown(y)} "
+                        f"{self._name}: good {k}: value and gradient disagree: "
+                        f"from {format_vector(x)} to {format_vector(y)} "
                         f"the value rises by {rise:.9g}; expected {least:.9g} to {most:.9g}, by the gradient"
                     )
         if self._hessian is not None:
@@ -193,13 +202,15 @@ class Custom:
         """
         if not self._proposes:
             return np.zeros(self.goods)
-        return self._validate_vector("demand", self._call_user_method("demand", price.copy(), ridge.copy()), price)
+        return self._validate_vector(
+            "demand", self._call_user_method("demand", price.copy(), ridge.copy()), price
+        )
 
     def _hessian_of(self, x: Vector) -> Matrix:
         h = np.array(self._call_user_method("hessian", x.copy()), dtype=np.float64)
         if h.size != self.goods**2 or not np.isfinite(h).all():
             raise NotFinite(
-                f"{self._name}: hessian({shown(x)}) is {h.tolist()}; "
+                f"{self._name}: hessian({format_vector(x)}) is {h.tolist()}; "
                 f"expected {self.goods} x {self.goods} finite numbers"
             )
         h = h.reshape(self.goods, self.goods)
@@ -215,18 +226,22 @@ class Custom:
         v = np.array(result, dtype=np.float64)
         if v.size != self.goods or v.ndim > 1:
             raise NotFinite(
-                f"{self._name}: {method}({shown(argument)}) has shape {v.shape}; expected ({self.goods},)"
+                f"{self._name}: {method}({format_vector(argument)}) has shape {v.shape}; "
+                f"expected ({self.goods},)"
             )
         v = v.reshape(self.goods)
         if not np.isfinite(v).all():
             k = int(np.argmin(np.isfinite(v)))
             raise NotFinite(
-                f"{self._name}: good {k}: {method}({shown(argument)}) is {v[k]}; expected a finite number"
+                f"{self._name}: good {k}: {method}({format_vector(argument)}) is {v[k]}; "
+                "expected a finite number"
             )
         return v
 
 
-def _bounds(user: UserUtility, goods: int, separable: bool, name: str) -> tuple[Vector, Vector]:
+def _read_curvature_bounds(
+    user: UserUtility, goods: int, separable: bool, name: str
+) -> tuple[Vector, Vector]:
     declared = getattr(user, "curvature", None)
     try:
         low, high = (np.asarray(bound, dtype=np.float64) for bound in declared)  # type: ignore[union-attr]
@@ -243,7 +258,7 @@ def _bounds(user: UserUtility, goods: int, separable: bool, name: str) -> tuple[
     return lowest, highest
 
 
-def _argument(value: object) -> object:
+def _list_to_array(value: object) -> object:
     """Convert a list of numbers to an array, and return any other value unchanged."""
     if not isinstance(value, list | tuple) or not value:
         return value

@@ -35,7 +35,8 @@ class CurvatureLeft(UtilityError):
     ) -> None:
         self.good, self.x, self.seen, self.declared = good, x, seen, declared
         super().__init__(
-            f"good {good}: the curvature -v'' is {seen:.9g} between x = {shown(other)} and {shown(x)}; "
+            f"good {good}: "
+            f"the curvature -v'' is {seen:.9g} between x = {format_vector(other)} and {format_vector(x)}; "
             f"expected within the declared bounds [{declared[0]:.9g}, {declared[1]:.9g}]"
         )
 
@@ -56,13 +57,15 @@ class NotInverted(UtilityError):
         k = int(np.argmax(np.nan_to_num(np.abs(residual) / allowed, nan=np.inf)))
         self.price, self.residual = price, float(abs(residual[k]))
         super().__init__(
-            f"good {k}: grad v(x) = price cannot be solved: at price {shown(price)} the best x found, "
-            f"{shown(x)}, leaves {self.residual:.3g}; expected at most {float(allowed[k]):.3g}, from a "
+            f"good {k}: grad v(x) = price cannot be solved: "
+            f"at price {format_vector(price)} the best x found, "
+            f"{format_vector(x)}, leaves {self.residual:.3g}; "
+            f"expected at most {float(allowed[k]):.3g}, from a "
             "gradient that is continuous, as steep as declared, and computed to about twelve digits"
         )
 
 
-def shown(x: Vector) -> str:
+def format_vector(x: Vector) -> str:
     """Format a vector for an error message, without brackets if it has one entry."""
     texts = [f"{value:.9g}" for value in x.tolist()]
     return texts[0] if len(texts) == 1 else f"[{', '.join(texts)}]"

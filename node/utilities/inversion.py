@@ -32,17 +32,17 @@ EPS = float(np.finfo(np.float64).eps)
 # The rounding error to tolerate in a utility's gradient, relative to the gradient's largest term. Computing
 # the gradient and the solver's residual takes a few floating-point operations. Each can add an error of half
 # a unit in the last place.
-ROUNDING = 16 * EPS
+RELATIVE_ROUNDING_ERROR = 16 * EPS
 # The maximum number of solver iterations. The solver bisects in at least one of every three iterations. It
 # needs at most 60 bisections if the upper curvature bound is 10^6 times the lower one.
-LIMIT = 200
+MAX_ITERATIONS = 200
 # The finite-difference step at an allocation x, relative to max(1, |x|). It is the square root of the machine
 # epsilon, which balances rounding and truncation errors. With it, the solver succeeded on all 3,600 random
 # cases with condition numbers below 10^6. With a step 16 times as long, it failed on four.
-STEP = 2.0**-26
+FINITE_DIFFERENCE_STEP = 2.0**-26
 
 
-def goal(price: Vector) -> Vector:
+def demand_tolerance(price: Vector) -> Vector:
     """Return the tolerance for computing demand at this price: the allowed error in each good's first-order
     condition.
     """
@@ -50,7 +50,7 @@ def goal(price: Vector) -> Vector:
 
 
 @np.errstate(over="ignore", invalid="ignore")
-def invert_separable(
+def solve_separable_demand(
     gradient: Gradient,
     price: Vector,
     ridge: Vector,
@@ -85,10 +85,10 @@ def invert_separable(
     visited = [(x, g, r)]
     # The lower curvature bound limits how far the solution can be from the starting point. Search slightly
     # beyond that distance, to allow for rounding.
-    far = x + r / low * (1.0 + STEP)
+    far = x + r / low * (1.0 + FINITE_DIFFERENCE_STEP)
     below, above = np.minimum(x, far), np.maximum(x, far)
     slope, earlier = np.sqrt(low * high), r
-    for step in range(1, LIMIT + 1):
+    for step in range(1, MAX_ITERATIONS + 1):
         done = np.abs(r) <= accuracy
         if done.all():
             return x
@@ -117,11 +117,17 @@ def invert_separable(
     points, gradients, residuals = (np.array(rows) for rows in zip(*visited, strict=True))
     chosen = np.argmin(np.abs(residuals), axis=0), np.arange(price.size)
     x, g = points[chosen], gradients[chosen]
-    rounding = ROUNDING * np.abs(g) + ROUNDING * np.abs(price) + ROUNDING * high * np.abs(x)
-    return _granted(price, x, np.abs(residuals[chosen]), np.maximum(accuracy, rounding + noise))
+    rounding = (
+        RELATIVE_ROUNDING_ERROR * np.abs(g)
+        + RELATIVE_ROUNDING_ERROR * np.abs(price)
+        + RELATIVE_ROUNDING_ERROR * high * np.abs(x)
+    )
+    return _require_small_residual(
+        price, x, np.abs(residuals[chosen]), np.maximum(accuracy, rounding + noise)
+    )
 
 
-def _granted(price: Vector, x: Vector, residual: Vector, allowed: Vector) -> Vector:
+def _require_small_residual(price: Vector, x: Vector, residual: Vector, allowed: Vector) -> Vector:
     """Return the solution x if its residual is finite and at most ``allowed``, and raise an error otherwise.
 
     Raises:
@@ -133,7 +139,7 @@ def _granted(price: Vector, x: Vector, residual: Vector, allowed: Vector) -> Vec
 
 
 @np.errstate(over="ignore", invalid="ignore")
-def invert(
+def solve_coupled_demand(
     gradient: Gradient,
     price: Vector,
     ridge: Vector,
@@ -154,7 +160,7 @@ def invert(
     s(t)^2 / (2 low |d|^2). So s(t) >= -1/2 sqrt(low/high) s(0) keeps three quarters of the gain. Otherwise t
     is reduced to the root of the line through s(0) and s(t).
 
-    The arguments not listed here are as for ``invert_separable``.
+    The arguments not listed here are as for ``solve_separable_demand``.
 
     Args:
         hessian: returns Hess v(x), shape (K, K). Finite differences replace it if it is None or a step fails
@@ -172,22 +178,30 @@ def invert(
         g = gradient(x)
         r = g - ridge * x - price
         size = np.abs(x)
-        rounding = ROUNDING * np.abs(g) + ROUNDING * np.abs(price) + ROUNDING * ridge * size
-        return r, rounding + ROUNDING * highest * size.sum() + noise
+        rounding = (
+            RELATIVE_ROUNDING_ERROR * np.abs(g)
+            + RELATIVE_ROUNDING_ERROR * np.abs(price)
+            + RELATIVE_ROUNDING_ERROR * ridge * size
+        )
+        return r, rounding + RELATIVE_ROUNDING_ERROR * highest * size.sum() + noise
 
     x = start
     r, allowed = residual(x)
     best, least, enough = x, np.abs(r), allowed
     without_progress = 0
-    for _ in range(LIMIT):
+    for _ in range(MAX_ITERATIONS):
         if (np.abs(r) <= accuracy).all():
             return x
-        h = hessian(x) if hessian is not None else differences(gradient, x, r + ridge * x + price)
+        h = (
+            hessian(x)
+            if hessian is not None
+            else finite_difference_hessian(gradient, x, r + ridge * x + price)
+        )
         if not np.isfinite(h).all():
             break  # overflow: the solution is not representable
-        d = np.linalg.solve(bounded(-h, lowest, highest) + np.diag(ridge), r)
+        d = np.linalg.solve(clip_eigenvalues(-h, lowest, highest) + np.diag(ridge), r)
         slope, t = float(r @ d), 1.0
-        for _ in range(LIMIT):
+        for _ in range(MAX_ITERATIONS):
             new = x + t * d
             r_new, allowed = residual(new)
             reached = float(r_new @ d)
@@ -205,10 +219,12 @@ def invert(
         # errors. Far from the solution, even a good step may increase the largest residual.
         if without_progress >= 3 and (least <= np.maximum(accuracy, enough)).all():
             break
-    return _granted(price, best, least, np.maximum(accuracy, enough))
+    return _require_small_residual(price, best, least, np.maximum(accuracy, enough))
 
 
-def differences(gradient: Gradient, x: Vector, g: Vector, step: float = STEP) -> Matrix:
+def finite_difference_hessian(
+    gradient: Gradient, x: Vector, g: Vector, step: float = FINITE_DIFFERENCE_STEP
+) -> Matrix:
     """Estimate the utility's Hessian at x from forward differences of the gradient. The result is symmetric,
     with one row and one column per good.
 
@@ -224,7 +240,7 @@ def differences(gradient: Gradient, x: Vector, g: Vector, step: float = STEP) ->
     return 0.5 * (h + h.T)
 
 
-def bounded(a: Matrix, lowest: float, highest: float) -> Matrix:
+def clip_eigenvalues(a: Matrix, lowest: float, highest: float) -> Matrix:
     """Return the symmetric matrix ``a`` with its eigenvalues clipped to [lowest, highest]."""
     values, vectors = np.linalg.eigh(a)
     return np.asarray((vectors * np.clip(values, lowest, highest)) @ vectors.T)

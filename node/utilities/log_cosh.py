@@ -17,13 +17,13 @@ from typing import TYPE_CHECKING
 import numpy as np
 
 from vicinal.node.utilities.errors import NotInverted
-from vicinal.node.utilities.inversion import ROUNDING, goal
+from vicinal.node.utilities.inversion import RELATIVE_ROUNDING_ERROR, demand_tolerance
 
 if TYPE_CHECKING:
     from vicinal.node.protocol.numbers import Vector
 
 # The limit on Newton steps. Convergence is monotone and quadratic; at most a dozen steps have been observed.
-_STEPS = 100
+_MAX_NEWTON_STEPS = 100
 
 
 @dataclass(frozen=True, slots=True)
@@ -108,7 +108,7 @@ class LogCosh:
         # fast as arrays.
         x = np.array(
             [
-                _solve(*numbers)
+                _solve_single_demand(*numbers)
                 for numbers in zip(
                     price.tolist(),
                     ridges.tolist(),
@@ -122,16 +122,18 @@ class LogCosh:
             ]
         )
         residual = np.abs(self.gradient(x) - ridges * x - price)
-        allowed = goal(price)
+        allowed = demand_tolerance(price)
         if not (residual <= allowed).all():
             sizes = (self.low + ridges) * np.abs(x) + self.high * (np.abs(x) + np.abs(self.centre))
-            allowed = np.maximum(allowed, ROUNDING * (np.abs(price) + np.abs(self.sigma) + sizes))
+            allowed = np.maximum(
+                allowed, RELATIVE_ROUNDING_ERROR * (np.abs(price) + np.abs(self.sigma) + sizes)
+            )
             if not (residual <= allowed).all():
                 raise NotInverted(price, x, residual, allowed)
         return x
 
 
-def _solve(
+def _solve_single_demand(
     price: float, ridge: float, low: float, high: float, sigma: float, centre: float, width: float
 ) -> float:
     """Return the demand for one good.
@@ -146,7 +148,7 @@ def _solve(
     alpha, beta = slope / gap, (sigma - price - slope * centre) / (gap * width)
     target = abs(beta)
     u = max(target / (1.0 + alpha), (target - 1.0) / alpha)
-    for _ in range(_STEPS):
+    for _ in range(_MAX_NEWTON_STEPS):
         t = math.tanh(u)
         rise = (target - alpha * u - t) / (alpha + 1.0 - t * t)
         if not u + rise > u:

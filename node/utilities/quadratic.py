@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.numbers import Matrix, Vector
 
 # A Hessian's asymmetry up to this fraction of its largest entry is treated as rounding.
-ROUNDED = 16 * float(np.finfo(np.float64).eps)
+ASYMMETRY_TOLERANCE = 16 * float(np.finfo(np.float64).eps)
 
 
 @dataclass(frozen=True, slots=True)
@@ -101,7 +101,7 @@ class QuadraticForm:
         if not (np.isfinite(self.hessian).all() and np.isfinite(self.sigma).all()):
             raise ValueError(f"the Hessian and sigma must be finite, got {self.hessian} and {self.sigma}")
         apart = float(np.abs(self.hessian - self.hessian.T).max())
-        if apart > ROUNDED * float(np.abs(self.hessian).max()):
+        if apart > ASYMMETRY_TOLERANCE * float(np.abs(self.hessian).max()):
             raise ValueError(f"the Hessian must be symmetric, got {self.hessian.tolist()}")
         if apart:
             object.__setattr__(self, "hessian", 0.5 * (self.hessian + self.hessian.T))
@@ -141,7 +141,7 @@ class QuadraticForm:
 
     def gradient(self, x: Vector) -> Vector:
         """Return the marginal utility of each good at the allocation x."""
-        return np.asarray(_times(self.hessian, x) + self.sigma)
+        return np.asarray(_matrix_vector_product(self.hessian, x) + self.sigma)
 
     def demand(self, price: Vector, ridge: Vector | float = 0.0) -> Vector:
         """Return the allocation that the agent prefers at this price.
@@ -155,10 +155,10 @@ class QuadraticForm:
             self._factor[:] = [(key, matrix, np.asarray(np.linalg.inv(matrix)))]
         _, matrix, inverse = self._factor[0]
         wanted = price - self.sigma
-        x = _times(inverse, wanted)
-        return np.asarray(x + _times(inverse, wanted - _times(matrix, x)))
+        x = _matrix_vector_product(inverse, wanted)
+        return np.asarray(x + _matrix_vector_product(inverse, wanted - _matrix_vector_product(matrix, x)))
 
 
-def _times(matrix: Matrix, x: Vector) -> Vector:
+def _matrix_vector_product(matrix: Matrix, x: Vector) -> Vector:
     """Multiply a matrix by a vector without BLAS, so that the order of summation is fixed."""
     return np.asarray((matrix * x).sum(axis=1))

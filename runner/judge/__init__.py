@@ -1,1 +1,1 @@
-"""Evaluate finished runs. Unlike the agents, the runner knows the whole scenario."""
+"""The public part of the evaluation: the statistics of a run."""

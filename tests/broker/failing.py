@@ -14,7 +14,9 @@ if TYPE_CHECKING:
 REASON = "file too large"
 
 
-def spoil(monkeypatch: pytest.MonkeyPatch, folder: Path, servers: int = 1, blocks: int = 8) -> None:
+def limit_server_file_size(
+    monkeypatch: pytest.MonkeyPatch, folder: Path, servers: int = 1, blocks: int = 8
+) -> None:
     """Limit the size of the files that the next nats-server processes can write.
 
     Args:

@@ -9,8 +9,8 @@ from dataclasses import dataclass
 
 from paho.mqtt.client import topic_matches_sub
 
-from vicinal.broker.gmqtt_client import _publish_head
-from vicinal.broker.packets import Splitter, _body, _text
+from vicinal.broker._faults.packets import PacketSplitter, _read_prefixed_string, _variable_header_offset
+from vicinal.broker.gmqtt_client import _encode_publish_header
 from vicinal.broker.transport import Address
 
 
@@ -47,17 +47,17 @@ class LimitedBroker:
 
     async def _serve(self, reader, writer):
         self._tasks.append(asyncio.current_task())
-        self.clients[writer], splitter, will = set(), Splitter(), None
+        self.clients[writer], splitter, will = set(), PacketSplitter(), None
         full = len(self.clients) > self.connections
         with contextlib.suppress(ConnectionError):
             while not full and (data := await reader.read(65536)):
                 for packet in splitter.feed(data):
-                    body = packet[_body(packet) :]
+                    body = packet[_variable_header_offset(packet) :]
                     match packet[0] >> 4:
                         case 1:
                             will = self._connect(writer, body)
                         case 3:
-                            topic, end = _text(body, 0)
+                            topic, end = _read_prefixed_string(body, 0)
                             self._publish(topic, body[end:], packet[0] & 1)
                         case 8:
                             self._subscribe(writer, body)
@@ -77,8 +77,8 @@ class LimitedBroker:
             raise ConnectionError
         will = None
         if body[7] & 4 and _accepts(self.wills) and _accepts(self.retain):
-            topic, end = _text(body, _text(body, 10)[1])
-            will = topic, body[end + 2 : _text(body, end)[1]]
+            topic, end = _read_prefixed_string(body, _read_prefixed_string(body, 10)[1])
+            will = topic, body[end + 2 : _read_prefixed_string(body, end)[1]]
         writer.write(b"\x20\x02\x00\x00")
         return will
 
@@ -95,7 +95,7 @@ class LimitedBroker:
     def _subscribe(self, writer, body):
         filters, end = [], 1
         while end + 1 < len(body):
-            name, end = _text(body, end + 1)
+            name, end = _read_prefixed_string(body, end + 1)
             filters.append(name)
         if len(filters) > self.filters:
             raise ConnectionError
@@ -114,4 +114,4 @@ def _accepts(policy):
 def _deliver(writer, filters, topic, payload):
     wildcards = (name for name in filters if "+" in name or "#" in name)
     if not writer.is_closing() and (topic in filters or any(topic_matches_sub(w, topic) for w in wildcards)):
-        writer.write(_publish_head(topic, len(payload), False) + payload)
+        writer.write(_encode_publish_header(topic, len(payload), False) + payload)

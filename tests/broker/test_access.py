@@ -20,7 +20,7 @@ class Place:
     heard_by: tuple[str, ...]
 
 
-def test_agent_speaks_as_itself_and_hears_its_neighbours():
+def test_agent_publishes_as_itself_and_subscribes_to_its_neighbours():
     grant = access.agent_grant("r", "b", hears=["c", "a"], heard_by=["d", "a"])
     assert set(grant.publish) == {
         *("r/b/say", "r/b/status", "r/b/telemetry"),
@@ -36,7 +36,7 @@ def test_agent_speaks_as_itself_and_hears_its_neighbours():
     }
 
 
-def test_host_may_what_its_agents_may_and_no_more():
+def test_host_has_exactly_the_permissions_of_its_agents():
     places = [Place("a", ("b",), ("b",)), Place("b", ("a", "c"), ("a", "c"))]
     host = access.host_grant("r", "h1", places)
     agents = [access.agent_grant("r", place.agent, place.hears, place.heard_by) for place in places]
@@ -46,21 +46,21 @@ def test_host_may_what_its_agents_may_and_no_more():
     assert len(host.subscribe) == len(set(host.subscribe))
 
 
-def test_reports_may_be_published_only_where_no_runner_asks_and_only_of_oneself():
+def test_agents_publish_only_their_own_reports_and_only_without_a_runner():
     grant = access.agent_grant("r", "b", hears=["a"], heard_by=["a"])
-    reporting = access.reporting(grant, "r", ["b"])
+    reporting = access.allow_reporting(grant, "r", ["b"])
     assert set(reporting.publish) - set(grant.publish) == {"r/b/report"}
     assert reporting.subscribe == grant.subscribe
     assert (reporting.user, reporting.password) == (grant.user, grant.password)
 
 
-def test_a_judge_hears_reports_and_statuses_and_says_nothing():
+def test_judge_reads_reports_and_statuses_and_cannot_publish():
     judge = access.judge_grant("r")
     assert judge.publish == ()
     assert set(judge.subscribe) == {"r/+/report", "r/+/status"}
 
 
-def test_what_is_said_every_round_stands_first_in_mosquittos_list_and_nothing_is_left_out():
+def test_mosquitto_acl_is_complete_and_lists_per_round_topics_first():
     grant = access.agent_grant("r", "b", hears=["a", "c"], heard_by=["a"])
     user, *rights = access.mosquitto_acl([grant]).splitlines()
     assert user == "user agent-b"
@@ -94,7 +94,7 @@ def test_users_and_passwords_are_unique_and_hidden():
     assert all(grant.password not in repr(grant) for grant in grants)
 
 
-def test_no_permissions_are_not_all_permissions():
+def test_empty_permissions_do_not_grant_everything():
     nobody = access.Grant("nobody", "secret", (), ())
     text = access.nats_config([nobody], "127.0.0.1", 1883, "/tmp/js")
     user = json.loads(next(line for line in text.splitlines() if "nobody" in line))
@@ -158,7 +158,7 @@ async def test_native_publish_that_is_granted_arrives(broker, grants, connect):
 
 @natively
 @pytest.mark.broker
-async def test_native_strangers_are_refused(broker, grants):
+async def test_native_unknown_users_are_refused(broker, grants):
     with pytest.raises(asyncio.IncompleteReadError) as error:
         await ask_natively(broker, replace(grants["a"], password="wrong"))
     assert b"Authorization Violation" in error.value.partial

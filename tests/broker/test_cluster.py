@@ -13,10 +13,10 @@ import pytest
 
 from tests.broker.conftest import RUN, WAIT
 from vicinal.broker import access, topics
-from vicinal.broker.cluster import Member
+from vicinal.broker.cluster import ClusterServer
 from vicinal.broker.embedded import EmbeddedBroker
 from vicinal.broker.transport import Address, BrokerError
-from vicinal.node.process.connection import Connection
+from vicinal.node._process.connection import ReconnectingConnection
 
 pytestmark = [pytest.mark.broker, pytest.mark.processes]
 
@@ -32,7 +32,9 @@ def free_places(count):
 @asynccontextmanager
 async def cluster(grants):
     password, places = access.new_password(), free_places(3)
-    servers = [EmbeddedBroker(list(grants.values()), member=Member(k, places, password)) for k in range(3)]
+    servers = [
+        EmbeddedBroker(list(grants.values()), member=ClusterServer(k, places, password)) for k in range(3)
+    ]
     async with AsyncExitStack() as stack:
         for server in servers:
             stack.push_async_callback(server.stop)
@@ -45,7 +47,7 @@ def library():
     return "gmqtt"
 
 
-def leads(server):
+def is_leader(server):
     """Return whether this server's log shows it as a leader in the NATS cluster.
 
     This matters because stopping a leader blocks new connections for up to 9 s.
@@ -53,7 +55,7 @@ def leads(server):
     return "Self is new JetStream cluster metadata leader" in server.log or "$MQTT_sess'" in server.log
 
 
-async def test_neighbours_hear_each_other_across_servers_and_strangers_do_not(grants, make):
+async def test_only_neighbours_exchange_messages_across_servers(grants, make):
     async with cluster(grants) as servers:
         a, b, c = [
             make(replace(server.address, user=grants[name].user, password=grants[name].password))
@@ -77,7 +79,7 @@ async def test_neighbours_hear_each_other_across_servers_and_strangers_do_not(gr
 
 async def test_clients_of_a_server_that_is_killed_move_to_another(grants):
     async with cluster(grants) as servers:
-        servers.sort(key=leads)
+        servers.sort(key=is_leader)
         first, *others = [server.address for server in servers]
         where = replace(first, others=tuple((other.host, other.port) for other in others))
         assert Address.at(where.place(), None, None) == where
@@ -85,7 +87,9 @@ async def test_clients_of_a_server_that_is_killed_move_to_another(grants):
 
         def kept(name):
             address = replace(where, user=grants[name].user, password=grants[name].password)
-            connection = Connection("gmqtt", address, name, lambda topic, payload: heard.put_nowait(payload))
+            connection = ReconnectingConnection(
+                "gmqtt", address, name, lambda topic, payload: heard.put_nowait(payload)
+            )
             listens = [topics.say(RUN, "a")] if name == "b" else []
             return connection, connection.keep(listens, lambda: opened.put_nowait(name))
 

@@ -20,8 +20,10 @@ from pathlib import Path
 import pytest
 
 from tests.broker.conftest import WAIT, nobody
-from tests.broker.failing import REASON, spoil
-from vicinal.broker import access, embedded, guarded, place
+from tests.broker.failing import REASON, limit_server_file_size
+from vicinal.broker import _guarded_server as guarded
+from vicinal.broker import _temp_directory as place
+from vicinal.broker import access, embedded
 from vicinal.broker.embedded import EmbeddedBroker, PortInUse
 from vicinal.broker.mqtt import make_transport
 from vicinal.broker.transport import Address, BrokerError
@@ -32,7 +34,7 @@ pytestmark = [pytest.mark.broker, pytest.mark.processes]
 @pytest.fixture
 def scratch(tmp_path, monkeypatch):
     """Put the directories of this test's brokers under a temporary folder, and return the folder."""
-    monkeypatch.setattr(place, "MEMORY", tmp_path)
+    monkeypatch.setattr(place, "RAM_DIRECTORY", tmp_path)
     monkeypatch.setattr("tempfile.tempdir", str(tmp_path))
     return tmp_path
 
@@ -53,7 +55,7 @@ def heard_first(monkeypatch):
     monkeypatch.setattr(guarded.GuardedServer, "start", started)
 
 
-async def end_of(pid: int) -> None:
+async def wait_for_exit(pid: int) -> None:
     """Wait until a process, not necessarily a child, has ended."""
     if not hasattr(os, "pidfd_open"):
         pytest.skip("waiting for a process that is not a child needs Linux")
@@ -114,13 +116,13 @@ async def test_files_are_private_and_passwords_are_gone_once_it_runs(server, scr
 
 async def test_configuration_is_private_from_the_beginning(server, scratch, grants, monkeypatch):
     seen: list[int] = []
-    write = embedded._write_private
+    write = embedded._write_private_file
 
     def write_and_look(path: Path, text: str) -> None:
         write(path, text)
         seen.append(stat.S_IMODE(path.stat().st_mode))
 
-    monkeypatch.setattr(embedded, "_write_private", write_and_look)
+    monkeypatch.setattr(embedded, "_write_private_file", write_and_look)
     async with EmbeddedBroker(list(grants.values()), server):
         pass
     assert set(seen) == {0o600}
@@ -160,7 +162,7 @@ async def test_requested_port_in_use_is_named(server, scratch):
 async def test_requested_port_taken_at_the_last_moment_is_named(server, monkeypatch, scratch):
     with socket.create_server(("127.0.0.1", 0)) as sock:
         port = sock.getsockname()[1]
-        monkeypatch.setattr(embedded, "_available", lambda host, port: port)
+        monkeypatch.setattr(embedded, "find_free_port", lambda host, port: port)
         with pytest.raises(PortInUse, match=str(port)):
             await EmbeddedBroker([], server, port=port).start()
     assert list(scratch.iterdir()) == []
@@ -168,19 +170,17 @@ async def test_requested_port_taken_at_the_last_moment_is_named(server, monkeypa
 
 async def test_free_port_taken_at_the_last_moment_is_replaced(server, monkeypatch, scratch):
     with socket.create_server(("127.0.0.1", 0)) as sock:
-        find, found = embedded._available, [sock.getsockname()[1]]
-        monkeypatch.setattr(embedded, "_available", lambda *args: found.pop() if found else find(*args))
+        find, found = embedded.find_free_port, [sock.getsockname()[1]]
+        monkeypatch.setattr(embedded, "find_free_port", lambda *args: found.pop() if found else find(*args))
         async with EmbeddedBroker([], server) as broker:
             assert broker.address.port != sock.getsockname()[1]
     assert list(scratch.iterdir()) == []
 
 
-async def test_port_that_another_broker_took_at_the_last_moment_is_replaced_though_that_one_answers(
-    server, monkeypatch
-):
+async def test_port_taken_by_another_responding_broker_is_replaced(server, monkeypatch):
     async with EmbeddedBroker([], server) as other:
-        find, found = embedded._available, [other.address.port]
-        monkeypatch.setattr(embedded, "_available", lambda *args: found.pop() if found else find(*args))
+        find, found = embedded.find_free_port, [other.address.port]
+        monkeypatch.setattr(embedded, "find_free_port", lambda *args: found.pop() if found else find(*args))
         async with EmbeddedBroker([], server) as broker:
             assert broker.address.port != other.address.port
 
@@ -234,7 +234,7 @@ def test_unknown_server():
         embedded.find_server("emqx")
 
 
-async def test_unstarted_broker_says_so():
+async def test_unstarted_broker_raises_a_clear_error():
     broker = EmbeddedBroker([])
     await broker.stop()
     with pytest.raises(BrokerError, match="not started"):
@@ -254,7 +254,7 @@ async def test_server_does_not_survive_its_guard(server, scratch):
         os.kill(broker._started._guard.pid, signal.SIGKILL)
         async with asyncio.timeout(WAIT):
             assert "guard" in await broker.wait_ended()
-        await end_of(broker.pid)
+        await wait_for_exit(broker.pid)
     assert list(scratch.iterdir()) == []
 
 
@@ -314,11 +314,11 @@ async def speaker(address):
         await transport.close()
 
 
-async def test_store_that_cannot_be_written_is_heard_of_and_the_broker_moves(tmp_path, scratch, monkeypatch):
+async def test_broker_moves_its_store_when_it_cannot_be_written(tmp_path, scratch, monkeypatch):
     memory = tmp_path / "memory"
     memory.mkdir()
-    monkeypatch.setattr(place, "MEMORY", memory)
-    spoil(monkeypatch, tmp_path)
+    monkeypatch.setattr(place, "RAM_DIRECTORY", memory)
+    limit_server_file_size(monkeypatch, tmp_path)
     async with EmbeddedBroker([SPEAKER]) as broker:
         address = broker.address
         assert broker.place == memory
@@ -337,11 +337,13 @@ async def test_store_that_cannot_be_written_is_heard_of_and_the_broker_moves(tmp
     assert {path.name for path in scratch.iterdir()} == {"memory", "limited-server"}
 
 
-async def test_server_that_cannot_begin_a_store_is_started_in_another_place(tmp_path, scratch, monkeypatch):
+async def test_server_that_cannot_create_a_store_restarts_in_another_directory(
+    tmp_path, scratch, monkeypatch
+):
     memory = tmp_path / "memory"
     memory.mkdir()
-    monkeypatch.setattr(place, "MEMORY", memory)
-    spoil(monkeypatch, tmp_path, blocks=0)
+    monkeypatch.setattr(place, "RAM_DIRECTORY", memory)
+    limit_server_file_size(monkeypatch, tmp_path, blocks=0)
     limited, whole = embedded.find_server("nats"), embedded.find_server("nats")
     write = EmbeddedBroker._write_config
 
@@ -355,7 +357,7 @@ async def test_server_that_cannot_begin_a_store_is_started_in_another_place(tmp_
         assert list(memory.iterdir()) == []
 
 
-async def test_only_the_servers_own_words_tell_that_its_store_fails(scratch, tmp_path_factory):
+async def test_store_failure_is_detected_only_from_the_servers_own_log_lines(scratch, tmp_path_factory):
     said = "[ERR] JetStream failed to store a msg on stream 's': no space left on device"
     quoted = (
         f'[7] 2026/01/01 00:00:00.5 [ERR] 127.0.0.1:5 - mid:4 - "x" - Publish Violation - Subject "{said}"'
@@ -376,7 +378,7 @@ async def test_only_the_servers_own_words_tell_that_its_store_fails(scratch, tmp
         await run.stop_and_clean_up()
 
 
-async def test_log_that_grows_keeps_its_end_only(monkeypatch, scratch, tmp_path_factory):
+async def test_growing_log_keeps_only_its_tail(monkeypatch, scratch, tmp_path_factory):
     program = tmp_path_factory.mktemp("bin") / "nats-server"
     program.write_text(
         f"#!{sys.executable}\nfor k in range(150_000): print(f'{{k:099}}')\n"
@@ -397,7 +399,7 @@ async def test_log_that_grows_keeps_its_end_only(monkeypatch, scratch, tmp_path_
     assert list(scratch.iterdir()) == []
 
 
-async def test_server_with_much_to_say_at_its_end_is_heard_out(monkeypatch, scratch, tmp_path_factory):
+async def test_long_final_output_of_the_server_is_read_completely(monkeypatch, scratch, tmp_path_factory):
     program = tmp_path_factory.mktemp("bin") / "nats-server"
     program.write_text(
         f"#!{sys.executable}\nimport signal, sys\n"
@@ -451,8 +453,8 @@ async def test_server_does_not_survive_a_killed_owner_even_with_forked_children(
         _, child, guard, server = map(int, pids)
         assert exists(directory)
         owner.kill()
-        await end_of(server)
-        await end_of(guard)
+        await wait_for_exit(server)
+        await wait_for_exit(guard)
         assert runs(child)
         assert not exists(directory)
     finally:

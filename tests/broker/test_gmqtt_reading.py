@@ -11,8 +11,8 @@ from gmqtt.mqtt.utils import pack_variable_byte_integer
 from hypothesis import given
 from hypothesis import strategies as st
 
-from vicinal.broker.gmqtt_client import GmqttTransport, _Client, _publish_head
-from vicinal.broker.transport import PACKET_LIMIT, TURN, Address
+from vicinal.broker.gmqtt_client import GmqttTransport, _encode_publish_header, _GmqttClient
+from vicinal.broker.transport import MAX_PACKETS_PER_TURN, PACKET_LIMIT, Address
 
 PINGRESP = b"\xd0\x00"
 messages = st.lists(
@@ -58,7 +58,7 @@ class Socket:
 async def read(chunks: list[bytes]) -> tuple[list[tuple[str, bytes]], Socket]:
     received: list[tuple[str, bytes]] = []
     transport = GmqttTransport(Address("h", 1), "id", lambda *message: received.append(message))
-    link, sock = _Client(transport).link, Socket()
+    link, sock = _GmqttClient(transport).link, Socket()
     link.connection_made(sock)
     try:
         for chunk in chunks:
@@ -69,11 +69,11 @@ async def read(chunks: list[bytes]) -> tuple[list[tuple[str, bytes]], Socket]:
 
 
 def packet(topic: str, payload: bytes, retain: bool) -> bytes:
-    return _publish_head(topic, len(payload), retain) + payload
+    return _encode_publish_header(topic, len(payload), retain) + payload
 
 
 @given(messages, st.data())
-def test_any_cut_gives_the_same_messages(sent, data):
+def test_any_split_of_the_stream_gives_the_same_messages(sent, data):
     stream = PINGRESP.join(packet(*message) for message in sent)
     cuts = sorted(data.draw(st.lists(st.integers(0, len(stream)), max_size=12)))
     chunks = [stream[i:j] for i, j in zip([0, *cuts], [*cuts, len(stream)], strict=True)]
@@ -90,7 +90,7 @@ def test_byte_by_byte(sent):
 
 @pytest.mark.parametrize("size", [0, 127, 128, 16_383, 16_384, 2_097_151, 2_097_152])
 def test_packet_head_agrees_with_gmqtt(size):
-    head = _publish_head("t", size, True)
+    head = _encode_publish_header("t", size, True)
     assert head == b"\x31" + pack_variable_byte_integer(size + 3) + b"\x00\x01t"
 
 
@@ -115,7 +115,7 @@ def test_garbage_raises_nothing(garbage):
 
 async def test_publishes_of_one_turn_leave_in_one_write():
     transport = GmqttTransport(Address("h", 1), "id", lambda *_: None)
-    link, sock = _Client(transport).link, Socket()
+    link, sock = _GmqttClient(transport).link, Socket()
     link.connection_made(sock)
     writes: list[bytes] = []
     sock.write = writes.append
@@ -128,12 +128,12 @@ async def test_publishes_of_one_turn_leave_in_one_write():
     link.connection_lost(None)
 
 
-async def test_answers_given_while_reading_leave_with_the_read():
+async def test_replies_made_during_a_read_are_flushed_after_it():
     writes: list[bytes] = []
     transport = GmqttTransport(
         Address("h", 1), "id", lambda topic, payload: link.publish("re", payload, False)
     )
-    link, sock = _Client(transport).link, Socket()
+    link, sock = _GmqttClient(transport).link, Socket()
     link.connection_made(sock)
     sock.write = writes.append
     link.data_received(packet("a", b"1", False) + packet("a", b"2", False))
@@ -141,12 +141,12 @@ async def test_answers_given_while_reading_leave_with_the_read():
     link.connection_lost(None)
 
 
-async def test_a_flood_is_handed_on_in_turns_of_the_loop_and_in_its_order():
+async def test_flood_is_delivered_in_order_over_several_loop_iterations():
     received: list[bytes] = []
     transport = GmqttTransport(Address("h", 1), "id", lambda topic, payload: received.append(payload))
-    link, sock = _Client(transport).link, Socket()
+    link, sock = _GmqttClient(transport).link, Socket()
     link.connection_made(sock)
-    sent = [b"%d" % k for k in range(3 * TURN + 5)]
+    sent = [b"%d" % k for k in range(3 * MAX_PACKETS_PER_TURN + 5)]
     stream = b"".join(packet("t", payload, False) for payload in sent)
     seen = []
     link.data_received(stream[:-3])
@@ -155,29 +155,29 @@ async def test_a_flood_is_handed_on_in_turns_of_the_loop_and_in_its_order():
         link.data_received(b"")  # simulate a read that completes while reading is paused
         await asyncio.sleep(0)
     link.data_received(stream[-3:])
-    assert seen == [TURN, 2 * TURN, 3 * TURN]
+    assert seen == [MAX_PACKETS_PER_TURN, 2 * MAX_PACKETS_PER_TURN, 3 * MAX_PACKETS_PER_TURN]
     assert received == sent
     link.connection_lost(None)
 
 
-async def test_what_raises_in_a_later_turn_ends_the_connection_as_in_the_first():
+async def test_error_in_a_later_loop_iteration_also_ends_the_connection():
     def refuse(topic: str, payload: bytes) -> None:
         if payload == b"last":
             raise LookupError(payload)
 
     failed: list[Any] = []
     asyncio.get_running_loop().set_exception_handler(lambda loop, context: failed.append(context))
-    link, sock = _Client(GmqttTransport(Address("h", 1), "id", refuse)).link, Socket()
+    link, sock = _GmqttClient(GmqttTransport(Address("h", 1), "id", refuse)).link, Socket()
     link.connection_made(sock)
-    link.data_received(packet("t", b"x", False) * TURN + packet("t", b"last", False))
+    link.data_received(packet("t", b"x", False) * MAX_PACKETS_PER_TURN + packet("t", b"last", False))
     await asyncio.sleep(0)
     assert sock.aborted
     assert isinstance(failed[0]["exception"], LookupError)
     link.connection_lost(None)
 
 
-async def test_a_packet_longer_than_is_read_ends_the_connection_before_it_is_taken_in():
-    link, sock = _Client(GmqttTransport(Address("h", 1), "id", lambda *message: None)).link, Socket()
+async def test_oversized_packet_ends_the_connection_before_it_is_buffered():
+    link, sock = _GmqttClient(GmqttTransport(Address("h", 1), "id", lambda *message: None)).link, Socket()
     link.connection_made(sock)
     link.data_received(b"\x30" + pack_variable_byte_integer(PACKET_LIMIT + 1) + bytes(1000))
     assert sock.aborted
@@ -187,7 +187,7 @@ async def test_a_packet_longer_than_is_read_ends_the_connection_before_it_is_tak
 
 async def test_cancellation_that_comes_with_the_answer_is_not_lost():
     transport = GmqttTransport(Address("h", 1), "id", lambda topic, payload: None)
-    client, sock = _Client(transport), Socket()
+    client, sock = _GmqttClient(transport), Socket()
     client.link.connection_made(sock)  # type: ignore[arg-type]
     client._connection = client.link.connection
     transport._client, transport._link = client, client.link
@@ -202,7 +202,7 @@ async def test_cancellation_that_comes_with_the_answer_is_not_lost():
     client.link.connection_lost(None)
 
 
-async def test_goodbye_to_a_peer_that_has_just_reset_the_connection():
+async def test_disconnect_tolerates_a_peer_that_just_reset_the_connection():
     class Reset(Socket):
         def can_write_eof(self) -> bool:
             return True
@@ -211,7 +211,7 @@ async def test_goodbye_to_a_peer_that_has_just_reset_the_connection():
             raise OSError(errno.ENOTCONN, "Transport endpoint is not connected")
 
     transport = GmqttTransport(Address("h", 1), "id", lambda topic, payload: None)
-    client, sock = _Client(transport), Reset()
+    client, sock = _GmqttClient(transport), Reset()
     client.link.connection_made(sock)  # type: ignore[arg-type]
     transport._client, transport._link = client, client.link
     await transport.close()
@@ -219,7 +219,7 @@ async def test_goodbye_to_a_peer_that_has_just_reset_the_connection():
     client.link.connection_lost(None)
 
 
-def test_who_may_not_write_for_a_while_goes_on_reading():
+def test_client_keeps_reading_while_writing_is_paused():
     """Test that a full socket pauses only writing and not reading. Otherwise two peers that write to each
     other would deadlock.
     """
@@ -227,9 +227,9 @@ def test_who_may_not_write_for_a_while_goes_on_reading():
     async def paused() -> list[bytes]:
         received: list[bytes] = []
         transport = GmqttTransport(Address("h", 1), "id", lambda topic, payload: received.append(payload))
-        link = _Client(transport).link
+        link = _GmqttClient(transport).link
         link.connection_made(Socket())
-        link.data_received(b"".join(packet("t", b"%d" % k, False) for k in range(TURN + 1)))
+        link.data_received(b"".join(packet("t", b"%d" % k, False) for k in range(MAX_PACKETS_PER_TURN + 1)))
         link.pause_writing()  # pause while a received message is still waiting to be dispatched
         await asyncio.sleep(0)
         link.data_received(packet("t", b"last", False))
@@ -237,4 +237,4 @@ def test_who_may_not_write_for_a_while_goes_on_reading():
         link.connection_lost(None)
         return received
 
-    assert asyncio.run(paused()) == [*(b"%d" % k for k in range(TURN + 1)), b"last"]
+    assert asyncio.run(paused()) == [*(b"%d" % k for k in range(MAX_PACKETS_PER_TURN + 1)), b"last"]

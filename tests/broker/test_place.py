@@ -8,7 +8,7 @@ import stat
 
 import pytest
 
-from vicinal.broker import place
+from vicinal.broker import _temp_directory as place
 from vicinal.broker.embedded import EmbeddedBroker
 from vicinal.broker.transport import BrokerError
 
@@ -19,7 +19,7 @@ def places(tmp_path, monkeypatch):
     memory, disk = tmp_path / "memory", tmp_path / "disk"
     memory.mkdir()
     disk.mkdir()
-    monkeypatch.setattr(place, "MEMORY", memory)
+    monkeypatch.setattr(place, "RAM_DIRECTORY", memory)
     monkeypatch.setattr("tempfile.tempdir", str(disk))
     return memory, disk
 
@@ -44,50 +44,50 @@ def free(monkeypatch):
     return free
 
 
-def test_memory_goes_before_the_disk_and_nobody_else_may_look(places):
-    made = place.make()
+def test_private_directory_prefers_memory_to_disk(places):
+    made = place.create_private_directory()
     assert made.parent == places[0]
     assert stat.S_IMODE(made.stat().st_mode) == 0o700
     assert list(made.iterdir()) == []
 
 
-def test_system_without_a_folder_in_memory_uses_the_one_for_temporary_files(places):
+def test_temp_directory_is_used_without_a_memory_filesystem(places):
     places[0].rmdir()
-    assert place.make().parent == places[1]
+    assert place.create_private_directory().parent == places[1]
 
 
-def test_memory_without_room_is_left_alone(places, free):
-    free[places[0]] = place.ROOM - 1
-    assert place.make().parent == places[1]
+def test_full_memory_filesystem_is_skipped(places, free):
+    free[places[0]] = place.MIN_FREE_BYTES - 1
+    assert place.create_private_directory().parent == places[1]
     assert list(places[0].iterdir()) == []
 
 
-def test_place_that_failed_is_tried_last(places, free):
-    assert place.make(places[0]).parent == places[1]
+def test_directory_that_failed_is_tried_last(places, free):
+    assert place.create_private_directory(places[0]).parent == places[1]
     free[places[1]] = 0
-    assert place.make(places[0]).parent == places[0]
+    assert place.create_private_directory(places[0]).parent == places[0]
 
 
-def test_no_place_at_all_names_each_and_why_not(places, free, monkeypatch):
+def test_error_lists_every_unusable_directory_with_its_reason(places, free, monkeypatch):
     free[places[0]] = 123_456
     monkeypatch.setattr("tempfile.tempdir", str(places[1] / "absent"))
     said = (
         f"{places[0]}: 0.1 MB free; {places[1]}/absent: No such file or directory; expected .*TMPDIR.* 16 MB"
     )
     with pytest.raises(BrokerError, match=said):
-        place.make()
+        place.create_private_directory()
 
 
-def test_temporary_files_that_have_no_folder_are_named(places, monkeypatch):
+def test_missing_temp_directory_is_reported(places, monkeypatch):
     def nowhere():
         raise FileNotFoundError(2, "No usable temporary directory found in ['/full']")
 
     monkeypatch.setattr("tempfile.gettempdir", nowhere)
-    assert place.make().parent == places[0]
+    assert place.create_private_directory().parent == places[0]
     places[0].joinpath(os.listdir(places[0])[0]).rmdir()
     places[0].rmdir()
     with pytest.raises(BrokerError, match=re.escape("['/full'] (TMPDIR)")):
-        place.make()
+        place.create_private_directory()
 
 
 @pytest.mark.broker

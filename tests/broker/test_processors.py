@@ -4,7 +4,7 @@ import os
 
 import pytest
 
-from vicinal.broker import processors
+from vicinal.broker._system import processors
 
 
 @pytest.mark.parametrize(
@@ -18,10 +18,10 @@ from vicinal.broker import processors
         ({}, 8),
     ],
 )
-def test_no_more_than_the_share_of_the_container(files, expected, tmp_path, monkeypatch):
+def test_processor_count_respects_the_container_quota(files, expected, tmp_path, monkeypatch):
     (tmp_path / "cpu").mkdir()
     for name, text in files.items():
         (tmp_path / name).write_text(text)
     monkeypatch.setattr(processors, "CGROUP", tmp_path)
     monkeypatch.setattr(os, "sched_getaffinity", lambda pid: set(range(8)), raising=False)
-    assert processors.processors() == expected
+    assert processors.count_usable_processors() == expected

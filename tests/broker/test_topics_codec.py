@@ -13,8 +13,8 @@ from hypothesis.extra import numpy as hnp
 from vicinal.broker import codec, topics
 from vicinal.broker.codec import Malformed, Prefix, decode, encode, pack, unpack
 from vicinal.broker.topics import BadTopic, Topic
-from vicinal.node.driver import status
-from vicinal.node.process import report as reports
+from vicinal.node._driver import status
+from vicinal.node._process import report_format as reports
 
 level = st.text("abzABZ019_-", min_size=1, max_size=64)
 topic = st.one_of(
@@ -38,14 +38,16 @@ value = st.recursive(
 count = st.integers(0, codec.COUNT_LIMIT - 1)
 
 
-def same(a: object, b: object) -> bool:
+def is_bit_identical(a: object, b: object) -> bool:
     """Return whether two values have the same type and identical bits."""
     if isinstance(a, np.ndarray):
         return isinstance(b, np.ndarray) and a.shape == b.shape and a.tobytes() == b.tobytes()
     if isinstance(a, tuple):
-        return isinstance(b, tuple) and len(a) == len(b) and all(map(same, a, b))
+        return isinstance(b, tuple) and len(a) == len(b) and all(map(is_bit_identical, a, b))
     if isinstance(a, dict):
-        return isinstance(b, dict) and list(a) == list(b) and all(same(a[key], b[key]) for key in a)
+        return (
+            isinstance(b, dict) and list(a) == list(b) and all(is_bit_identical(a[key], b[key]) for key in a)
+        )
     return type(a) is type(b) and a == b
 
 
@@ -79,13 +81,13 @@ def test_any_text_parses_or_is_a_bad_topic(text):
 
 @given(value)
 def test_value_unpacks_to_itself(each):
-    assert same(each, unpack(pack(each)))
+    assert is_bit_identical(each, unpack(pack(each)))
 
 
 @given(level, level, count, count, count, count, st.text(max_size=20), value, value)
 def test_message_decodes_to_itself(run, src, incarnation, since, epoch, round_, kind, body, told):
     prefix = Prefix(run, src, incarnation, since)
-    if not (codec.finite(body) and codec.finite(told)):
+    if not (codec.is_all_finite(body) and codec.is_all_finite(told)):
         with pytest.raises(ValueError, match="not finite"):
             encode(prefix, epoch, round_, kind, body, told)
         return
@@ -93,8 +95,8 @@ def test_message_decodes_to_itself(run, src, incarnation, since, epoch, round_, 
     message = decode(payload)
     assert (message.run, message.src, message.incarnation, message.since) == (run, src, incarnation, since)
     assert (message.epoch, message.round, message.kind) == (epoch, round_, kind)
-    assert same(message.body, body)
-    assert same(message.told, told)
+    assert is_bit_identical(message.body, body)
+    assert is_bit_identical(message.told, told)
     assert message.raw == payload
 
 
@@ -122,7 +124,7 @@ def test_any_bytes_decode_or_are_malformed(payload):
 
 @given(
     st.builds(
-        encode, st.builds(Prefix, level, level, count), count, count, level, value.filter(codec.finite)
+        encode, st.builds(Prefix, level, level, count), count, count, level, value.filter(codec.is_all_finite)
     ),
     st.lists(st.tuples(st.integers(0, 10_000), st.integers(0, 255)), max_size=4),
     st.integers(0, 10_000),
@@ -147,7 +149,7 @@ def test_number_that_is_not_finite_is_malformed(bad, wrap):
 
 def test_huge_finite_numbers_are_finite():
     huge = np.full(100, 1.7e308)
-    assert same(decode(encode(Prefix("r", "a", 0), 0, 0, "k", huge)).body, huge)
+    assert is_bit_identical(decode(encode(Prefix("r", "a", 0), 0, 0, "k", huge)).body, huge)
 
 
 def test_oversized_is_malformed_before_it_is_read():
@@ -157,7 +159,7 @@ def test_oversized_is_malformed_before_it_is_read():
 
 
 @pytest.mark.parametrize("value", [object(), np.float32(1), np.arange(3), {1, 2}, 1j, np.zeros((1,) * 5)])
-def test_what_is_no_plain_value_is_not_packed(value):
+def test_only_plain_values_can_be_packed(value):
     with pytest.raises(TypeError):
         pack(value)
 
@@ -168,7 +170,7 @@ def test_decoded_arrays_are_read_only():
         decoded[0] = 1.0
 
 
-def test_what_every_receiver_would_drop_is_not_said():
+def test_sender_refuses_a_message_that_receivers_would_drop():
     me = Prefix("r", "a", 0)
     with pytest.raises(ValueError, match="not finite"):
         encode(me, 0, 0, "", np.array([1.0, np.nan]))
@@ -189,9 +191,9 @@ def test_a_count_out_of_range_is_malformed(at, number):
 
 
 @given(st.booleans(), st.lists(st.integers(0, 9), min_size=1, max_size=2))
-def test_messages_said_again_decode_to_themselves(asks, rounds):
+def test_retransmitted_messages_round_trip(asks, rounds):
     payloads = [encode(Prefix("r", "a", 0), 0, k, "k", (k, 0.5)) for k in rounds]
-    messages, asked = codec.decode_all(codec.encode_again(asks, payloads))
+    messages, asked = codec.decode_all(codec.encode_retransmission(asks, payloads))
     assert asked is asks
     assert [m.raw for m in messages] == payloads
     assert all(m.again for m in messages)
@@ -207,21 +209,21 @@ def test_messages_said_again_decode_to_themselves(asks, rounds):
         (1, b""),
         (True, "text"),
         (True, pack(())),
-        (True, codec.encode_again(False, [encode(Prefix("r", "a", 0), 0, 0, "k", 1)])),
+        (True, codec.encode_retransmission(False, [encode(Prefix("r", "a", 0), 0, 0, "k", 1)])),
         (True, encode(Prefix("r", "a", 0), 0, 0, "k", 1), None),
         (True, b"", b"", b""),
     ],
 )
-def test_what_is_no_flag_with_one_or_two_messages_is_malformed(values):
+def test_retransmission_needs_a_flag_and_one_or_two_messages(values):
     with pytest.raises(Malformed):
         codec.decode_all(pack(values))
 
 
-def test_two_of_the_largest_messages_can_be_said_again_and_more_is_malformed():
+def test_retransmission_holds_at_most_two_messages_of_maximum_size():
     room = codec.SIZE_LIMIT - len(encode(Prefix("r", "a", 0), 0, 0, "k", b"x" * 65536)) + 65536
     largest = encode(Prefix("r", "a", 0), 0, 0, "k", b"x" * room)
     assert len(largest) == codec.SIZE_LIMIT
-    messages, _ = codec.decode_all(codec.encode_again(True, [largest, largest]))
+    messages, _ = codec.decode_all(codec.encode_retransmission(True, [largest, largest]))
     assert [len(m.raw) for m in messages] == [codec.SIZE_LIMIT] * 2
     with pytest.raises(Malformed) as error:
         codec.decode_all(pack((True, b"x" * codec.AGAIN_LIMIT)))
@@ -257,13 +259,13 @@ def test_values_nested_too_deeply_are_malformed_wherever_they_stand(opening):
                 codec.decode_all(payload)
             assert refused.value.kind in kinds
         with pytest.raises(codec.Malformed):
-            status.read(value)
+            status.decode_status(value)
         for report in (value, b"\x93\x02\xa6failed\x82\xa5error\xa1x\xa1y" + value):
             with pytest.raises(codec.Malformed):
-                reports.read(report, "a")
+                reports.decode_report(report, "a")
 
 
-def test_values_nested_less_deeply_pass_and_what_nobody_would_read_is_not_said():
+def test_shallow_nesting_passes_and_sender_refuses_deep_nesting():
     prefix = codec.Prefix("r", "a", 0)
     body = 1.0
     for _ in range(codec.NEST_LIMIT - 1):
@@ -273,6 +275,6 @@ def test_values_nested_less_deeply_pass_and_what_nobody_would_read_is_not_said()
         codec.encode(prefix, 0, 0, "k", ((body,),))
 
 
-def test_a_key_that_no_reader_takes_is_refused_by_who_says_it():
+def test_sender_refuses_keys_that_receivers_reject():
     with pytest.raises(TypeError, match="a dict with the key 1; expected str or bytes"):
         codec.encode(codec.Prefix("run", "a", 0), 0, 0, "kind", ({"fine": 1.0}, {1: 2.0}))

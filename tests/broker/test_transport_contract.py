@@ -16,7 +16,7 @@ from vicinal.broker import topics
 from vicinal.broker.codec import AGAIN_LIMIT, SIZE_LIMIT
 from vicinal.broker.mqtt import make_transport
 from vicinal.broker.transport import (
-    TURN,
+    MAX_PACKETS_PER_TURN,
     WRITE_LIMIT,
     Address,
     BrokerRefused,
@@ -24,7 +24,7 @@ from vicinal.broker.transport import (
     NotPermitted,
     Will,
 )
-from vicinal.node.process.connection import Connection
+from vicinal.node._process.connection import ReconnectingConnection
 
 pytestmark = pytest.mark.broker
 
@@ -52,7 +52,7 @@ async def test_large_payloads_arrive_whole(connect):
     assert [payload for _, payload in b.received] == sent
 
 
-async def test_a_question_of_the_largest_size_put_three_times_at_once_arrives_three_times(connect):
+async def test_three_copies_of_a_maximum_size_request_all_arrive(connect):
     a, b = await connect("a"), await connect("b")
     await b.transport.subscribe([SAY_A])
     question = os.urandom(AGAIN_LIMIT)
@@ -73,7 +73,7 @@ async def test_burst_of_1000_arrives_in_order(connect):
     assert [payload for _, payload in b.received] == sent
 
 
-async def test_late_joiner_hears_the_newest_retained_message(connect):
+async def test_late_joiner_receives_the_newest_retained_message(connect):
     status = topics.status(RUN, "a")
     a, watcher = await connect("a"), await connect("recorder")
     await watcher.transport.subscribe([status])
@@ -100,7 +100,7 @@ async def test_will_is_published_when_the_connection_breaks(connect, broker):
     await c.until_received(status, b"down")  # the last will is retained, so a late subscriber gets it
 
 
-async def test_no_will_after_a_goodbye_and_what_was_published_before_it_arrives(connect):
+async def test_clean_disconnect_delivers_pending_messages_and_no_will(connect):
     status = topics.status(RUN, "a")
     b = await connect("b")
     await b.transport.subscribe([SAY_A, status])
@@ -117,7 +117,7 @@ async def test_no_will_after_a_goodbye_and_what_was_published_before_it_arrives(
     assert (status, b"down") not in b.received
 
 
-async def test_wrong_password_is_refused_in_the_brokers_words(make, broker, grants):
+async def test_wrong_password_error_quotes_the_broker(make, broker, grants):
     client = make(replace(broker.address, user=grants["a"].user, password="wrong"))
     with pytest.raises(BrokerRefused, match=r"(?i)127.0.0.1:\d+.*agent-a.*not authori[sz]ed"):
         await client.transport.open()
@@ -172,7 +172,7 @@ async def test_only_the_refused_filters_are_named(connect):
     assert SAY_B not in str(error.value)
 
 
-async def test_recorder_hears_everything_and_says_nothing(connect):
+async def test_recorder_receives_everything_and_cannot_publish(connect):
     recorder, a, b = await connect("recorder"), await connect("a"), await connect("b")
     await recorder.transport.subscribe([topics.everything_of(RUN)])
     await b.transport.subscribe([SAY_A])
@@ -266,7 +266,7 @@ async def test_only_an_unavailable_server_is_a_transient_refusal(make, code):
 async def test_a_refused_reconnection_is_retried(library):
     async with LimitedBroker() as limited, asyncio.timeout(WAIT), asyncio.TaskGroup() as tasks:
         opened = asyncio.Semaphore(0)
-        connection = Connection(library, limited.address, "x", lambda topic, payload: None)
+        connection = ReconnectingConnection(library, limited.address, "x", lambda topic, payload: None)
         keeping = tasks.create_task(connection.keep([SAY_A], opened.release))
         await opened.acquire()
         limited.unavailable = 2
@@ -392,9 +392,9 @@ def test_address_does_not_show_the_password():
 
 
 @pytest.mark.parametrize("loop", ["asyncio", "uvloop"])
-def test_a_flood_on_one_connection_leaves_the_loop_to_everything_else(library, loop):
+def test_flood_on_one_connection_does_not_starve_the_event_loop(library, loop):
     factory = pytest.importorskip("uvloop").new_event_loop if loop == "uvloop" else None
-    one, many = b"\x30\x04\x00\x01tx", 20 * TURN
+    one, many = b"\x30\x04\x00\x01tx", 20 * MAX_PACKETS_PER_TURN
 
     async def play() -> None:
         turn, heard_in = 0, Counter[int]()
@@ -425,7 +425,7 @@ def test_a_flood_on_one_connection_leaves_the_loop_to_everything_else(library, l
         # A burst of messages must not block the event loop, so the transport delivers them in batches of at
         # most TURN. Two batches can fall in one loop iteration: the last of one socket read and the first of
         # the next.
-        assert max(heard_in.values()) <= 2 * TURN
+        assert max(heard_in.values()) <= 2 * MAX_PACKETS_PER_TURN
 
     with asyncio.Runner(loop_factory=factory) as runner:
         runner.run(play())

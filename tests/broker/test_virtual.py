@@ -82,7 +82,7 @@ def test_a_closed_client_neither_sends_nor_receives():
     assert heard == []
 
 
-def test_fate_decides_about_every_copy():
+def test_delivery_model_decides_each_delivery_separately():
     network = VirtualNetwork(0, lambda rng, src, dst, topic, now: {"lost": (), "twice": (1.0, 2.0)}[dst])
     _, lost = listening(network, "lost", "t")
     _, twice = listening(network, "twice", "t")

@@ -23,11 +23,11 @@ import yaml
 
 from tests.docs.blocks import DOCS, ROOT, Block
 from vicinal import runner
-from vicinal.runner.commands import cli
+from vicinal._cli import entry_point
+from vicinal._standing.files.network import load_network
 from vicinal.topologies import load_scenario
-from vicinal.topologies._network_file import load_network
+from vicinal.topologies._sections.overrides import apply_overrides
 from vicinal.topologies.model import Scenario
-from vicinal.topologies.overrides import apply
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -140,7 +140,7 @@ class Sandbox:
             case ["vicinal", *arguments]:
                 with contextlib.redirect_stdout(out), contextlib.redirect_stderr(out):
                     try:
-                        self.code = cli.main(arguments)
+                        self.code = entry_point.main(arguments)
                     except SystemExit as left:
                         self.code = int(left.code or 0)
                 self.said = out.getvalue()
@@ -171,8 +171,8 @@ class Sandbox:
         """
         if not (block.title and (self.runs or self.after_python)):
             return
-        pattern = ".*?".join(re.escape(_even(piece)) for piece in block.text.split("..."))
-        assert re.search(pattern, _even(self.said), re.DOTALL), (
+        pattern = ".*?".join(re.escape(_strip_invisible_space(piece)) for piece in block.text.split("..."))
+        assert re.search(pattern, _strip_invisible_space(self.said), re.DOTALL), (
             f"shown:\n{block.text}\n\nprinted:\n{self.said}"
         )
 
@@ -237,7 +237,7 @@ def _environment() -> dict[str, str]:
     return {key: value for key, value in os.environ.items() if not key.startswith("PYTEST")}
 
 
-def _even(text: str) -> str:
+def _strip_invisible_space(text: str) -> str:
     """Strip trailing spaces and surrounding empty lines, which a reader cannot see."""
     return "\n".join(line.rstrip() for line in text.strip("\n").splitlines())
 
@@ -281,13 +281,13 @@ def _parser(name: str):
 
 
 def _parsers():
-    for action in cli._parser()._actions:
+    for action in entry_point._build_parser()._actions:
         if hasattr(action, "choices") and isinstance(action.choices, dict):
             yield from action.choices.items()
 
 
 def _check_usage(arguments: list[str]) -> None:
-    known = {option for action in _parser(arguments[0])._action_values for option in action.option_strings}
+    known = {option for action in _parser(arguments[0])._actions for option in action.option_strings}
     for option in re.findall(r"--[a-z-]+", " ".join(arguments[1:])):
         assert option in known, f"vicinal {arguments[0]}: no option {option}"
 
@@ -295,7 +295,7 @@ def _check_usage(arguments: list[str]) -> None:
 def _check_vicinal(arguments: list[str], folder: Path) -> None:
     with contextlib.redirect_stderr(io.StringIO()) as said:
         try:
-            read = cli._parser().parse_args(arguments)
+            read = entry_point._build_parser().parse_args(arguments)
         except SystemExit as left:
             if left.code == 0:  # --help and --version
                 return
@@ -311,7 +311,7 @@ def _check_vicinal(arguments: list[str], folder: Path) -> None:
             assert "/" in source or source.endswith((".toml", ".json")), f"no scenario {source}"
             continue
         data = tomllib.loads(path.read_text("utf-8"))
-        apply(data, overrides)
+        apply_overrides(data, overrides)
         if "decisions" in data:
             load_network(path, [each for each in overrides if not each.startswith("inputs.")])
         elif data["topology"].get("agents", 0) > MANY:

@@ -15,14 +15,14 @@ import formulas
 pytest.importorskip("ziamath", reason="in the extra docs")
 
 
-def test_every_formula_of_the_documentation_can_be_drawn():
+def test_every_documented_formula_renders():
     found = [block for page in pages() for block in blocks(page) if block.language == "math"]
     assert len(found) > 10
     for block in found:
         assert formulas.block(block.text, "math", "math", {}, None).count("<svg") == 1, block.where
 
 
-def test_a_drawing_scales_with_the_text_and_says_what_it_is():
+def test_rendered_formula_scales_with_the_text_and_has_alt_text():
     drawing = formulas.block(r"x_i < y_i \tag{4.15, E1}", "math", "math", {}, None)
     assert re.search(r'style="width:[\d.]+em;height:[\d.]+em"', drawing)
     assert 'aria-label="x_i &lt; y_i"' in drawing
@@ -30,6 +30,6 @@ def test_a_drawing_scales_with_the_text_and_says_what_it_is():
     assert "currentColor" in drawing
 
 
-def test_what_is_no_formula_is_refused_with_its_text():
+def test_invalid_formula_is_refused_with_its_text():
     with pytest.raises(ValueError, match="frac"):
         formulas.drawn(r"\frac{1}")

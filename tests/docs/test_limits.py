@@ -17,9 +17,9 @@ UNITS = {"KiB": 2**10, "MiB": 2**20, "GiB": 2**30}
 # restrict the user's input.
 NOT_LIMITS = {
     ("broker/codec.py", "COUNT_LIMIT"),
-    ("runner/record/batch.py", "_MAX_ROUND"),
+    ("runner/_record/batch.py", "_MAX_ROUND"),
     ("topologies/model.py", "Broker.port"),
-    ("mechanisms/dynamic/reproduction/learning.py", "MOST"),
+    ("mechanisms/dynamic/_experiments/reproduction/learning.py", "MOST"),
 }
 LIMIT = re.compile(r"MOST|MAX|LIMIT|LARGEST|LONGEST|DEEPEST")
 

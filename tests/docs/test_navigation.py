@@ -78,7 +78,9 @@ def test_the_reference_lists_every_exported_name_and_mechanism_folder():
 
 
 def test_links_out_of_the_documentation_lead_to_pages_of_the_site():
-    page = "[the agent](../node/driver/agent.py), [utilities](../node/utilities), `[x](../no.py)` [o](b.md#c)"
+    page = (
+        "[the agent](../node/_driver/agent.py), [utilities](../node/utilities), `[x](../no.py)` [o](b.md#c)"
+    )
     assert sources.rewritten(page, "a.md") == (
         "[the agent](source/node/driver/agent.py.md), [utilities](source/node/utilities/index.md), "
         "`[x](../no.py)` [o](b.md#c)"
@@ -89,7 +91,7 @@ def test_links_out_of_the_documentation_lead_to_pages_of_the_site():
         sources.pages({"docs/a.md": "[x](../node/nobody.py)"})
 
 
-def test_no_page_names_a_place_of_one_machine():
+def test_no_page_contains_a_machine_specific_path():
     for page in pages():
         text = page.read_text("utf-8")
         for place in (Path.home(), ROOT):

@@ -12,8 +12,8 @@ import pytest
 import vicinal
 import vicinal.mechanisms
 from tests.interface import authored
+from vicinal._cli.entry_point import main
 from vicinal.interface import plugins
-from vicinal.runner.commands.cli import main
 from vicinal.topologies import ScenarioError
 
 ROOT = Path(__file__).parents[2]
@@ -127,7 +127,7 @@ def test_the_errors_of_an_author_are_named(mechanism, options, message, tmp_path
         run(tmp_path, mechanism, **options)
 
 
-@pytest.mark.parametrize("name", plugins.names())
+@pytest.mark.parametrize("name", plugins.mechanism_names())
 def test_every_bundled_mechanism_declares_an_outcome_that_its_results_fill(name, tmp_path):
     from vicinal.mechanisms.testing import SHAPES, round_number_case
 
@@ -140,7 +140,7 @@ def test_every_bundled_mechanism_declares_an_outcome_that_its_results_fill(name,
 def test_all_exported_names_exist_and_those_for_agents_import_nothing_heavy():
     assert all(getattr(vicinal.mechanisms, name) is not None for name in vicinal.mechanisms.__all__)
     code = "import sys, tests.interface.authored; "
-    code += f"print([m for m in sys.modules if m.startswith({plugins.HEAVY})])"
+    code += f"print([m for m in sys.modules if m.startswith({plugins.SLOW_IMPORTS})])"
     assert subprocess.check_output([sys.executable, "-c", code], cwd=ROOT, text=True) == "[]\n"
 
 

@@ -10,7 +10,7 @@ import pytest
 
 import vicinal
 from tests.interface.authored import count_neighbours, diffuse, return_nan
-from vicinal.runner.commands.cli import main
+from vicinal._cli.entry_point import main
 from vicinal.topologies import ScenarioError
 
 GRAPH = nx.grid_2d_graph(2, 3)

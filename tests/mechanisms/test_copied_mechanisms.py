@@ -12,9 +12,9 @@ import vicinal
 from vicinal.interface import plugins, registry
 from vicinal.interface._overrides import PROTOCOL_MEMBERS, is_outdated
 from vicinal.interface.mechanism import get_protocol_guarantees
-from vicinal.node.protocol.imports import resolve
-from vicinal.runner.commands.check.judging import judge
-from vicinal.runner.judge.recorded_run import gather
+from vicinal.node.protocol.imports import import_object
+from vicinal.runner._check.run_checks import verify_run_directory
+from vicinal.runner._judge.recorded_run import load_recorded_run
 
 PACKAGE = "copied_mechanisms"
 # For each mechanism, a small bundled scenario and the changes to it.
@@ -47,14 +47,16 @@ SCENARIOS = {
 def copied_path(tmp_path_factory):
     """Copy every bundled mechanism's folder. Return a function from a plugin to the path of its copy."""
     root = tmp_path_factory.mktemp("user") / PACKAGE
-    mechanisms = [plugins.family(name) for name in plugins.names()]
+    mechanisms = [plugins.load_mechanism(name) for name in plugins.mechanism_names()]
     folders = {type(mechanism).__module__.split(".")[2] for mechanism in mechanisms}
     for folder in folders:
         source = Path(sys.modules[f"vicinal.mechanisms.{folder}"].__file__).parent
         shutil.copytree(source, root / folder, ignore=shutil.ignore_patterns("__pycache__"))
     (root / "__init__.py").touch()
     # Stored rules fix a protocol's path, so it may be an alias of a module that has moved.
-    protocols = {path: resolve(path) for mechanism in mechanisms for path in mechanism.protocols.values()}
+    protocols = {
+        path: import_object(path) for mechanism in mechanisms for path in mechanism.protocols.values()
+    }
     bundled = re.compile(rf"vicinal\.mechanisms(?=\.({'|'.join(folders)})\b)")
     for file in root.rglob("*.py"):
         text = file.read_text("utf-8")
@@ -80,7 +82,7 @@ def observe(name, out):
         scenario, overrides=overrides, out=out, lockstep=True, plot=False, warn=lambda _: None
     )
     assert result.mechanism == name
-    run = gather(out)
+    run = load_recorded_run(out)
     mechanism, game = run.loaded.family, run.loaded.game()
     configs = game.parts("run")
     stored = json.loads((out / "result.json").read_text())
@@ -91,20 +93,20 @@ def observe(name, out):
         ),
         "quantities": [(q.key, q.title, q.values, q.targets) for q in mechanism.quantities(result)],
         "charts": mechanism.list_period_charts(game, result),
-        "checks": [(line.name, line.verdict, line.number) for line in judge(out).lines],
-        "message bound": registry.longest(next(iter(configs.values())), len(configs)),
+        "checks": [(line.name, line.verdict, line.number) for line in verify_run_directory(out).lines],
+        "message bound": registry.max_message_bytes(next(iter(configs.values())), len(configs)),
     }
-    protocol = resolve(registry.life_of(run.rules))
+    protocol = import_object(registry.protocol_path(run.rules))
     return seen, protocol.__module__, registry.block_of(configs).gi_frame.f_globals["__name__"]
 
 
-@pytest.mark.parametrize("name", plugins.names())
+@pytest.mark.parametrize("name", plugins.mechanism_names())
 def test_a_copy_gives_the_same_results_views_and_vectorised_path(name, copied_path, tmp_path, monkeypatch):
     expected, protocol, block = observe(name, tmp_path / "bundled")
     assert ("replay", "pass", 0.0) in expected["checks"]
 
-    family, environment = plugins.family, plugins.environment
-    monkeypatch.setattr(plugins, "family", lambda name: family(copied_path(family(name))))
+    family, environment = plugins.load_mechanism, plugins.environment
+    monkeypatch.setattr(plugins, "load_mechanism", lambda name: family(copied_path(family(name))))
     monkeypatch.setattr(plugins, "environment", lambda kind: environment(copied_path(environment(kind))))
     seen, copied_protocol, copied_block = observe(name, tmp_path / "copy")
 
@@ -115,16 +117,16 @@ def test_a_copy_gives_the_same_results_views_and_vectorised_path(name, copied_pa
         assert copied_block.startswith(PACKAGE)
 
 
-@pytest.mark.parametrize("name", plugins.names())
+@pytest.mark.parametrize("name", plugins.mechanism_names())
 def test_the_declarations_of_a_bundled_mechanism_apply_to_it(name):
-    mechanism = plugins.family(name)
+    mechanism = plugins.load_mechanism(name)
     assert get_protocol_guarantees(mechanism).deterministic
     assert not is_outdated(mechanism, "estimate_footprint", PROTOCOL_MEMBERS)
     assert not is_outdated(mechanism, "judge_accepts_sampled_record", ("judge",))
 
 
 def test_a_subclass_keeps_the_guarantees_until_it_replaces_the_protocol():
-    base = type(plugins.family("trading-post"))
+    base = type(plugins.load_mechanism("trading-post"))
     assert get_protocol_guarantees(type("Same", (base,), {})()).deterministic
     replaced = type("Replaced", (base,), {"protocols": {"rounds": "mine:protocol"}})
     assert not get_protocol_guarantees(replaced()).deterministic

@@ -11,11 +11,11 @@ from types import SimpleNamespace
 
 import pytest
 
-from tests.processes.commands import NO_PLOT
+from tests.runner.launch.commands import NO_PLOT
+from vicinal._cli.entry_point import main
 from vicinal.interface import plugins
-from vicinal.mechanisms.testing import check_scenario, malformed
+from vicinal.mechanisms.testing import check_scenario, validator_fuzzing
 from vicinal.node.protocol import AgentConfig, Say
-from vicinal.runner.commands.cli import main
 from vicinal.topologies import ScenarioError, bundled, load_scenario
 
 OWN = Path(__file__).parent / "own"
@@ -50,7 +50,7 @@ def smallest():
     found = {}
     for name, _, path in bundled():
         plain = tomllib.loads(Path(path).read_text("utf-8"))
-        kind = plain["environment"].get("kind", plugins.USUAL)
+        kind = plain["environment"].get("kind", plugins.DEFAULT_PLUGIN_NAME)
         played = plain.get("mechanism", {}).get("name") or plugins.environment(kind).mechanism
         agents = int("".join(c for c in name.rpartition("-")[2] if c.isdigit()) or 99)
         odd = plain.get("synchrony", {}).get("mode") == "free" or "strategic" in name or "leaving" in name
@@ -64,13 +64,13 @@ CHOSEN = [chosen for played, chosen in smallest().items() if played != "multicas
 
 
 @pytest.mark.parametrize(("name", "overrides"), CHOSEN, ids=[name for name, _ in CHOSEN])
-def test_a_bundled_family_is_what_everything_else_relies_on(name, overrides):
+def test_bundled_mechanism_passes_the_conformance_checks(name, overrides):
     check_scenario(load_scenario(name, overrides), storms=2).raise_if_broken()
 
 
-def test_every_family_has_a_bundled_scenario():
+def test_every_mechanism_has_a_bundled_scenario():
     classes = {"vicinal.mechanisms:Budgeting", "vicinal.mechanisms:FairSharing"}
-    assert set(smallest()) == set(plugins.names()) | classes
+    assert set(smallest()) == set(plugins.mechanism_names()) | classes
 
 
 @pytest.fixture
@@ -79,7 +79,7 @@ def beside(tmp_path):
     return shutil.copytree(OWN, tmp_path / "own") / "road.toml"
 
 
-def test_a_family_beside_the_scenario_has_everything_that_a_bundled_one_has(beside, tmp_path, capsys):
+def test_local_mechanism_has_all_features_of_a_bundled_one(beside, tmp_path, capsys):
     check_scenario(beside, storms=2).raise_if_broken()
     run = str(tmp_path / "run")
     assert main(["show", str(beside)]) == 0
@@ -93,7 +93,7 @@ def test_a_family_beside_the_scenario_has_everything_that_a_bundled_one_has(besi
 
 @pytest.mark.processes
 @pytest.mark.broker
-def test_its_agents_find_it_in_processes_of_their_own(beside, tmp_path):
+def test_agent_processes_find_a_local_mechanism(beside, tmp_path):
     assert main(["run", str(beside), "--hosts", "2", "--quiet", NO_PLOT, "--out", str(tmp_path / "run")]) == 0
 
 
@@ -106,7 +106,7 @@ def test_its_agents_find_it_in_processes_of_their_own(beside, tmp_path):
         (("    name = ", "    name = 1 / 0 or "), "ZeroDivisionError"),
     ],
 )
-def test_what_is_wrong_with_a_family_is_said_in_one_line(beside, change, said):
+def test_invalid_mechanism_is_reported_in_one_line(beside, change, said):
     module = beside.with_name(f"wrong_{abs(hash(said)) % 10**8}.py")
     text = (OWN / "convoy.py").read_text().replace(*change).replace('"convoy:', f'"{module.stem}:')
     module.write_text(text)
@@ -117,7 +117,7 @@ def test_what_is_wrong_with_a_family_is_said_in_one_line(beside, change, said):
     assert str(caught.value).count("\n") == 0
 
 
-def test_an_agent_s_module_that_imports_what_agents_must_not_is_refused(beside):
+def test_agent_module_with_forbidden_imports_is_refused(beside):
     agent = beside.with_name("heavy_agent.py")
     agent.write_text("import pydantic\n" + (OWN / "convoy_agent.py").read_text())
     module = beside.with_name("heavy.py")
@@ -136,10 +136,10 @@ def careless(part, resume=None):
     yield Say(("link",), kind="wishes", accepts=lambda body, src: type(body) is tuple and bool(set(body)))
 
 
-def test_a_check_of_words_that_raises_is_found_with_the_word():
+def test_message_validator_that_raises_is_reported_with_the_message():
     rules = {"life": f"{__name__}:careless"}
     parts = {i: AgentConfig(i, "run", (j,), (j,), {}, rules) for i, j in ("ab", "ba")}
-    found = malformed.answered(parts)
+    found = validator_fuzzing.check_validators_never_raise(parts)
     assert found.number == 2  # two malformed messages make the validator raise: a dict and an array
     assert found.reason.startswith("agent a, round 0 (wishes): TypeError")
     assert found.reason.endswith("when b sends ({},)")
@@ -159,13 +159,13 @@ def installed(monkeypatch):
     def install(*entries):
         asked = lambda group: entries if group == "vicinal.mechanisms" else ()  # noqa: E731
         monkeypatch.setattr(plugins, "_entry_points", lambda: SimpleNamespace(select=asked))
-        plugins._places.cache_clear()
-        plugins.family.cache_clear()
+        plugins._plugin_locations.cache_clear()
+        plugins.load_mechanism.cache_clear()
 
     yield install
     monkeypatch.undo()
-    plugins._places.cache_clear()
-    plugins.family.cache_clear()
+    plugins._plugin_locations.cache_clear()
+    plugins.load_mechanism.cache_clear()
 
 
 def test_a_name_that_is_taken_is_refused_with_both_packages(installed):
@@ -181,7 +181,7 @@ def test_an_entry_point_that_fails_to_load_is_named_when_it_is_asked_for(install
         load_scenario("star-9", ["mechanism={name='lottery'}"])
 
 
-def test_a_run_of_a_family_that_is_not_installed_says_which(tmp_path, capsys):
+def test_run_of_an_uninstalled_mechanism_names_it(tmp_path, capsys):
     run = tmp_path / "run"
     assert main(["run", "star-9", "--lockstep", "--quiet", NO_PLOT, "--out", str(run)]) == 0
     resolved = run / "resolved.json"

@@ -5,13 +5,13 @@ from dataclasses import fields
 import pytest
 
 from vicinal.mechanisms.game._schema import GoodsRules
-from vicinal.mechanisms.network import schema as network
-from vicinal.mechanisms.network.agent.protocol import NetworkAgentResult
-from vicinal.mechanisms.proportional import schema as market
-from vicinal.mechanisms.proportional.agent import MarketResult
-from vicinal.mechanisms.proportional.network import NetworkMarketResult
-from vicinal.mechanisms.trading import schema as trading
-from vicinal.mechanisms.trading.agent import TradingPostResult
+from vicinal.mechanisms.network._protocol import schema as network
+from vicinal.mechanisms.network._protocol.agent.protocol import NetworkAgentResult
+from vicinal.mechanisms.proportional._protocol import schema as market
+from vicinal.mechanisms.proportional._protocol.agent import MarketResult
+from vicinal.mechanisms.proportional._protocol.network_agent import NetworkMarketResult
+from vicinal.mechanisms.trading._protocol import schema as trading
+from vicinal.mechanisms.trading._protocol.agent import TradingPostResult
 from vicinal.topologies import load_scenario
 
 

@@ -7,8 +7,9 @@ from benchmarks.wide import PROBLEMS
 from vicinal.broker import codec
 from vicinal.interface import plugins
 from vicinal.runner import _limits
-from vicinal.runner.record import parquet
-from vicinal.topologies import _sizes, from_python
+from vicinal.runner._record import parquet
+from vicinal.topologies import _sizes
+from vicinal.topologies._python_api import from_python
 
 # The size of each mechanism's test problem, as (number of agents, width). The width is the number of goods,
 # alternatives, links, types or periods. It is below 96 only where the mechanism allows no more or the test
@@ -28,7 +29,7 @@ SIZES = {
 
 
 def test_every_mechanism_has_a_wide_problem():
-    assert set(plugins.names()) <= set(SIZES)
+    assert set(plugins.mechanism_names()) <= set(SIZES)
 
 
 @pytest.mark.parametrize("name", SIZES)
@@ -40,11 +41,11 @@ def test_a_wide_problem_passes_its_checks_within_the_estimated_bounds(tmp_path, 
         return payload
 
     monkeypatch.setattr(codec, "encode", encode_and_measure)
-    with _sizes.screening(lambda spec, size, unbuilt: counts.append(size), again=True):
-        loaded = from_python.load(PROBLEMS[name](*SIZES[name])["source"])
+    with _sizes.install_size_check(lambda spec, size, unbuilt: counts.append(size), again=True):
+        loaded = from_python.scenario_from_arguments(PROBLEMS[name](*SIZES[name])["source"])
     result = vicinal.run(loaded, virtual=True, plot=False, out=tmp_path / "run")
     assert result.passed, result.verdict
-    record = parquet.read(tmp_path / "run")
+    record = parquet.read_record(tmp_path / "run")
     assert len(record) or loaded.family.may_skip_measurements(loaded.rules)
 
     # The problem's size (agents, edges and so on) is counted before the scenario is fully built. No early
@@ -53,6 +54,6 @@ def test_a_wide_problem_passes_its_checks_within_the_estimated_bounds(tmp_path, 
     for count in counts:
         for field in ("agents", "edges", "degree", "numbers"):
             assert getattr(count, field) <= getattr(counts[-1], field), field
-        found = _limits.estimate(loaded.spec, count, _limits.Execution("virtual"))
+        found = _limits.estimate_run_memory(loaded.spec, count, _limits.ExecutionMode("virtual"))
         assert found.message <= max(sizes)
         assert found.columns <= len(record.names)

@@ -13,7 +13,7 @@ import networkx as nx
 import numpy as np
 
 from vicinal.node.protocol import Heard, Say
-from vicinal.node.protocol.part import AgentConfig
+from vicinal.node.protocol.agent_config import AgentConfig
 from vicinal.node.protocol.routes import Routes
 
 ETA = 25.0

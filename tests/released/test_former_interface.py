@@ -33,7 +33,7 @@ def test_every_module_still_offers_everything_that_it_defined():
 
 def test_a_mechanism_that_overrides_the_former_methods_works_with_every_command(tmp_path):
     code = """
-from vicinal.runner.commands.cli import main
+from vicinal._cli.entry_point import main
 for command in (
     "run pool.toml --hosts 2 --out run", "check run", "simulate pool.toml --seeds 0-1",
     "deviate pool.toml --agent a02 --strategy exaggerate --size 0.5 --out deviation",
@@ -117,7 +117,7 @@ class Levelling(Levelling):
 """)
     code = """
 import vicinal
-from vicinal.runner.commands.cli import main
+from vicinal._cli.entry_point import main
 played = vicinal.run("pool.toml", virtual=True, out="run", plot=False)
 assert (played.family.target, played.family.checks) == (0.5, 3)
 for result in played, vicinal.open_run("run"):
@@ -143,11 +143,11 @@ def test_a_partly_renamed_mechanism_keeps_its_checks():
 
 
 def test_settings_that_are_now_derived_still_read_as_numbers():
-    from vicinal.mechanisms.apex.sections import MatchingMechanism
-    from vicinal.mechanisms.goods.sections import PrivateGoodsSection
+    from vicinal.mechanisms.apex._scenario.sections import MatchingSection
+    from vicinal.mechanisms.goods._scenario.sections import PrivateGoodsSection
 
-    assert MatchingMechanism(name="apex-matching").cap == 50.0
-    assert MatchingMechanism(name="apex-matching", cap=7.0).cap == 7.0
+    assert MatchingSection(name="apex-matching").cap == 50.0
+    assert MatchingSection(name="apex-matching", cap=7.0).cap == 7.0
     section = PrivateGoodsSection(capacities=[1.0])
     assert (section.eta, section.model_dump()["eta"]) == (25.0, None)
     assert explicit_setting(section, "eta") is None

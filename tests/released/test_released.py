@@ -15,8 +15,8 @@ from pathlib import Path
 import pytest
 from pydantic import BaseModel
 
-from vicinal.runner.commands.cli import main
-from vicinal.runner.commands.sweep import figure
+from vicinal._cli.entry_point import main
+from vicinal.runner._sweep import figure
 from vicinal.topologies import load_scenario
 
 HERE = Path(__file__).parent
@@ -66,8 +66,8 @@ def test_a_run_s_directory_is_judged_and_drawn(run, tmp_path, capsys):
 
 
 @pytest.mark.parametrize("run", RUNS, ids=lambda path: path.name)
-def test_a_run_s_result_reads_as_its_numbers_are(run):
-    from vicinal.runner.show.figures.run import open_runs
+def test_released_run_result_reads_back_with_its_stored_numbers(run):
+    from vicinal.runner._show.figures.plotted_run import open_runs
 
     stored = json.loads((run / "result.json").read_text())
     (opened,) = open_runs([run])
@@ -124,7 +124,7 @@ def test_an_incompatible_signature_is_detected(changed):
 def sweep(request, tmp_path, monkeypatch):
     """Return a temporary copy of a parameter sweep of the scenario star-9, stored by a released version."""
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr(figure, "draw", lambda *arguments: None)
+    monkeypatch.setattr(figure, "save_sweep_figure", lambda *arguments: None)
     return shutil.copytree(request.param / "sweep", tmp_path / "sweep")
 
 
@@ -181,7 +181,7 @@ def test_a_sweep_accepts_new_comments_and_refuses_new_values(sweep, bundled):
 
 def test_a_sweep_of_version_0_2_is_found_under_its_default_name(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr(figure, "draw", lambda *arguments: None)
+    monkeypatch.setattr(figure, "save_sweep_figure", lambda *arguments: None)
     directory = shutil.copytree(HERE / "d8d0b335/sweep", Path("runs", "sweep-network-corn-5-df627be7"))
     before = (directory / "cells.jsonl").read_text()
     assert resume(directory, "network-corn-5") == 0

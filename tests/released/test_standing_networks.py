@@ -10,10 +10,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.owners.conftest import confirmed
-from tests.owners.conftest import make_garage as make_garage
-from vicinal.runner.commands.cli import main
-from vicinal.runner.show.page._ledger import LedgerView
+from tests.standing.service.conftest import confirmed
+from tests.standing.service.conftest import make_garage as make_garage
+from vicinal._cli.entry_point import main
+from vicinal._standing.service.ledger_view import LedgerView
 
 RELEASE = Path(__file__).parent / "d8d0b335"
 

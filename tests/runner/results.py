@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from vicinal.runner.judge.result import Result
+from vicinal.runner._judge.result import Result
 
 
 def result_of(n: int = 5, **other: Any) -> Result:

@@ -10,7 +10,8 @@ import pytest
 
 import vicinal
 from vicinal.interface import plugins
-from vicinal.topologies import ScenarioError, from_python
+from vicinal.topologies import ScenarioError
+from vicinal.topologies._python_api import from_python
 
 EDGES = [(0, 1), (1, 2)]
 
@@ -25,7 +26,7 @@ def compare(utilities, mechanisms=None, capacity=6, **options):
 def test_every_mechanism_has_numbers_or_a_reason(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     rows = compare([{"theta": -0.5, "sigma": sigma} for sigma in (1, 8, 10)])
-    assert sorted(rows.index) == sorted(plugins.names())
+    assert sorted(rows.index) == sorted(plugins.mechanism_names())
     assert (rows.welfare.isna() == rows.reason.notna()).all()
     # The three agents get the shares 0, 2 and 4, which give them the utilities 0, 14 and 32.
     for name in ("private-goods", "summary", "linear"):
@@ -79,7 +80,7 @@ def test_mistakes_raise():
 def test_a_market_reads_both_spellings():
     def load(consumer):
         supplier = {"cost": {"form": "quadratic", "slope": 1.0}}
-        return from_python.load(
+        return from_python.scenario_from_arguments(
             EDGES, mechanism="proportional-gossip", utilities={0: consumer, 1: supplier, 2: supplier}
         ).hash
 

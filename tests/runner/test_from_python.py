@@ -15,10 +15,11 @@ import pytest
 import vicinal
 from tests.docs.blocks import DOCS
 from vicinal.interface import plugins
-from vicinal.topologies import ScenarioError, from_python, load_scenario
+from vicinal.topologies import ScenarioError, load_scenario
+from vicinal.topologies._python_api import from_python
 
 if TYPE_CHECKING:
-    from vicinal.runner.judge.result import Result
+    from vicinal.runner._judge.result import Result
 
 WANTS = pd.DataFrame({"agent": [3, 1, 2, 0], "theta": -0.5, "sigma": [13.0, 11.0, 12.0, 10.0]})
 
@@ -30,8 +31,8 @@ def result(tmp_path_factory) -> Result:
     return vicinal.run(graph, utilities=WANTS, capacities=[8.0], lockstep=True, plot=False, out=out)
 
 
-def test_the_frame_goes_with_that_of_the_utilities(result):
-    both = WANTS.merge_input_update(result.to_frame("pandas"), on="agent", validate="one_to_one")
+def test_result_frame_aligns_with_the_utilities_frame(result):
+    both = WANTS.merge(result.to_frame("pandas"), on="agent", validate="one_to_one")
     assert len(both) == 4
     # At the optimum, v(x) = theta x^2 + sigma x has the same slope for all agents, and the shares sum to 8.
     assert list(both.allocation) == pytest.approx(list(both.sigma - 9.5), abs=1e-6)
@@ -102,19 +103,19 @@ EVERY = {
 }
 
 
-def test_every_mechanism_is_in_the_next_test():
-    assert set(EVERY) == set(plugins.names())
+def test_graph_and_table_test_covers_every_mechanism():
+    assert set(EVERY) == set(plugins.mechanism_names())
 
 
 @pytest.mark.parametrize("mechanism", EVERY)
 def test_every_mechanism_can_be_given_a_graph_and_a_table(mechanism):
     graph, given = EVERY[mechanism]
-    loaded = from_python.load(graph, mechanism=mechanism, **given)
+    loaded = from_python.scenario_from_arguments(graph, mechanism=mechanism, **given)
     assert loaded.spec.mechanism.name == mechanism
     assert set(loaded.nodes.values()) == set(graph)
 
 
-def test_a_mechanism_of_one_s_own_gets_what_the_bundled_ones_have(tmp_path, monkeypatch):
+def test_custom_mechanism_has_the_features_of_bundled_ones(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     for name in ("levelling.py", "levelling_agent.py"):
         shutil.copy(DOCS / "examples" / "pool" / name, tmp_path)
@@ -143,7 +144,7 @@ def test_the_verdict_is_in_one_line(result, tmp_path):
     assert "\n" not in repr(cut)
 
 
-def test_a_notebook_shows_the_tables_and_obeys_no_name(tmp_path):
+def test_notebook_shows_the_tables_and_escapes_names(tmp_path):
     graph = nx.path_graph(["<b>ann</b>", "bob", "cyd"])
     result = vicinal.run(graph, capacities=[8.0], lockstep=True, plot=False, out=tmp_path / "<i>")
     page = result._repr_html_()
@@ -159,12 +160,12 @@ def test_what_was_run_from_a_program_runs_again_from_its_directory(result):
     assert again.hash == load_scenario(Path(result.run_dir) / "resolved.json").hash
 
 
-def test_an_argument_that_there_is_not_gets_the_nearest():
+def test_unknown_argument_suggests_the_nearest_name():
     with pytest.raises(TypeError, match=r"no argument 'capacites' \(did you mean capacities\?\)"):
         vicinal.run("star-9", capacites=[3.0])
 
 
-def test_a_mistake_comes_without_the_event_loop_s(tmp_path):
+def test_error_is_not_chained_to_the_event_loops_exception(tmp_path):
     code = "import vicinal; vicinal.run('star-9', capacities=['much'], lockstep=True)"
     done = subprocess.run(
         [sys.executable, "-c", code], cwd=tmp_path, capture_output=True, text=True, timeout=60

@@ -8,16 +8,17 @@ import pytest
 
 import vicinal
 from benchmarks import wide
-from vicinal.broker import _memory
+from vicinal._cli.entry_point import main
+from vicinal.broker._system import memory
 from vicinal.mechanisms import Footprint
 from vicinal.mechanisms.goods.mechanism import PrivateGoodsMechanism
 from vicinal.runner import _limits, api
-from vicinal.runner.commands.cli import main
-from vicinal.runner.commands.compose._memory import MemoryLimits, memory_limits
+from vicinal.runner._deploy.compose.memory_limits import MemoryLimits, compute_memory_limits
 from vicinal.runner.errors import RunFailed, UserError
-from vicinal.topologies import ScenarioError, _sizes, from_python, load_scenario, scenario
-from vicinal.topologies.files import table
-from vicinal.topologies.files.sheet import Unreadable
+from vicinal.topologies import ScenarioError, _sizes, load_scenario, scenario
+from vicinal.topologies._files import graph_tables
+from vicinal.topologies._files.graph_data import UnreadableFile
+from vicinal.topologies._python_api import from_python
 
 GIB = 1 << 30
 COMPLETE = ["--set", "topology.generator=complete", "--set", "topology.agents=4000"]
@@ -79,38 +80,40 @@ def test_bayesian_taxes_for_many_types_are_refused():
 
 
 def test_a_full_matrix_is_refused_before_it_is_parsed(monkeypatch):
-    monkeypatch.setattr(table, "MOST_EDGES", 1000)
+    monkeypatch.setattr(graph_tables, "MAX_EDGES", 1000)
     path = "".join(" ".join(str(int(abs(i - j) == 1)) for j in range(60)) + "\n" for i in range(60))
-    assert len(table.read(path).links) == 118
-    monkeypatch.setattr(table, "rows_of", lambda *_, **__: pytest.fail("the table was parsed"))
-    with pytest.raises(Unreadable, match="more than 1000 edges"):
-        table.read(("0.5," * 59 + "2\n") * 60)
+    assert len(graph_tables.read_graph_table(path).links) == 118
+    monkeypatch.setattr(graph_tables, "split_into_rows", lambda *_, **__: pytest.fail("the table was parsed"))
+    with pytest.raises(UnreadableFile, match="more than 1000 edges"):
+        graph_tables.read_graph_table(("0.5," * 59 + "2\n") * 60)
 
 
 def test_lockstep_is_not_refused_for_messages_that_it_does_not_encode(monkeypatch):
     monkeypatch.setenv("VICINAL_MEMORY", "unlimited")
-    loaded = from_python.load(wide.build_items(250, 1000)["source"])
-    _limits.require(loaded, _limits.Execution("lockstep"))
+    loaded = from_python.scenario_from_arguments(wide.build_items(250, 1000)["source"])
+    _limits.require_within_limits(loaded, _limits.ExecutionMode("lockstep"))
     with pytest.raises(UserError, match="messages of at least"):
-        _limits.require(loaded, _limits.Execution("virtual"))
+        _limits.require_within_limits(loaded, _limits.ExecutionMode("virtual"))
 
 
 def test_only_the_lower_estimate_refuses_and_the_override_lifts_it(monkeypatch):
     loaded = load_scenario("binary-tree-31", ["topology.agents=1000", "record.every=0"])
-    execution, warnings = _limits.Execution("lockstep"), []
-    found = _limits.estimate(loaded.spec, _sizes.measure_size(loaded.graph, loaded.private), execution)
+    execution, warnings = _limits.ExecutionMode("lockstep"), []
+    found = _limits.estimate_run_memory(
+        loaded.spec, _sizes.measure_size(loaded.graph, loaded.private), execution
+    )
     monkeypatch.setenv("VICINAL_MEMORY", f"{(found.least >> 20) + 1}M")
-    _limits.require(loaded, execution, warnings.append)
+    _limits.require_within_limits(loaded, execution, warnings.append)
     assert "may run out of memory" in warnings.pop()
     monkeypatch.setenv("VICINAL_MEMORY", f"{found.least >> 20}M")
     with pytest.raises(UserError, match="1,000 agents needs about"):
         vicinal.run(loaded, lockstep=True)
     monkeypatch.setenv("VICINAL_MEMORY", "unlimited")
-    _limits.require(loaded, execution, warnings.append)
+    _limits.require_within_limits(loaded, execution, warnings.append)
     assert not warnings
     monkeypatch.setenv("VICINAL_MEMORY", "lots")
     with pytest.raises(UserError, match="VICINAL_MEMORY=lots: expected a size"):
-        _limits.require(loaded, execution)
+        _limits.require_within_limits(loaded, execution)
 
 
 def test_a_subclass_with_another_protocol_does_not_inherit_the_estimate():
@@ -138,7 +141,7 @@ def test_a_memory_error_is_one_line(monkeypatch, capsys):
     def fail(*arguments, **options):
         raise MemoryError
 
-    monkeypatch.setattr(api, "judge", fail)
+    monkeypatch.setattr(api, "evaluate_reports", fail)
     with pytest.raises(RunFailed, match="out of memory"):
         vicinal.run("star-9", lockstep=True)
     monkeypatch.setattr(scenario, "build_graph", fail)
@@ -148,8 +151,8 @@ def test_a_memory_error_is_one_line(monkeypatch, capsys):
 
 def test_containers_get_memory_from_the_estimate():
     def limits(agents, alternatives, rounds, *options):
-        loaded = from_python.load(wide.build_vote(agents, alternatives, rounds)["source"])
-        return memory_limits(loaded, [[agent] for agent in loaded.agents], options)
+        loaded = from_python.scenario_from_arguments(wide.build_vote(agents, alternatives, rounds)["source"])
+        return compute_memory_limits(loaded, [[agent] for agent in loaded.agents], options)
 
     assert limits(3, 4, 20) == MemoryLimits(130, 1024, 256)
     assert limits(3, 1000, 30_000).agent > 8 * 1000 * 30_000 >> 20
@@ -176,17 +179,17 @@ def test_control_groups_limit_the_available_memory(monkeypatch, tmp_path, member
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / name).write_text(f"{content}\n")
     monkeypatch.delenv("VICINAL_MEMORY")
-    monkeypatch.setattr(_memory, "PROC", tmp_path)
-    monkeypatch.setattr(_memory, "CGROUP", tmp_path)
+    monkeypatch.setattr(memory, "PROC", tmp_path)
+    monkeypatch.setattr(memory, "CGROUP", tmp_path)
     monkeypatch.setattr(resource, "getrlimit", lambda name: (resource.RLIM_INFINITY,) * 2)
-    assert min(_memory.find_limits()).available == available
+    assert min(memory.find_memory_limits()).available == available
 
 
 def test_the_address_space_limit_applies_to_each_process(monkeypatch, tmp_path):
     monkeypatch.delenv("VICINAL_MEMORY")
-    monkeypatch.setattr(_memory, "PROC", tmp_path)  # as on macOS
+    monkeypatch.setattr(memory, "PROC", tmp_path)  # as on macOS
     monkeypatch.setattr(resource, "getrlimit", lambda name: (100 << 20,) * 2)
     loaded = load_scenario("binary-tree-31", ["topology.agents=100", f"environment.capacities={[1.0] * 300}"])
-    _limits.require(loaded, _limits.Execution("processes"))
+    _limits.require_within_limits(loaded, _limits.ExecutionMode("processes"))
     with pytest.raises(UserError, match=r"ulimit -[dv] is 100 MiB"):
-        _limits.require(loaded, _limits.Execution("lockstep"))
+        _limits.require_within_limits(loaded, _limits.ExecutionMode("lockstep"))

@@ -45,7 +45,7 @@ def write(folder, attribute="Thirds"):
     return path, name
 
 
-def test_a_dynamic_beside_the_scenario_is_played_and_kept_with_the_record(tmp_path):
+def test_local_dynamic_is_used_and_stored_with_the_record(tmp_path):
     path, name = write(tmp_path)
     result = run(path, virtual=True, plot=False, out=tmp_path / "run")
     assert result.passed
@@ -53,7 +53,7 @@ def test_a_dynamic_beside_the_scenario_is_played_and_kept_with_the_record(tmp_pa
     assert (tmp_path / "run" / f"{name}.py").read_text() == CODE
 
 
-def test_it_plays_other_rounds_than_cournot(tmp_path):
+def test_custom_dynamic_takes_other_rounds_than_cournot(tmp_path):
     path, _ = write(tmp_path)
     results = [
         run(path, virtual=True, plot=False, out=tmp_path / str(k), overrides=overrides)
@@ -69,7 +69,7 @@ def test_it_plays_other_rounds_than_cournot(tmp_path):
         ("Nobody", "not in the module", "one of its names"),
     ],
 )
-def test_a_class_that_is_no_dynamic_is_a_mistake_in_the_scenario(tmp_path, attribute, got, expected):
+def test_class_that_is_not_a_dynamic_is_a_scenario_error(tmp_path, attribute, got, expected):
     path, _ = write(tmp_path, attribute)
     with pytest.raises(ScenarioError) as caught:
         load_scenario(path)

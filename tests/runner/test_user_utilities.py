@@ -12,12 +12,12 @@ from tests.runner.user_run import write
 from vicinal.interface.registry import protocol_of
 from vicinal.node.protocol.errors import AgentError
 from vicinal.runner import RunFailed, run
-from vicinal.runner.record import parquet as record
+from vicinal.runner._record import parquet as record
 from vicinal.runner.testing import Network
 from vicinal.topologies import load_scenario
 
 
-def test_a_class_beside_the_scenario_is_played_and_its_optimum_reached(tmp_path):
+def test_local_utility_class_is_used_and_its_optimum_reached(tmp_path):
     result = run(write(tmp_path), virtual=True, plot=False, out=tmp_path / "run")
     assert result.passed
     assert result.multiplier == pytest.approx([10.0])
@@ -43,7 +43,7 @@ CASES = {
 
 
 @pytest.mark.parametrize("agent", CASES)
-def test_a_utility_that_breaks_its_word_ends_the_run_with_all_that_was_recorded(tmp_path, agent):
+def test_utility_that_violates_its_bounds_ends_the_run_and_keeps_the_record(tmp_path, agent):
     out = tmp_path / "run"
     with pytest.raises(RunFailed) as caught:
         run(write(tmp_path, agent), virtual=True, plot=False, out=out)
@@ -54,7 +54,7 @@ def test_a_utility_that_breaks_its_word_ends_the_run_with_all_that_was_recorded(
     # The agent did not complete the round in which it failed, so its measurements end one round earlier.
     failed_in = int(found[1])
     assert failed_in > 30
-    rounds, values, agents = record.read(out).series("allocation")
+    rounds, values, agents = record.read_record(out).series("allocation")
     own = values[:, agents.index("a1")]
     assert max(rounds[np.isfinite(own)]) == failed_in - 1
     assert np.isfinite(own).sum() >= 10
@@ -68,10 +68,10 @@ def test_a_value_that_only_the_judge_asks_for_ends_the_run_with_a_message_too(tm
     )
     with pytest.raises(RunFailed, match=text):
         run(write(tmp_path, 'edge = -1.0, press = 0.0, code = "blind"'), virtual=True, plot=False, out=out)
-    assert len(record.read(out)) > 0
+    assert len(record.read_record(out)) > 0
 
 
-def test_what_breaks_its_word_is_found_in_the_same_round_after_a_crash(tmp_path):
+def test_bound_violation_is_found_in_the_same_round_after_a_crash(tmp_path):
     parts = load_scenario(write(tmp_path, "edge = -1.0, press = 4.0")).parts("test")
     said = []
     for crash in (False, True):

@@ -82,7 +82,7 @@ def test_folders_form_no_import_cycle():
         if (target := paths.get(name) or paths.get(name.rpartition(".")[0]))
     ]
     assert find_cycles(edges) == []
-    backwards = Path("runner/record/files.py"), Path("runner/commands/cli.py")
+    backwards = Path("runner/_record/files.py"), Path("vicinal/_cli/entry_point.py")
     assert find_cycles([*edges, backwards])
 
 
@@ -92,7 +92,7 @@ def test_the_source_uses_no_former_module_name():
 
 
 def test_no_mechanism_is_named_outside_mechanisms():
-    known = {*plugins.names(), *plugins.kinds()} - WORDS
+    known = {*plugins.mechanism_names(), *plugins.environment_kinds()} - WORDS
     found = [
         (name_of(path), node.value)
         for path in modules("broker", "node", "topologies", "runner")
@@ -102,12 +102,13 @@ def test_no_mechanism_is_named_outside_mechanisms():
     assert found == []
 
 
-@pytest.mark.parametrize("name", plugins.names())
+@pytest.mark.parametrize("name", plugins.mechanism_names())
 def test_agents_import_neither_the_runner_nor_what_reads_scenarios(name):
-    family = plugins.family(name)
+    family = plugins.load_mechanism(name)
     contract = {"mechanism": name}
     todo = [
-        life or registry.life_of(contract, free=mode == "free") for mode, life in family.protocols.items()
+        life or registry.protocol_path(contract, free=mode == "free")
+        for mode, life in family.protocols.items()
     ]
     todo, seen, heavy = [life.partition(":")[0] for life in todo], set(), []
     while todo:
@@ -118,7 +119,9 @@ def test_agents_import_neither_the_runner_nor_what_reads_scenarios(name):
             continue
         seen.add(module)
         for one in imports(path, late=False):
-            heavy += [(module, one)] if one.startswith(plugins.HEAVY) or one.startswith("asyncio") else []
+            heavy += (
+                [(module, one)] if one.startswith(plugins.SLOW_IMPORTS) or one.startswith("asyncio") else []
+            )
             todo += [one, one.rpartition(".")[0]]
     assert heavy == []
 

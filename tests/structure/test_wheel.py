@@ -12,7 +12,14 @@ import pytest
 from vicinal.node._build import build_id
 
 ROOT = Path(__file__).parents[2]
-FOLDERS = ("mechanisms", "node", "broker", "topologies", "runner", "vicinal/interface", "vicinal/_compat")
+FOLDERS = (
+    "mechanisms",
+    "node",
+    "broker",
+    "topologies",
+    "runner",
+    *(f"vicinal/{name}" for name in ("interface", "_cli", "_compat", "_standing")),
+)
 
 
 @pytest.fixture(scope="module")
@@ -35,7 +42,7 @@ def test_the_wheel_holds_every_file_of_the_package(wheel):
     assert inside == expected
 
 
-def test_an_installed_wheel_runs_the_main_job_outside_the_checkout(wheel, tmp_path):
+def test_installed_wheel_runs_binary_tree_31_outside_the_checkout(wheel, tmp_path):
     with zipfile.ZipFile(wheel) as archive:
         archive.extractall(tmp_path / "site")
     # The checkout is on the tests' import path, so put the unpacked wheel first to make sure that it is the

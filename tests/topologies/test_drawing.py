@@ -7,8 +7,8 @@ import numpy as np
 import pytest
 
 from vicinal.topologies import bundled, draw, load_scenario
-from vicinal.topologies.drawing import Canvas
-from vicinal.topologies.layout import stress
+from vicinal.topologies._graphs.layout import stress_layout
+from vicinal.topologies._graphs.terminal_drawing import BrailleCanvas
 
 
 def directed(graph: nx.Graph) -> nx.DiGraph:
@@ -42,7 +42,7 @@ def test_every_agent_is_in_the_picture_and_in_the_list_within_the_width(name: st
         assert all(agent in picture for agent in scenario.agents)
 
 
-def test_a_dense_graph_is_a_table_with_a_dot_per_listening() -> None:
+def test_dense_graph_is_drawn_as_an_adjacency_table() -> None:
     graph = directed(nx.gnp_random_graph(31, 0.3, seed=1))
     lines = draw(graph, False).splitlines()
     rows = [line for line in lines if "╲" in line]
@@ -56,7 +56,7 @@ def test_one_way_edges_have_an_arrow_each() -> None:
     assert sum(picture.count(arrow) for arrow in "→↘↓↙←↖↑↗") == 6
 
 
-def test_a_large_graph_is_summed_up() -> None:
+def test_large_graph_is_summarised() -> None:
     graph = directed(nx.barabasi_albert_graph(300, 2, seed=1))
     text = draw(graph, False)
     assert "agents by number of neighbours" in text
@@ -78,13 +78,13 @@ def test_long_ids_are_shortened_on_the_canvas_and_whole_in_the_list() -> None:
 
 
 def test_labels_never_cover_each_other() -> None:
-    canvas = Canvas(60, 20)
+    canvas = BrailleCanvas(60, 20)
     spots = canvas.place_nodes(np.zeros((12, 2)), 3)
     assert len(set(spots)) == 12
 
 
 def test_the_layout_of_a_path_is_a_line_with_even_steps() -> None:
     distances = np.abs(np.subtract.outer(np.arange(7.0), np.arange(7.0)))
-    places = stress(distances)
+    places = stress_layout(distances)
     assert np.allclose(np.abs(np.diff(places[:, 0])), 1, atol=1e-3)
     assert np.allclose(places[:, 1], 0, atol=1e-2)

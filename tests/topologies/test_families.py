@@ -16,7 +16,7 @@ from hypothesis import strategies as st
 
 from vicinal.node.utilities import build
 from vicinal.topologies import ScenarioError, load_scenario
-from vicinal.topologies.valuations import rotated
+from vicinal.topologies._utility_sampling import hessian_from_eigenvalues
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -47,7 +47,7 @@ def test_a_public_environment_brings_its_mechanism_and_its_features_along() -> N
 
 @pytest.mark.parametrize("name", ["public-tree-31", "public-er-31"])
 @pytest.mark.parametrize("seed", range(5))
-def test_the_public_instances_of_the_thesis_draw_what_the_private_ones_draw(name: str, seed: int) -> None:
+def test_public_thesis_instances_sample_the_same_values_as_private_ones(name: str, seed: int) -> None:
     rng = np.random.default_rng(seed)
     theta, sigma = rng.uniform(-12.5, -0.02, 31), rng.uniform(10, 20, 31)
     utilities = load_scenario(name, seed=seed).utilities.values()
@@ -55,7 +55,7 @@ def test_the_public_instances_of_the_thesis_draw_what_the_private_ones_draw(name
     assert [u["sigma"] for u in utilities] == [[value] for value in sigma.tolist()]
 
 
-def test_log_cosh_draws_key_by_key_and_what_is_given_uses_no_random_numbers() -> None:
+def test_log_cosh_samples_key_by_key_and_given_values_use_no_random_numbers() -> None:
     scenario = load(TWO, 'utilities={family="log-cosh", seed=5, high=[2.0, 3.0], width={uniform=[1, 2]}}')
     rng = np.random.default_rng(5)
     low, sigma, width = rng.uniform(1 / 25, 1, (3, 2)), rng.uniform(10, 20, (3, 2)), rng.uniform(1, 2, (3, 2))
@@ -90,13 +90,13 @@ def test_quadratic_forms_draw_curvatures_then_rotations_then_sigma() -> None:
 def test_a_drawn_hessian_has_the_eigenvalues_that_were_drawn(k: int, seed: int) -> None:
     rng = np.random.default_rng(seed)
     curvature = rng.uniform(0.1, 10, k)
-    hessian = np.array(rotated(curvature, rng.standard_normal((k, k))))
+    hessian = np.array(hessian_from_eigenvalues(curvature, rng.standard_normal((k, k))))
     assert np.linalg.eigvalsh(-hessian) == pytest.approx(np.sort(curvature), rel=1e-12)
     assert (hessian == hessian.T).all()
 
 
 def test_a_drawn_hessian_is_the_same_on_every_machine() -> None:
-    hessian = rotated(np.array([1.0, 3.0]), np.array([[0.3, -1.2], [2.0, 0.7]]))
+    hessian = hessian_from_eigenvalues(np.array([1.0, 3.0]), np.array([[0.3, -1.2], [2.0, 0.7]]))
     assert [[value.hex() for value in row] for row in hessian] == [
         ["-0x1.70f0f0f0f0f0dp+1", "-0x1.e1e1e1e1e1e1cp-2"],
         ["-0x1.e1e1e1e1e1e1cp-2", "-0x1.1e1e1e1e1e1e1p+0"],
@@ -288,7 +288,7 @@ def test_a_scenario_with_a_class_loads_again_from_what_it_resolves_to(mine: Call
         ),
     ],
 )
-def test_a_class_that_will_not_do_is_named_with_agent_and_reason(
+def test_invalid_class_is_named_with_agent_and_reason(
     mine: Callable[..., Path], utilities: str, said: str
 ) -> None:
     with pytest.raises(ScenarioError, match=said) as caught:
@@ -304,7 +304,7 @@ def test_a_module_that_fails_to_import_is_named(mine: Callable[..., Path]) -> No
         load_scenario(mine("", code="1 / 0"))
 
 
-def test_a_module_of_the_same_name_from_elsewhere_is_not_taken_in_silence(
+def test_same_named_module_from_elsewhere_is_not_used_silently(
     mine: Callable[..., Path], tmp_path: Path
 ) -> None:
     path = mine("parameters = { target = 1.0 }")
@@ -322,7 +322,7 @@ def test_a_module_of_the_same_name_from_elsewhere_is_not_taken_in_silence(
         load_scenario(other / "s.toml")
 
 
-def test_an_installed_module_hides_one_beside_the_scenario_and_that_is_said(
+def test_installed_module_that_shadows_a_local_one_is_reported(
     mine: Callable[..., Path],
 ) -> None:
     path = mine("")

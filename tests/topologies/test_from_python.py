@@ -9,8 +9,8 @@ import pytest
 
 from vicinal.interface import plugins
 from vicinal.topologies import Scenario, ScenarioError, bundled, load_scenario
-from vicinal.topologies.from_python import load
-from vicinal.topologies.given import holds_tables
+from vicinal.topologies._python_api.from_python import scenario_from_arguments
+from vicinal.topologies._table_insertion import takes_parameter_tables
 
 SMALL = [name for name, _, _ in bundled() if not name.endswith(("1000", "1023", "1093"))]
 RING = nx.cycle_graph(4)
@@ -25,21 +25,21 @@ def frame(**changed):
 
 
 def test_a_graph_with_numbers_for_nodes_keeps_them():
-    loaded = load(RING, utilities=FRAME, capacities=[8.0])
+    loaded = scenario_from_arguments(RING, utilities=FRAME, capacities=[8.0])
     assert loaded.nodes == {"0": 0, "1": 1, "2": 2, "3": 3}
     assert set(loaded.graph.edges) == {(str(a), str(b)) for u, v in RING.edges for a, b in ((u, v), (v, u))}
     assert loaded.utilities == WANTED
 
 
-def test_names_that_no_agent_can_have_become_labels():
-    loaded = load(nx.path_graph(["São Paulo", "b", "c/d"]), capacities=[8.0])
+def test_names_invalid_as_agent_ids_become_labels():
+    loaded = scenario_from_arguments(nx.path_graph(["São Paulo", "b", "c/d"]), capacities=[8.0])
     assert loaded.nodes == {"Sao_Paulo": "São Paulo", "b": "b", "c_d": "c/d"}
     assert loaded.labels == {"Sao_Paulo": "São Paulo", "c_d": "c/d"}
 
 
-def test_parallel_edges_and_loops_carry_nothing():
+def test_parallel_edges_and_self_loops_are_ignored():
     graph = nx.MultiGraph([(0, 1), (1, 0), (1, 2), (2, 2), (2, 0)])
-    loaded = load(graph, capacities=[8.0])
+    loaded = scenario_from_arguments(graph, capacities=[8.0])
     assert loaded.graph.number_of_edges() == 6
     assert loaded.notes[:2] == (
         "run(...): 1 parallel edge merged with the first one",
@@ -49,7 +49,10 @@ def test_parallel_edges_and_loops_carry_nothing():
 
 @pytest.mark.parametrize("source", [{0: [1, 3], 1: [2], 2: [3]}, [(0, 1), (1, 2), (2, 3), (3, 0)]])
 def test_neighbours_and_edges_are_a_graph(source):
-    assert load(source, capacities=[8.0]).hash == load(RING, capacities=[8.0]).hash
+    assert (
+        scenario_from_arguments(source, capacities=[8.0]).hash
+        == scenario_from_arguments(RING, capacities=[8.0]).hash
+    )
 
 
 def test_a_dict_of_sections_and_a_scenario_are_one():
@@ -58,7 +61,10 @@ def test_a_dict_of_sections_and_a_scenario_are_one():
         "environment": {"capacities": [9.0]},
         "name": "mine",
     }
-    assert load(sections).hash == load(Scenario.model_validate(sections)).hash
+    assert (
+        scenario_from_arguments(sections).hash
+        == scenario_from_arguments(Scenario.model_validate(sections)).hash
+    )
 
 
 @pytest.mark.parametrize(
@@ -66,26 +72,28 @@ def test_a_dict_of_sections_and_a_scenario_are_one():
 )
 def test_a_loaded_scenario_may_be_changed(name):
     loaded = load_scenario(name)
-    assert load(loaded, overrides={"seed": loaded.spec.seed}).hash == loaded.hash
+    assert scenario_from_arguments(loaded, overrides={"seed": loaded.spec.seed}).hash == loaded.hash
 
 
 @pytest.mark.parametrize(
     "table",
     [
         FRAME.set_index("agent"),
-        FRAME.exclude(columns="agent"),
+        FRAME.drop(columns="agent"),
         pa.Table.from_pylist(ROWS),
         {row["agent"]: {"theta": row["theta"], "sigma": row["sigma"]} for row in ROWS},
     ],
     ids=["index", "positions", "arrow", "dict"],
 )
-def test_every_table_says_the_same(table):
-    assert load(RING, utilities=table, capacities=[8.0]).utilities == WANTED
+def test_all_table_formats_give_the_same_scenario(table):
+    assert scenario_from_arguments(RING, utilities=table, capacities=[8.0]).utilities == WANTED
 
 
-def test_a_frame_of_polars_says_the_same():
+def test_polars_frame_gives_the_same_scenario():
     polars = pytest.importorskip("polars")
-    assert load(RING, utilities=polars.DataFrame(ROWS), capacities=[8.0]).utilities == WANTED
+    assert (
+        scenario_from_arguments(RING, utilities=polars.DataFrame(ROWS), capacities=[8.0]).utilities == WANTED
+    )
 
 
 @pytest.mark.parametrize("separator", [",", ";", "\t"])
@@ -94,7 +102,7 @@ def test_a_file_is_read_as_spreadsheets_save_it(separator, tmp_path):
     FRAME.to_csv(
         path, sep=separator, index=False, decimal="," if separator == ";" else ".", encoding="utf-8-sig"
     )
-    assert load(RING, utilities=path, capacities=[8.0]).utilities == WANTED
+    assert scenario_from_arguments(RING, utilities=path, capacities=[8.0]).utilities == WANTED
 
 
 def test_families_may_be_mixed_and_follow_from_the_columns():
@@ -104,33 +112,36 @@ def test_families_may_be_mixed_and_follow_from_the_columns():
         {"agent": 2, "theta": -0.5, "sigma": 10.0},
         {"agent": 3, "low": 0.5, "high": 1.0, "sigma": 8.0},
     ]
-    loaded = load(RING, utilities=pd.DataFrame(rows), capacities=[8.0])
+    loaded = scenario_from_arguments(RING, utilities=pd.DataFrame(rows), capacities=[8.0])
     assert [own["family"] for own in loaded.utilities.values()] == ["quadratic", "log-cosh"] * 2
-    assert load(loaded.resolved()).hash == loaded.hash
+    assert scenario_from_arguments(loaded.resolved()).hash == loaded.hash
 
 
 def test_numbers_of_several_goods_are_columns_or_lists():
     wide = FRAME.rename(columns={"sigma": "sigma.0"}).assign(**{"sigma.1": 7.0})
     deep = FRAME.assign(sigma=[[row["sigma"], 7.0] for row in ROWS])
-    found = [load(RING, utilities=table, capacities=[8.0, 3.0]).utilities for table in (wide, deep)]
+    found = [
+        scenario_from_arguments(RING, utilities=table, capacities=[8.0, 3.0]).utilities
+        for table in (wide, deep)
+    ]
     assert found[0] == found[1]
     assert found[0]["2"]["sigma"] == [12.0, 7.0]
 
 
-def test_what_every_agent_wants_has_its_place_in_the_model():
-    found = {kind: plugins.environment(kind) for kind in plugins.kinds()}
+def test_agent_preferences_map_to_their_model_fields():
+    found = {kind: plugins.environment(kind) for kind in plugins.environment_kinds()}
     tables = {
         kind
         for kind, environment in found.items()
         if not environment.takes_utilities
-        and holds_tables(environment.section, environment.agent_table.split(".")[1:])
+        and takes_parameter_tables(environment.section, environment.agent_table.split(".")[1:])
     }
     assert tables == {"convex", "network", "typed-game", "two-sided-market", "two-sided-network"}
 
 
-def test_a_mechanism_brings_its_usual_environment_and_capacities_are_links_of_all():
+def test_mechanism_implies_its_environment_and_capacities_become_shared_links():
     table = pd.DataFrame({"agent": range(4), "family": "log", "w": [3.0, 4.0, 5.0, 6.0]})
-    loaded = load(RING, utilities=table, capacities={"corn": 4.0}, mechanism="unicast")
+    loaded = scenario_from_arguments(RING, utilities=table, capacities={"corn": 4.0}, mechanism="unicast")
     links = loaded.resolved()["environment"]["links"]
     assert list(links) == ["corn"]
     assert links["corn"]["capacity"] == 4.0
@@ -139,11 +150,11 @@ def test_a_mechanism_brings_its_usual_environment_and_capacities_are_links_of_al
 
 def test_values_that_are_no_tables_come_from_the_only_column_or_from_all():
     mean = {"name": "consensus", "primitive": "ratio"}
-    one = load(RING, utilities={0: 1.0, 1: 2.0, 2: 3.0, 3: 4.0}, mechanism=mean)
+    one = scenario_from_arguments(RING, utilities={0: 1.0, 1: 2.0, 2: 3.0, 3: 4.0}, mechanism=mean)
     two = pd.DataFrame({"agent": range(4), "mine": [1.0, 2.0, 3.0, 4.0]})
-    assert load(RING, utilities=two, mechanism=mean).hash == one.hash
+    assert scenario_from_arguments(RING, utilities=two, mechanism=mean).hash == one.hash
     liked = pd.DataFrame({"agent": range(4), "park": [1.0, 2.0, 3.0, 4.0], "pool": 2.0})
-    voting = load(
+    voting = scenario_from_arguments(
         RING, utilities=liked, mechanism="apex-voting", environment={"alternatives": ["park", "pool"]}
     )
     assert voting.resolved()["environment"]["scores"]["3"] == [4.0, 2.0]
@@ -159,7 +170,7 @@ def test_values_that_are_no_tables_come_from_the_only_column_or_from_all():
     ],
 )
 def test_overrides_come_last_in_whatever_form(overrides, eta):
-    loaded = load(RING, capacities=[8.0], environment={"eta": 20.0}, overrides=overrides)
+    loaded = scenario_from_arguments(RING, capacities=[8.0], environment={"eta": 20.0}, overrides=overrides)
     assert loaded.spec.environment.eta == eta
 
 
@@ -193,15 +204,15 @@ def test_overrides_come_last_in_whatever_form(overrides, eta):
 )
 def test_a_mistake_names_row_column_agent_and_value(arguments, said):
     with pytest.raises(ScenarioError, match=said):
-        load(RING, **{"capacities": [8.0], **arguments})
+        scenario_from_arguments(RING, **{"capacities": [8.0], **arguments})
 
 
-def test_capacities_do_not_take_the_place_of_a_scenario_s_links():
+def test_capacities_do_not_replace_a_scenarios_links():
     with pytest.raises(
         ScenarioError, match=r"capacities: the scenario has links of its own; .* environment.links"
     ):
-        load("network-corn-5", capacities=[5.0])
-    changed = load("network-corn-5", overrides={"environment.links.corn.capacity": 5.0})
+        scenario_from_arguments("network-corn-5", capacities=[5.0])
+    changed = scenario_from_arguments("network-corn-5", overrides={"environment.links.corn.capacity": 5.0})
     assert changed.resolved()["environment"]["links"]["corn"]["capacity"] == 5.0
 
 
@@ -213,6 +224,6 @@ def test_capacities_do_not_take_the_place_of_a_scenario_s_links():
         (nx.Graph([(1, "1"), ("1", 2)]), "two nodes of the graph read '1'"),
     ],
 )
-def test_what_is_no_graph_is_refused(source, said):
+def test_invalid_graph_is_refused(source, said):
     with pytest.raises(ScenarioError, match=said):
-        load(source, capacities=[8.0])
+        scenario_from_arguments(source, capacities=[8.0])

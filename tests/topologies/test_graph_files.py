@@ -7,7 +7,7 @@ import json
 import networkx as nx
 import pytest
 
-from vicinal.runner.commands.cli import main
+from vicinal._cli.entry_point import main
 from vicinal.topologies import ScenarioError, load_scenario
 
 ENVIRONMENT = {"kind": "consensus", "seed": 0}
@@ -213,7 +213,7 @@ READ = {
 
 
 @pytest.mark.parametrize(("name", "content", "said"), READ.values(), ids=READ)
-def test_a_file_says(tmp_path, name, content, said):
+def test_graph_file_gives_the_expected_edges(tmp_path, name, content, said):
     assert edges(load(tmp_path, name, content)) == said
 
 
@@ -238,13 +238,13 @@ ENCODED = {
         ),
     ],
 )
-def test_a_file_says_the_same_in_every_encoding(tmp_path, name, content, encoding, keys, ends):
+def test_graph_file_reads_the_same_in_every_encoding(tmp_path, name, content, encoding, keys, ends):
     scenario = load(tmp_path, name, content.replace("\n", ends).encode(encoding), **keys)
     assert edges(scenario) == "Bonn-Koln Bonn-Ulm"
     assert scenario.labels == {"Koln": "Köln"}
 
 
-def test_xml_says_itself_in_which_code_page_it_is(tmp_path):
+def test_xml_encoding_declaration_is_honoured(tmp_path):
     content = graphml(xml_nodes("ö", "b", "c") + xml_edges("öb", "bc"), encoding="ISO-8859-1")
     assert load(tmp_path, "g.graphml", content.encode("latin-1")).labels == {"o": "ö"}
 
@@ -341,12 +341,12 @@ def test_agents_are_called_by_ids_or_by_labels(tmp_path):
     assert by_ids.labels == {"0": "New Town", "1": "Old Town", "2": "None", "3": "None"}
 
 
-def test_a_name_that_a_terminal_would_obey_is_shown_without_that(tmp_path):
+def test_terminal_control_characters_are_stripped_from_names(tmp_path):
     scenario = load(tmp_path, "g.csv", "\x1b[31mred\x1b[0m,b\nb,c\n")
     assert scenario.labels == {"31mred_0m": "[31mred [0m"}
 
 
-def test_what_was_merged_or_dropped_is_said(tmp_path):
+def test_merged_and_dropped_edges_are_reported(tmp_path):
     loops = "a b\nb a\na b\nb c\nc c\n"
     assert load(tmp_path, "g.edgelist", loops).notes == (
         "g.edgelist: 1 parallel edge merged with the first one",
@@ -361,7 +361,7 @@ def test_the_largest_component_is_taken_on_request(tmp_path):
     assert scenario.notes == ("g.edgelist: 2 nodes outside the largest component left out",)
 
 
-def test_what_agents_are_called_is_stored_and_changes_no_hash(tmp_path):
+def test_agent_labels_are_stored_and_change_no_hash(tmp_path):
     scenario = load(tmp_path, "g.edgelist", "Bus 1\tBus 2\nBus 2\tBus 3\n")
     (tmp_path / "resolved.json").write_text(json.dumps(scenario.resolved()))
     again = load_scenario(tmp_path / "resolved.json")
@@ -373,7 +373,7 @@ def test_what_agents_are_called_is_stored_and_changes_no_hash(tmp_path):
 
 
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16", "utf-16-le", "utf-32"])
-def test_a_scenario_is_read_in_every_encoding_that_marks_itself(tmp_path, encoding):
+def test_scenario_is_read_in_every_encoding_with_a_byte_order_mark(tmp_path, encoding):
     text = '[topology]\r\ngenerator = "ring"\r\nagents = 12\r\n\r\n[environment]\r\ncapacities = [24.0]\r\n'
     (tmp_path / "s.toml").write_bytes(text.encode(encoding))
     assert len(load_scenario(tmp_path / "s.toml").agents) == 12
@@ -438,7 +438,7 @@ BACKBONES = {
 
 
 @pytest.mark.parametrize(("name", "content", "more", "carried"), BACKBONES.values(), ids=BACKBONES)
-def test_links_carry_what_their_file_says(tmp_path, name, content, more, carried):
+def test_links_get_their_capacities_from_the_file(tmp_path, name, content, more, carried):
     assert capacities(network(tmp_path, name, content, ALONG, more)) == carried
 
 
@@ -454,7 +454,7 @@ def test_links_carry_what_their_file_says(tmp_path, name, content, more, carried
         ("a b inf\nb c 5\n", r'capacity "inf"; expected a number > 0'),
     ],
 )
-def test_a_capacity_that_cannot_be_is_named(tmp_path, content, said):
+def test_invalid_capacity_is_named(tmp_path, content, said):
     with pytest.raises(ScenarioError, match=said):
         network(tmp_path, "g.edgelist", content, ALONG)
 
@@ -478,7 +478,7 @@ def test_links_of_nodes_that_look_alike_stay_apart(tmp_path):
     assert sorted(capacities(scenario).values()) == [1.0, 2.0]
 
 
-def test_show_says_what_agents_are_called_and_what_was_merged(tmp_path, capsys):
+def test_show_lists_agent_labels_and_merged_edges(tmp_path, capsys):
     load(tmp_path, "towns.gml", TOWNS)
     assert main(["show", str(tmp_path / "s.json")]) == 0
     said = capsys.readouterr()

@@ -11,7 +11,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from vicinal.topologies import ScenarioError, load_scenario
-from vicinal.topologies.generators import DirectedRing, RandomTree, agent_ids
+from vicinal.topologies._graphs.generators import DirectedRing, RandomTree, numbered_agent_ids
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -49,7 +49,7 @@ def scenario_over(folder: Path, name: str, **more: Any) -> Path:
 
 @pytest.mark.parametrize("suffix", WRITERS)
 @pytest.mark.parametrize("graph", [UNDIRECTED, DIRECTED], ids=["undirected", "directed"])
-def test_a_graph_file_says_the_same_as_nodes_and_edges(tmp_path: Path, graph: nx.Graph, suffix: str) -> None:
+def test_graph_file_is_equivalent_to_nodes_and_edges(tmp_path: Path, graph: nx.Graph, suffix: str) -> None:
     WRITERS[suffix](graph, tmp_path / f"g.{suffix}")
     said = {"directed": True} if suffix in ("edgelist", "adjlist") and graph.is_directed() else {}
     scenario = load_scenario(scenario_over(tmp_path, f"g.{suffix}", **said))
@@ -132,7 +132,7 @@ def test_a_generator_gives_the_graph_of_its_name(
     assert nx.is_isomorphic(load_scenario(path).graph.to_undirected(), like)
 
 
-def test_an_unconnected_draw_is_followed_by_the_next_seed() -> None:
+def test_disconnected_sample_is_retried_with_the_next_seed() -> None:
     first = next(s for s in range(1000) if not nx.is_connected(nx.gnp_random_graph(12, 0.2, seed=s)))
     after = next(s for s in range(first, 1000) if nx.is_connected(nx.gnp_random_graph(12, 0.2, seed=s)))
     drawn = [
@@ -166,8 +166,8 @@ def test_random_trees_are_trees_and_directed_rings_strongly_connected(
 
 @pytest.mark.parametrize("n", [3, 10, 11, 100, 101, 1001])
 def test_generated_ids_ascend_as_text_and_as_numbers(n: int) -> None:
-    assert agent_ids(n) == sorted(agent_ids(n))
-    assert len(set(agent_ids(n))) == n
+    assert numbered_agent_ids(n) == sorted(numbered_agent_ids(n))
+    assert len(set(numbered_agent_ids(n))) == n
 
 
 @pytest.mark.parametrize(

@@ -30,7 +30,7 @@ def test_importing_the_package_loads_neither_networkx_nor_pydantic() -> None:
     assert out.stdout.strip() == "set()"
 
 
-def test_the_main_job_draws_all_theta_then_all_sigma_from_one_seed() -> None:
+def test_binary_tree_31_samples_all_theta_then_all_sigma_from_one_seed() -> None:
     scenario = load_scenario("binary-tree-31")
     rng = np.random.default_rng(1)
     theta, sigma = rng.uniform(-12.5, -0.02, 31), rng.uniform(10, 20, 31)
@@ -81,7 +81,7 @@ def test_every_bundled_scenario_loads_has_a_title_and_a_header() -> None:
         assert load_scenario(path).hash == scenario.hash
 
 
-def test_parts_hold_the_own_utility_and_neighbours_only() -> None:
+def test_agent_configuration_holds_only_its_own_utility_and_neighbours() -> None:
     scenario = load_scenario("feeder-8")
     parts = scenario.parts("run-1")
     assert list(parts) == list(scenario.agents)
@@ -92,7 +92,7 @@ def test_parts_hold_the_own_utility_and_neighbours_only() -> None:
     assert len({part.digest() for part in parts.values()}) == 1
 
 
-def test_parts_of_a_directed_scenario_tell_hearing_from_being_heard() -> None:
+def test_directed_configurations_distinguish_in_and_out_neighbours() -> None:
     scenario = load_scenario("directed-8")
     parts = scenario.parts("r")
     assert scenario.directed
@@ -145,7 +145,7 @@ def test_the_hash_follows_the_meaning_not_the_spelling(write: Callable[..., Path
     assert load_scenario(write("eta = 5.0", "eta = 5.5")).hash != base
 
 
-def test_the_hash_of_the_main_job_does_not_change_unnoticed() -> None:
+def test_hash_of_binary_tree_31_is_pinned() -> None:
     # If this hash changes, stored runs of binary-tree-31 can no longer be compared with new ones.
     assert load_scenario("binary-tree-31", "defaults=1").hash[:16] == "901f42f60dc09a85"
 

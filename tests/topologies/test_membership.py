@@ -25,7 +25,7 @@ def join(agent, at=1.0):
     return f'{{kind="join", at={at}, agents=["{agent}"]}}'
 
 
-def test_every_agent_is_told_whether_to_go_on_and_after_which_grace():
+def test_every_agent_gets_the_departure_policy_and_grace_period():
     loaded = load_scenario("ring-12", [GOES_ON, "recovery.grace=4"])
     assert {(p.on_down, p.grace) for p in loaded.parts("r").values()} == {("continue", 4.0)}
     plain = load_scenario("ring-12")
@@ -34,7 +34,7 @@ def test_every_agent_is_told_whether_to_go_on_and_after_which_grace():
     assert loaded.hash != plain.hash
 
 
-def test_what_was_resolved_is_read_back(tmp_path):
+def test_resolved_membership_settings_round_trip(tmp_path):
     import json
 
     loaded = load_scenario("leaving-er-12")
@@ -58,18 +58,18 @@ def test_what_was_resolved_is_read_back(tmp_path):
         ([events(*(join(f"a{k:02d}") for k in range(12)))], "one agent to be present from the start"),
     ],
 )
-def test_what_cannot_be_is_refused_by_name(overrides, said):
+def test_invalid_membership_settings_are_refused_by_name(overrides, said):
     with pytest.raises(ScenarioError) as refused:
         load_scenario("ring-12", overrides)
     assert said in str(refused.value)
 
 
-def test_nobody_may_be_left_behind_on_a_directed_graph():
+def test_directed_graph_refuses_to_drop_agents():
     with pytest.raises(ScenarioError, match=r"topology\.directed"):
         load_scenario("directed-8", [GOES_ON])
 
 
-def test_under_a_network_mechanism_agents_may_leave_for_good_but_silence_leaves_nobody_behind():
+def test_network_mechanism_allows_leaving_but_never_drops_silent_agents():
     with pytest.raises(ScenarioError, match=r"recovery\.on_down.*taking part; agents may leave permanently"):
         load_scenario("network-corn-5", [GOES_ON])
     with pytest.raises(ScenarioError, match="the others would wait for ever"):

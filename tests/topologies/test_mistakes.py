@@ -12,9 +12,9 @@ import pytest
 from vicinal.interface import plugins
 from vicinal.interface.section import Section
 from vicinal.topologies import ScenarioError, load_scenario
-from vicinal.topologies.families import FAMILIES, GIVEN
-from vicinal.topologies.model import Explicit, GraphFile, Scenario
-from vicinal.topologies.reporting import GENERATORS, SECTIONS, keys_of
+from vicinal.topologies._sections.utility_families import FAMILY_PARAMETER_MODELS, FAMILY_SECTIONS
+from vicinal.topologies._validation_errors import GENERATORS, SECTIONS, fields_by_key
+from vicinal.topologies.model import ExplicitTopology, FileTopology, Scenario
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -245,7 +245,7 @@ def test_the_seed_of_the_command_line_is_checked_like_that_of_the_file() -> None
 
 
 @pytest.mark.parametrize("override", ["nokey", "=3", "a..b=3", "title.x=1"])
-def test_an_override_that_is_none_is_refused(override: str) -> None:
+def test_malformed_override_is_refused(override: str) -> None:
     with pytest.raises(ScenarioError, match=f"--set {override}: "):
         load_scenario("ring-12", [override])
 
@@ -334,19 +334,19 @@ def test_the_manual_names_every_key_and_generator() -> None:
     # Read all pages, because each mechanism's keys are documented on a separate page.
     pages = (Path(__file__).parents[2] / "docs").glob("*.md")
     text = "\n".join(page.read_text("utf-8") for page in sorted(pages))
-    kinds = [*plugins.sections("environment"), *plugins.sections("mechanism")]
-    kinds += FAMILIES.values()
+    kinds = [*plugins.section_models("environment"), *plugins.section_models("mechanism")]
+    kinds += FAMILY_SECTIONS.values()
     tables = [
         Scenario,
         *SECTIONS.values(),
         *kinds,
-        *GIVEN.values(),
+        *FAMILY_PARAMETER_MODELS.values(),
         *GENERATORS.values(),
-        Explicit,
-        GraphFile,
+        ExplicitTopology,
+        FileTopology,
     ]
-    words = {*GENERATORS, *(key for table in tables for key in keys_of(table))}
-    assert all(f'`"{family}"`' in text for family in FAMILIES)
+    words = {*GENERATORS, *(key for table in tables for key in fields_by_key(table))}
+    assert all(f'`"{family}"`' in text for family in FAMILY_SECTIONS)
     assert {
         word for word in words if not re.search(rf"[`\[.]{word}[`\].]|^{word} = ", text, re.MULTILINE)
     } == set()
@@ -381,7 +381,7 @@ SUMMARY: dict[tuple[str, ...], tuple[str, str]] = {
 
 
 @pytest.mark.parametrize("overrides", SUMMARY, ids=lambda value: value[0])
-def test_a_summary_scenario_that_cannot_be_is_refused_in_one_line(overrides: tuple[str, ...]) -> None:
+def test_invalid_summary_scenario_is_refused_in_one_line(overrides: tuple[str, ...]) -> None:
     got, expected = SUMMARY[overrides]
     with pytest.raises(ScenarioError) as caught:
         load_scenario("summary-tree-31", list(overrides))
@@ -448,7 +448,7 @@ def test_a_stopping_rule_that_a_primitive_does_not_have_is_refused(
     load_scenario("consensus-ratio-tree-31", ["stopping.rule=windows"])
 
 
-def test_consensus_has_no_beliefs_to_choose() -> None:
+def test_consensus_refuses_a_dynamics_setting() -> None:
     with pytest.raises(
         ScenarioError, match=r'learning\.dynamics: got "fictitious" .*expected no such section'
     ):

@@ -11,7 +11,7 @@ import pytest
 
 import vicinal
 from vicinal.topologies import ScenarioError
-from vicinal.topologies.from_python import load
+from vicinal.topologies._python_api.from_python import scenario_from_arguments
 
 RING = nx.cycle_graph("abcd")
 NAMES = ["park", "St. Mary", "bridge", "pool"]
@@ -42,7 +42,10 @@ def test_the_order_of_names_and_rows_does_not_matter(case, seed, tmp_path):
     series, cells = {i: pd.Series(r) for i, r in rows.items()}, {i: {"scores": r} for i, r in rows.items()}
     numbered = pd.DataFrame.from_dict(lists, orient="index").iloc[:, ::-1]
     for table in (rows, frame, tmp_path / "scores.csv", series, cells, numbered):
-        assert {i: own["scores"] for i, own in load(RING, utilities=table, **arguments).own.items()} == lists
+        assert {
+            i: own["scores"]
+            for i, own in scenario_from_arguments(RING, utilities=table, **arguments).own.items()
+        } == lists
 
 
 @pytest.mark.parametrize("seed", range(5))
@@ -50,34 +53,36 @@ def test_goods_vectors_and_undeclared_alternatives_are_matched(seed):
     rng = random.Random(seed)
     rows = {i: shuffled({name: rng.uniform(1, 9) for name in NAMES}, rng) for i in RING}
     wants = {i: {"theta": -0.5, "sigma": row} for i, row in rows.items()}
-    goods = load(RING, utilities=wants, capacities=dict.fromkeys(NAMES, 4.0)).own
-    vote = load(RING, utilities=rows, mechanism="apex-voting").own
-    vectors = load(RING, utilities=rows, **SUM).own
+    goods = scenario_from_arguments(RING, utilities=wants, capacities=dict.fromkeys(NAMES, 4.0)).own
+    vote = scenario_from_arguments(RING, utilities=rows, mechanism="apex-voting").own
+    vectors = scenario_from_arguments(RING, utilities=rows, **SUM).own
     for i, row in rows.items():
         assert goods[i]["sigma"] == [row[name] for name in NAMES]
         assert dict(zip(vote[i]["names"], vote[i]["scores"], strict=True)) == row
         assert list(vectors[i]["value"]) == [row[name] for name in rows["a"]]
     with pytest.raises(ScenarioError, match="appear in different orders"):
-        load(RING, utilities=wants, capacities=[4.0] * 4)
+        scenario_from_arguments(RING, utilities=wants, capacities=[4.0] * 4)
 
 
 @pytest.mark.parametrize("capacities", [{"late": 1, "early": 3}, pd.Series({"late": 1, "early": 3}), [3, 1]])
 def test_capacities_of_items_are_matched(capacities):
     rows = {i: {"early": 2, "late": 1} for i in RING}
-    loaded = load(RING, utilities=rows, capacities=capacities, mechanism="apex-allocation")
+    loaded = scenario_from_arguments(RING, utilities=rows, capacities=capacities, mechanism="apex-allocation")
     assert (loaded.own["a"]["names"], loaded.own["a"]["capacities"]) == (["early", "late"], [3, 1])
 
 
 def test_coefficients_of_needs_are_matched():
     rows = {"a": {"ram": 4, "cpu": 1}, "b": {"cpu": 3, "ram": 1}, "c": {"cpu": 2}}
     frame, capacities = pd.DataFrame.from_dict(rows, orient="index"), {"cpu": 9, "ram": 18}
-    loaded = load(nx.complete_graph(rows), utilities=frame, capacities=capacities, mechanism="maxmin")
+    loaded = scenario_from_arguments(
+        nx.complete_graph(rows), utilities=frame, capacities=capacities, mechanism="maxmin"
+    )
     assert {i: own["coefficients"] for i, own in loaded.own.items()} == rows
 
 
 def test_partners_are_named_by_their_nodes():
     rows = {"São": {2: 1, 10: 9}, 2: {"São": 3}, 10: {"São": 4}}
-    loaded = load(
+    loaded = scenario_from_arguments(
         nx.cycle_graph(rows), utilities=rows, mechanism="apex-matching", environment={"side": [2, 10]}
     )
     # An agent's scores for its partners are sorted by the partners' ids. Ids are strings, so "10" comes
@@ -96,13 +101,13 @@ def test_partners_are_named_by_their_nodes():
 def test_unknown_names_and_holes_are_refused(arguments, change, message):
     rows = [{"agent": i, **dict.fromkeys(NAMES, 1), **(change if i == "c" else {})} for i in RING]
     with pytest.raises(ScenarioError, match=message):
-        load(RING, utilities=pd.DataFrame(rows), **arguments)
+        scenario_from_arguments(RING, utilities=pd.DataFrame(rows), **arguments)
 
 
 def test_a_repeated_column_is_refused(tmp_path):
     (tmp_path / "twice.csv").write_text("agent,p,p\na,1,2\n")
     with pytest.raises(ScenarioError, match='column "p" twice'):
-        load(RING, utilities=tmp_path / "twice.csv", **SUM)
+        scenario_from_arguments(RING, utilities=tmp_path / "twice.csv", **SUM)
 
 
 def with_attributes(**attributes):
@@ -123,15 +128,20 @@ def with_attributes(**attributes):
 )
 def test_node_attributes_are_utilities(arguments, name, entry):
     graph = with_attributes(width=3, **({name: entry} if name else entry))
-    assert load(graph, **arguments).own == load(graph, utilities=dict.fromkeys(graph, entry), **arguments).own
+    assert (
+        scenario_from_arguments(graph, **arguments).own
+        == scenario_from_arguments(graph, utilities=dict.fromkeys(graph, entry), **arguments).own
+    )
 
 
 def test_a_node_without_attributes_is_refused_unless_a_draw_is_requested():
     graph = with_attributes(theta=-0.5, sigma=3.0)
     graph.add_edge("a", "e")
     with pytest.raises(ScenarioError, match="nothing for e"):
-        load(graph, capacities=[8.0])
-    assert load(graph, capacities=[8.0], overrides="utilities.sigma=5.0").own["a"]["sigma"] == [5.0]
+        scenario_from_arguments(graph, capacities=[8.0])
+    assert scenario_from_arguments(graph, capacities=[8.0], overrides="utilities.sigma=5.0").own["a"][
+        "sigma"
+    ] == [5.0]
 
 
 def test_drawn_utilities_give_a_notice_in_the_log_and_on_the_result(tmp_path, caplog):

@@ -10,8 +10,8 @@ import re
 import networkx as nx
 import pytest
 
-from vicinal.mechanisms.network.agent.facts import contract_of
-from vicinal.runner.commands.show import describe
+from vicinal._cli.show_command import format_scenario
+from vicinal.mechanisms.network._protocol.agent.local_problem import build_contract
 from vicinal.topologies import ScenarioError, load_scenario
 
 SMALL = """
@@ -488,7 +488,7 @@ def test_a_column_of_an_edge_list_that_is_no_capacity_is_named(tmp_path):
         load_scenario(path)
 
 
-def test_the_two_mistakes_that_are_none():
+def test_two_unusual_networks_are_accepted():
     # Two scenarios in the table MISTAKES look invalid but are valid. The first declares only one multicast
     # group, which suffices because each agent outside it counts as a further group. The second asks for a
     # balanced budget even away from the equilibrium, which is possible because each of its constraints
@@ -616,10 +616,10 @@ def test_bundled_networks_resolve_to_themselves(tmp_path, name, prices):
     assert again.utilities == loaded.utilities
     assert again.contract() == loaded.contract()
     for agent, own in loaded.utilities.items():
-        assert contract_of(agent, loaded.contract(), own).me == agent
+        assert build_contract(agent, loaded.contract(), own).me == agent
 
 
-def test_parts_of_a_network_that_share_no_link_are_joined(tmp_path):
+def test_components_that_share_no_link_are_connected(tmp_path):
     path = tmp_path / "net.toml"
     path.write_text(SMALL.replace('["a", "b", "c"]', '["a", "d"]'))
     loaded = load_scenario(path)
@@ -627,7 +627,7 @@ def test_parts_of_a_network_that_share_no_link_are_joined(tmp_path):
     assert ("a", "b") in loaded.graph.edges
 
 
-def test_an_agent_is_told_its_own_links_only():
+def test_agent_is_given_only_its_own_links():
     loaded = load_scenario("network-abilene-18")
     for agent, own in loaded.utilities.items():
         assert all(agent in facts["coefficients"] for facts in own["links"].values())
@@ -639,7 +639,7 @@ def test_an_agent_is_told_its_own_links_only():
 @pytest.mark.parametrize("name", ["abilene-18", "microgrid-7"])
 def test_a_network_is_shown_with_utilities_and_links(name):
     loaded = load_scenario(f"network-{name}")
-    shown = describe(loaded, 120)
+    shown = format_scenario(loaded, 120)
     for agent, own in loaded.utilities.items():
         line = next(text for text in shown.splitlines() if text.startswith(f"  {agent}  "))
         assert own["valuation"]["family"] in line

@@ -11,11 +11,11 @@ import pytest
 
 from tests.topologies.test_graph_files import READ
 from vicinal.interface.errors import Invalid
-from vicinal.mechanisms.apex import ballots
+from vicinal.mechanisms.apex._scenario import preference_files
 from vicinal.topologies import ScenarioError, load_scenario
-from vicinal.topologies.files import reading
-from vicinal.topologies.files.table import read as read_table
-from vicinal.topologies.from_python import load
+from vicinal.topologies._files import reading
+from vicinal.topologies._files.graph_tables import read_graph_table as read_table
+from vicinal.topologies._python_api.from_python import scenario_from_arguments
 
 TOWNS = nx.path_graph(["Köln", "New York", "Bonn"])
 IDS = ["Koln", "New_York", "Bonn"]
@@ -23,7 +23,9 @@ MINIMUM = {"name": "consensus", "primitive": "minimum"}
 
 
 def values(table, graph=TOWNS):
-    return load(graph, utilities=table, mechanism=MINIMUM).resolved()["environment"]["values"]
+    return scenario_from_arguments(graph, utilities=table, mechanism=MINIMUM).resolved()["environment"][
+        "values"
+    ]
 
 
 def save(frame, folder, rng):
@@ -45,19 +47,26 @@ def test_order_and_dialect_change_nothing(seed, tmp_path):
     names = {rng.choice(["Agent", "Name", "Town"]): ["KOLN", "new york", "Bonn"]}
     frame = pd.DataFrame(names | {"Theta": -0.5, "Sigma (EUR)": sigma, "Address": "1, Main St; rear"})
     for table in save(frame, tmp_path, rng):
-        loaded = load(TOWNS, utilities=table, capacities=[4.0])
+        loaded = scenario_from_arguments(TOWNS, utilities=table, capacities=[4.0])
         assert [loaded.own[i]["sigma"][0] for i in IDS] == sigma
         assert "not read: Address" in loaded.notes[-1]
     for path in save(
         pd.DataFrame({"Agent": ["KOLN", "new york", "Bonn"], "p": sigma, "q": 0.5}), tmp_path, rng
     )[1:]:
-        own = load(TOWNS, mechanism="apex-voting", environment={"file": str(path)}).own
+        own = scenario_from_arguments(TOWNS, mechanism="apex-voting", environment={"file": str(path)}).own
         assert [own[i]["scores"][own[i]["names"].index("p")] for i in IDS] == sigma
     lines = pd.DataFrame({"line": [1, 2, 3], "from_bus": [2, 3, 1], "to_bus": 4, "km": 0.5})
     for table in save(lines, tmp_path, rng):
-        assert load(table, capacities=[4.0]).resolved()["topology"]["edges"] == [[i, "4"] for i in "123"]
+        assert scenario_from_arguments(table, capacities=[4.0]).resolved()["topology"]["edges"] == [
+            [i, "4"] for i in "123"
+        ]
     for table in save(pd.DataFrame({"link": ["x", "y"], "capacity": [2.5, 7]}), tmp_path, rng):
-        assert load(TOWNS, capacities=table, mechanism="unicast").spec.environment.links["x"].capacity == 2.5
+        assert (
+            scenario_from_arguments(TOWNS, capacities=table, mechanism="unicast")
+            .spec.environment.links["x"]
+            .capacity
+            == 2.5
+        )
 
 
 def test_series_and_arrays(tmp_path):
@@ -89,14 +98,16 @@ def test_doubtful_numbers_are_refused(a, b, message, tmp_path):
 def test_a_western_excel_file_is_read_with_a_notice(tmp_path):
     path = tmp_path / "t.csv"
     path.write_text("agent;value;Größe (m³)\r\nKöln;1;\r\nNew York;2;\r\nBonn;3;\r\n", "cp1252")
-    loaded = load(TOWNS, utilities={"file": str(path), "columns": ["value"]}, mechanism=MINIMUM)
+    loaded = scenario_from_arguments(
+        TOWNS, utilities={"file": str(path), "columns": ["value"]}, mechanism=MINIMUM
+    )
     assert loaded.resolved()["environment"]["values"] == dict(zip(IDS, ([1], [2], [3]), strict=True))
     assert any('read as cp1252; set `encoding` if "Größe" is wrong' in note for note in loaded.notes)
     path.write_text("São Paulo,Besançon\n", "cp1252")
-    assert 'if "São" is wrong' in reading.read("topology", path.name, tmp_path).notes[-1]
+    assert 'if "São" is wrong' in reading.read_graph_file("topology", path.name, tmp_path).notes[-1]
     path.write_text("agent,Café,Tea\na,1,2\nb,3,4\n", "cp1252")
-    assert ballots.read(path).names == ("Café", "Tea")
-    assert "cp1252" in ballots.read(path).notes[0]
+    assert preference_files.read_preference_file(path).names == ("Café", "Tea")
+    assert "cp1252" in preference_files.read_preference_file(path).notes[0]
 
 
 @pytest.mark.parametrize(
@@ -113,7 +124,7 @@ def test_a_western_excel_file_is_read_with_a_notice(tmp_path):
 def test_other_code_pages_are_not_guessed(tmp_path, name):
     (tmp_path / "g.csv").write_bytes(name + b",b\n")
     with pytest.raises(Invalid, match=r"is not UTF-8.*topology\.encoding"):
-        reading.read("topology", "g.csv", tmp_path)
+        reading.read_graph_file("topology", "g.csv", tmp_path)
 
 
 def test_a_scenario_names_a_table_or_is_told_of_the_draw(tmp_path):
@@ -131,14 +142,14 @@ def test_a_scenario_names_a_table_or_is_told_of_the_draw(tmp_path):
     assert [own["sigma"] for own in loaded.own.values()] == [[9, 8], [1250, 1250]]
     assert loaded.spec.environment.floors == {"Koln": 1, "Bonn": 0}
     assert loaded.notes == ('s.toml: line 4 ("Total") is left out',)
-    assert load(loaded.resolved()).hash == loaded.hash
+    assert scenario_from_arguments(loaded.resolved()).hash == loaded.hash
 
 
 @pytest.mark.parametrize("head", ["name,x,y\n,kW,kW", "Who,Values,\nname,x,y", "name,x,y\nname,x,y"])
 def test_headers_of_two_rows(head, tmp_path):
     (tmp_path / "t.csv").write_text(head + "\na,1,2\nb,3,4\nTotal,4,6\n")
     assert values(tmp_path / "t.csv", [("a", "b")]) == {"a": [1, 2], "b": [3, 4]}
-    assert ballots.read(tmp_path / "t.csv").table == (("a", (1, 2)), ("b", (3, 4)))
+    assert preference_files.read_preference_file(tmp_path / "t.csv").table == (("a", (1, 2)), ("b", (3, 4)))
 
 
 def test_a_formula_without_a_result_is_not_an_empty_cell(tmp_path):
@@ -149,9 +160,15 @@ def test_a_formula_without_a_result_is_not_an_empty_cell(tmp_path):
 
 def test_matrices_triples_and_links_as_nodes():
     cycle = np.roll(np.eye(3), 1, axis=1)
-    assert list(load(cycle, mechanism=MINIMUM).graph.edges) == [("0", "1"), ("1", "2"), ("2", "0")]
-    assert not load(cycle + cycle.T, mechanism=MINIMUM).directed
-    loaded = load([("a", "x", 0.5), ("b", "x", 2)], capacities={"x": 6.0}, mechanism="maxmin")
+    assert list(scenario_from_arguments(cycle, mechanism=MINIMUM).graph.edges) == [
+        ("0", "1"),
+        ("1", "2"),
+        ("2", "0"),
+    ]
+    assert not scenario_from_arguments(cycle + cycle.T, mechanism=MINIMUM).directed
+    loaded = scenario_from_arguments(
+        [("a", "x", 0.5), ("b", "x", 2)], capacities={"x": 6.0}, mechanism="maxmin"
+    )
     assert loaded.own["x"]["holds"] == {"x": 6.0}
 
 
@@ -167,12 +184,13 @@ def damage(text, rng):
 def test_damaged_files_give_a_result_or_a_clear_error(seed, tmp_path):
     table = "agent,theta,sigma\nKöln,-0.5,10\nNew York,-1,11\nBonn,-1,[12]\n"
     cases = [
-        (name, text, lambda p: reading.read("topology", p.name, p.parent)) for name, text, _ in READ.values()
+        (name, text, lambda p: reading.read_graph_file("topology", p.name, p.parent))
+        for name, text, _ in READ.values()
     ]
     cases += 8 * [
-        ("t.csv", table, lambda path: load(TOWNS, utilities=path, capacities=[4.0])),
+        ("t.csv", table, lambda path: scenario_from_arguments(TOWNS, utilities=path, capacities=[4.0])),
         ("t.csv", table.replace("[12]", "2"), values),
-        ("t.csv", table.replace("[12]", "2"), ballots.read),
+        ("t.csv", table.replace("[12]", "2"), preference_files.read_preference_file),
     ]
     rng, errors = random.Random(seed), []
     for name, text, read in cases * 4:
@@ -185,7 +203,7 @@ def test_damaged_files_give_a_result_or_a_clear_error(seed, tmp_path):
     assert all("expected" in error for error in errors)
 
 
-@pytest.mark.parametrize("suffix", [*ballots.ORDERS, ballots.CATEGORIES])
+@pytest.mark.parametrize("suffix", [*preference_files.RANKING_FORMATS, preference_files.CATEGORY_SUFFIX])
 def test_damaged_preflib_files_give_scores_or_a_clear_error(suffix, tmp_path):
     head = "# NUMBER ALTERNATIVES: 3\n# NUMBER CATEGORIES: 2\n# ALTERNATIVE NAME 1: a\n"
     orders = "2: 1,2,3\n1: 3,1,2\n" if suffix.startswith(".s") else "2: {1,2},3\n1: 3,{1, 2}\n"
@@ -194,7 +212,7 @@ def test_damaged_preflib_files_give_scores_or_a_clear_error(suffix, tmp_path):
     for text in texts * 400:
         path.write_text(damage(text, rng).replace("9" * 400, "9" * 5000), "utf-8")
         try:
-            names, scores = ballots.rows(path, ["a", "b"], "linear", 0)
+            names, scores = preference_files.read_agent_scores(path, ["a", "b"], "linear", 0)
         except Invalid as error:
             errors.append(str(error))
         else:
@@ -215,7 +233,7 @@ def test_a_scenario_says_how_to_read_its_ballots(keys, tmp_path):
     (tmp_path / "s.toml").write_text(f'{head}[environment]\nkind = "alternatives"\n{keys}\n')
     loaded = load_scenario(tmp_path / "s.toml")
     assert loaded.resolved()["environment"]["scores"] == {"a": [1250, 3], "b": [4, 5]}
-    assert load(loaded.resolved()).hash == loaded.hash
+    assert scenario_from_arguments(loaded.resolved()).hash == loaded.hash
 
 
 def test_accounting_negatives(tmp_path):
@@ -235,7 +253,9 @@ def test_accounting_negatives(tmp_path):
 )
 def test_two_header_rows_above_capacities_of_goods(head, tmp_path):
     (tmp_path / "t.csv").write_text(head + "\nheat,3\npower,4\n")
-    assert load(TOWNS, capacities=tmp_path / "t.csv").resolved()["environment"]["capacities"] == [3, 4]
+    assert scenario_from_arguments(TOWNS, capacities=tmp_path / "t.csv").resolved()["environment"][
+        "capacities"
+    ] == [3, 4]
 
 
 @pytest.mark.parametrize(
@@ -256,13 +276,13 @@ def test_two_header_rows_above_capacities_of_edges(head):
 def test_lines_out_of_service_are_left_out(kind, tmp_path):
     frame = pd.DataFrame({"from_bus": [*"abcc"], "to_bus": [*"bcad"], "in_service": map(kind, [1, 1, 0, 0])})
     for source in save(frame, tmp_path, random.Random(0)):
-        loaded = load(source, mechanism=MINIMUM)
+        loaded = scenario_from_arguments(source, mechanism=MINIMUM)
         assert sorted(map(sorted, nx.Graph(loaded.graph).edges)) == [["a", "b"], ["b", "c"]]
         assert any("2 rows with in_service false" in note for note in loaded.notes)
         assert any(note.endswith("left out: d") for note in loaded.notes)
     for state, message in (("maybe", "write true or false"), (False, "false in every row")):
         with pytest.raises(ScenarioError, match=message):
-            load(frame.assign(in_service=state), mechanism=MINIMUM)
+            scenario_from_arguments(frame.assign(in_service=state), mechanism=MINIMUM)
 
 
 @pytest.mark.parametrize(

@@ -1,9 +1,10 @@
 """Keep the module, class and function names from earlier releases working, without deprecation warnings.
 
-- ``names`` lists moved modules and renamed classes, and ``finder`` serves them.
+- ``former_names.txt`` lists moved modules and renamed definitions, and ``finder`` serves them.
 - ``members`` serves renamed methods and attributes, also where a user's subclass overrides them.
 - ``unprefixed`` serves the first release's packages, which had no ``vicinal.`` prefix.
 - ``functions`` and ``results`` hold released functions and classes that the main code does not use.
 
-To move or rename something, add a row to ``names``. The tests in ``tests/released`` report missing rows.
+To move or rename something, add a row to ``former_names.txt``. The tests in ``tests/released`` report missing
+rows.
 """

@@ -1,14 +1,19 @@
-"""An import hook that makes moved modules and renamed classes available under their former names."""
+"""An import hook that makes moved modules and renamed definitions available under their former names.
+
+The table of former names is read only after a module or an attribute was not found, so code that uses the
+current names does not pay for it.
+"""
 
 from __future__ import annotations
 
+import functools
+import os.path
 import sys
 from importlib import import_module
 from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
-from vicinal._compat.members import add_former_members
-from vicinal._compat.names import MODULES, NAMES
+from vicinal._compat.members import FORMER_EXPORTS, add_former_members
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -23,39 +28,57 @@ def install() -> None:
         sys.meta_path.insert(0, _Finder)
 
 
+@functools.cache
+def read_former_names() -> tuple[dict[str, str], dict[str, dict[str, str]]]:
+    """Return ``{former module: current module}`` and ``{module: {former name: "module:name"}}``."""
+    modules: dict[str, str] = {}
+    names: dict[str, dict[str, str]] = {}
+    with open(os.path.join(os.path.dirname(__file__), "former_names.txt"), encoding="utf-8") as table:
+        for former, current in (row.split() for row in table if not row.startswith("#")):
+            module, _, name = (_PREFIX + former).partition(":")
+            if name:
+                names.setdefault(module, {})[name] = _PREFIX + current
+            else:
+                modules[module] = _PREFIX + current
+    return modules, names
+
+
 def current_name(module: str) -> str:
-    """Return the current name of a module. If several prefixes of the dotted name have moved, use the
-    longest.
-    """
-    head, tail = module.removeprefix(_PREFIX), ""
-    while head:
-        if head in MODULES:
-            return f"{_PREFIX}{MODULES[head]}{tail}"
-        head, dot, last = head.rpartition(".")
-        tail = f"{dot}{last}{tail}"
-    return module
+    """Return the current name of a module."""
+    return read_former_names()[0].get(module, module)
 
 
 class _Finder:
     """Select a loader for each submodule of ``vicinal``."""
 
     @staticmethod
-    def find_spec(name: str, path: Sequence[str] | None, target: Any = None) -> ModuleSpec | None:
+    def find_spec(name: str, path: Sequence[str] | None, target: object = None) -> ModuleSpec | None:
         if not name.startswith(_PREFIX):
             return None
-        if (current := current_name(name)) != name:
-            from importlib.util import find_spec  # slow to import, and rarely needed
+        parent = name.rpartition(".")[0]
+        # Below the former name of a package, a file would be loaded a second time under that name.
+        is_below_alias = getattr(sys.modules.get(parent), "__name__", parent) != parent
+        spec = None if is_below_alias else PathFinder.find_spec(name, path)
+        if spec is not None and spec.loader is not None:
+            if isinstance(spec.loader, SourceFileLoader):
+                spec.loader = _ExtendingLoader(name, spec.loader.path)
+            return spec
+        current = current_name(name)
+        if current == name and is_below_alias:
+            current = sys.modules[parent].__name__ + name.removeprefix(parent)
+        return None if current == name else _find_alias(name, current)
 
-            moved = find_spec(current)
-            if moved is None:
-                return None
-            alias = ModuleSpec(name, _AliasLoader(moved), origin=moved.origin)  # type: ignore[arg-type]
-            alias.submodule_search_locations = moved.submodule_search_locations
-            return alias
-        spec = PathFinder.find_spec(name, path)
-        if spec is not None and isinstance(spec.loader, SourceFileLoader):
-            spec.loader = _ExtendingLoader(name, spec.loader.path)
-        return spec
+
+def _find_alias(former: str, current: str) -> ModuleSpec | None:
+    """Return a spec that loads the module ``current`` under the name ``former``."""
+    from importlib.util import find_spec  # slow to import, and rarely needed
+
+    moved = find_spec(current)
+    if moved is None:
+        return None
+    alias = ModuleSpec(former, _AliasLoader(moved), origin=moved.origin)  # type: ignore[arg-type]
+    alias.submodule_search_locations = moved.submodule_search_locations
+    return alias
 
 
 class _AliasLoader:
@@ -77,7 +100,7 @@ class _AliasLoader:
 
 
 class _ExtendingLoader(SourceFileLoader):
-    """Load a module as usual, then add its former names."""
+    """Load a module as usual, then let it answer to its former names."""
 
     def exec_module(self, module: ModuleType) -> None:
         super().exec_module(module)
@@ -85,11 +108,13 @@ class _ExtendingLoader(SourceFileLoader):
         namespace = vars(module)
         lazy = namespace.get("__getattr__")
 
-        def look_up(name: str) -> Any:
+        def look_up(name: str) -> object:
             if name == "__all__":  # `from module import *` must bind the former names too
-                former = NAMES.get(module.__name__.removeprefix(_PREFIX), {})
-                return [*(key for key in namespace if not key.startswith("_")), *former]
-            if not name.startswith("__") and (location := _locate(module, name)):
+                former = read_former_names()[1].get(module.__name__, {})
+                return [key for key in (*namespace, *former) if not key.startswith("_")]
+            is_current = name.startswith("__") or name in namespace.get("__all__", ())
+            is_current = is_current and name not in FORMER_EXPORTS.get(module.__name__, ())
+            if not is_current and not _has_submodule(module, name) and (location := _locate(module, name)):
                 home, _, attribute = location.partition(":")
                 return getattr(import_module(home), attribute) if attribute else import_module(home)
             if lazy is not None:
@@ -98,20 +123,34 @@ class _ExtendingLoader(SourceFileLoader):
 
         namespace["__getattr__"] = look_up
         if "__all__" in namespace:
-            namespace["__all__"] += NAMES.get(module.__name__.removeprefix(_PREFIX), {})
+            namespace["__all__"] += FORMER_EXPORTS.get(module.__name__, ())
+
+
+def _has_submodule(module: ModuleType, name: str) -> bool:
+    """Return whether a package has this submodule. ``from package import name`` first looks for an
+    attribute, and that miss must not load the table.
+    """
+    folders = vars(module).get("__path__", ())
+    files = (f"{name}.py", f"{name}/__init__.py")
+    return any(os.path.isfile(f"{folder}/{file}") for folder in folders for file in files)
 
 
 def _locate(module: ModuleType, name: str) -> str | None:
     """Return the current location of a module attribute that has moved or been renamed, as ``module`` or
     ``module:name``. Return None for an unknown attribute.
     """
-    here = module.__name__
-    if location := NAMES.get(here.removeprefix(_PREFIX), {}).get(name):
-        return _PREFIX + location if ":" in location else f"{here}:{location}"
-    for former in MODULES:  # the attribute may be a submodule that has moved
-        if former.endswith(f".{name}") and current_name(_PREFIX + former.rpartition(".")[0]) == here:
-            return _PREFIX + MODULES[former]
-    for names in NAMES.values():  # the attribute may be a renamed class that the module imports
-        if name in names and (renamed := names[name].rpartition(":")[2]) in vars(module):
-            return f"{here}:{renamed}"
+    modules, names = read_former_names()
+    here, namespace = module.__name__, vars(module)
+    if location := names.get(here, {}).get(name):
+        return location
+    if "__path__" in namespace:  # the attribute may be a submodule that has moved
+        for package in (here, *(former for former, current in modules.items() if current == here)):
+            if location := modules.get(f"{package}.{name}"):
+                return location
+    elif here in modules and hasattr(import_module(modules[here]), name):
+        return f"{modules[here]}:{name}"  # this module re-exports only part of the one that has moved
+    for renamed in names.values():  # the attribute may be a renamed definition that the module imports
+        home, _, current = renamed.get(name, "").partition(":")
+        if current in namespace and namespace[current] is getattr(sys.modules.get(home), current, None):
+            return renamed[name]
     return None

@@ -17,36 +17,42 @@ if TYPE_CHECKING:
     from vicinal.interface.checks import Check
     from vicinal.interface.strategies import Strategy
     from vicinal.mechanisms.game.play import Answer, Answering
-    from vicinal.mechanisms.goods.precheck import ContractionEstimate
-    from vicinal.mechanisms.summary.weights import SummaryParameters
-    from vicinal.runner.commands.deviate.play import ExperimentSetup, Value
-    from vicinal.runner.judge.facts import RunReports
-    from vicinal.runner.judge.recorded_run import RecordedRun
-    from vicinal.runner.judge.result import Result
-    from vicinal.runner.show.figures.run import Run
-    from vicinal.runner.show.figures.series import Series
+    from vicinal.mechanisms.goods._evaluation.precheck import ContractionEstimate
+    from vicinal.mechanisms.summary._protocol.weights import SummaryParameters
+    from vicinal.runner._deviate.trial import ExperimentSetup, UtilityFunction
+    from vicinal.runner._judge.recorded_run import RecordedRun
+    from vicinal.runner._judge.result import Result
+    from vicinal.runner._judge.run_statistics import RunReports
+    from vicinal.runner._show.figures.plotted_run import PlottedRun
+    from vicinal.runner._show.figures.series import QuantitySeries
     from vicinal.topologies import LoadedScenario, Scenario
 
 
 def judge(loaded: LoadedScenario, ended: RunReports) -> Result:
-    """Evaluate a finished run of any mechanism. Replaced by ``vicinal.runner.judge.result.judge``."""
-    from vicinal.runner.judge import result
+    """Evaluate a finished run of any mechanism. Replaced by
+    ``vicinal.runner._judge.result.evaluate_reports``.
+    """
+    from vicinal.runner._judge import result
 
-    return result.judge(loaded, ended)
+    return result.evaluate_reports(loaded, ended)
 
 
 def judged(loaded: LoadedScenario, ended: RunReports, warn: Callable[[str], None]) -> Result:
-    """Evaluate a finished run without saving its reports. Replaced by ``vicinal.runner.api.finish``."""
+    """Evaluate a finished run without saving its reports. Replaced by
+    ``vicinal.runner.api.evaluate_and_save_run``.
+    """
     return judge(loaded, ended)
 
 
-def of_series(key: str) -> Callable[[Run], list[Series]]:
-    """Return a reader of one recorded quantity. Replaced by ``vicinal.runner.show.figures.series.called``."""
+def of_series(key: str) -> Callable[[PlottedRun], list[QuantitySeries]]:
+    """Return a reader of one recorded quantity. Replaced by
+    ``vicinal.runner._show.figures.series.series_by_key``.
+    """
 
-    def found(run: Run) -> list[Series]:
-        from vicinal.runner.show.figures.series import called
+    def found(run: PlottedRun) -> list[QuantitySeries]:
+        from vicinal.runner._show.figures.series import series_by_key
 
-        return called(run, key)
+        return series_by_key(run, key)
 
     return found
 
@@ -62,24 +68,24 @@ def sought(result: Result) -> str:
 
 
 def places(graph: Any, directed: bool = False) -> Any:
-    """Lay out a graph. Replaced by ``vicinal.runner.show.placing.place``."""
-    from vicinal.runner.show.placing import place
+    """Lay out a graph. Replaced by ``vicinal.runner._show.graph_layout.lay_out_graph``."""
+    from vicinal.runner._show.graph_layout import lay_out_graph
 
-    return place(graph, tuple(graph))
+    return lay_out_graph(graph, tuple(graph))
 
 
 def outlook(loaded: LoadedScenario) -> ContractionEstimate | None:
     """Predict a run's contraction bound. Replaced by ``Mechanism.forecast``."""
-    from vicinal.mechanisms.goods import precheck
+    from vicinal.mechanisms.goods._evaluation import precheck
 
-    return precheck.outlook(loaded.game()) if "xi" in _facts(loaded) else None
+    return precheck.estimate_contraction(loaded.game()) if "xi" in _facts(loaded) else None
 
 
 def summary_outlook(loaded: LoadedScenario) -> SummaryParameters:
     """Predict the summary mechanism's parameters. Replaced by ``Mechanism.forecast``."""
-    from vicinal.mechanisms.summary.mechanism import foreseen_terms
+    from vicinal.mechanisms.summary.mechanism import predict_parameters
 
-    return foreseen_terms(loaded.game())
+    return predict_parameters(loaded.game())
 
 
 def robust(loaded: LoadedScenario) -> str | None:
@@ -91,10 +97,10 @@ def robust(loaded: LoadedScenario) -> str | None:
 
 
 def require(loaded: LoadedScenario) -> None:
-    """Check a scenario before its run. Replaced by ``vicinal.runner.judge.guarantee.require``."""
-    from vicinal.runner.judge import guarantee
+    """Check a scenario before its run. Replaced by ``vicinal.runner._judge.precheck.require_solvable``."""
+    from vicinal.runner._judge import precheck
 
-    guarantee.require(loaded, lambda text: None)
+    precheck.require_solvable(loaded, lambda text: None)
 
 
 def is_network(what: Scenario | LoadedScenario) -> bool:
@@ -106,21 +112,21 @@ def check_rules(spec: Scenario) -> None:
     """Validate a scenario's sections. Replaced by ``Mechanism.check``."""
     from vicinal.interface import plugins
 
-    plugins.family(spec.mechanism.name).check(spec)
+    plugins.load_mechanism(spec.mechanism.name).check(spec)
 
 
 def check_graph(spec: Scenario, graph: Any, directed: bool) -> None:
     """Validate a scenario's graph. Replaced by ``Mechanism.check_graph``."""
     from vicinal.interface import plugins
 
-    plugins.family(spec.mechanism.name).check_graph(spec, graph, directed)
+    plugins.load_mechanism(spec.mechanism.name).check_graph(spec, graph, directed)
 
 
 def contract(spec: Scenario, shared: Mapping[str, Any] | None = None) -> dict[str, Any]:
     """Return the public rules. Replaced by ``Mechanism.rules``."""
     from vicinal.interface import plugins
 
-    return plugins.family(spec.mechanism.name).rules(spec)
+    return plugins.load_mechanism(spec.mechanism.name).rules(spec)
 
 
 def lines(evidence: RecordedRun) -> list[Check]:
@@ -130,13 +136,13 @@ def lines(evidence: RecordedRun) -> list[Check]:
 
 def last_step_of(result: Mapping[str, Any] | None) -> int | None:
     """Return the index of the iteration that produced a network run's final allocation. Replaced by
-    ``vicinal.mechanisms.network.judging.record.last_step``.
+    ``vicinal.mechanisms.network._evaluation.iteration_metrics.final_iteration_index``.
     """
-    from vicinal.mechanisms.network.judging.record import last_step
+    from vicinal.mechanisms.network._evaluation.iteration_metrics import final_iteration_index
 
     if result is None or "link_prices" not in result:
         return None
-    return last_step(int(result["steps"]), int(result["stopped_unsatisfied"]))
+    return final_iteration_index(int(result["steps"]), int(result["stopped_unsatisfied"]))
 
 
 def _facts(loaded: LoadedScenario) -> Mapping[str, Any]:
@@ -146,18 +152,22 @@ def _facts(loaded: LoadedScenario) -> Mapping[str, Any]:
 
 def load_network(spec: Scenario, folder: Path) -> tuple[Any, bool, dict[str, dict[str, Any]]]:
     """Build a network scenario. Replaced by ``Environment.graph`` and ``Environment.build``."""
-    from vicinal.mechanisms.network.environment import rules
+    from vicinal.mechanisms.network._scenario import rules
 
-    rules.check(spec)
-    graph, directed = rules.graph_of(spec, folder)
-    return graph, directed, {i: dict(own) for i, own in rules.told(spec, graph, folder).items()}
+    rules.check_sections(spec)
+    graph, directed = rules.communication_graph(spec, folder)
+    return (
+        graph,
+        directed,
+        {i: dict(own) for i, own in rules.build_private_inputs(spec, graph, folder).items()},
+    )
 
 
 def locate_network(loc: tuple[str | int, ...]) -> tuple[tuple[str | int, ...], Any]:
     """Locate a validation error. Replaced by ``Section.located``."""
-    from vicinal.mechanisms.network.environment.sections import NetworkEnvironment
+    from vicinal.mechanisms.network._scenario.sections import LinkEnvironmentSection
 
-    keys, model = NetworkEnvironment.located(loc[2:])
+    keys, model = LinkEnvironmentSection.located(loc[2:])
     return ("environment", *keys), model
 
 
@@ -204,16 +214,18 @@ class Watch:
 
         return of
 
-    def held(self, agent: str, value: Value) -> Held:
+    def held(self, agent: str, value: UtilityFunction) -> Held:
         """Return an agent's payoff as a function of its strategy, with its neighbours' last messages
         fixed.
         """
         contract, view = self.last[agent]
 
         def payoff(strategy: Strategy, round_: int) -> float:
-            from vicinal.mechanisms.goods.strategies import claiming, message
+            from vicinal.mechanisms.goods._protocol.strategies import misreported_contract, strategic_message
 
-            said = message(agent, strategy, contract, claiming(contract, strategy), view, round_)
+            said = strategic_message(
+                agent, strategy, contract, misreported_contract(contract, strategy), view, round_
+            )
             outcome = contract.outcome(said, view)
             return value(outcome.allocation) - float(outcome.tax)
 

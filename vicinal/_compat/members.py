@@ -1,4 +1,4 @@
-"""Former names of methods and attributes."""
+"""Former names of methods and attributes, and former entries of ``__all__``."""
 
 from __future__ import annotations
 
@@ -21,15 +21,41 @@ RENAMED_MEMBERS = {
             "lies": "deviations",
             "aim": "target",
             "lacks": "not_applicable",
+            "forecast": "precheck_game",
+            "silent": "may_skip_measurements",
+            "upgraded": "upgrade_stored_result",
+            "counted": "trim_record_to_outcome",
         },
     },
-    "vicinal.interface.environment": {"Environment": {"spelt": "resolve", "wants": "agent_table"}},
+    "vicinal.interface.environment": {
+        "Environment": {
+            "spelt": "resolve",
+            "wants": "agent_table",
+            "shared": "shared_capacity_settings",
+            "described": "describe_private_input",
+            "worth": "utilities_of_allocation",
+            "among": "restrict_game_to_agents",
+        }
+    },
     "vicinal.interface.deviations": {"DeviationModel": {"life": "protocol", "held": "unilateral_payoffs"}},
 }
 # Renamed data fields, which users read but do not override, in the same format.
 _RENAMED_FIELDS = {
     "vicinal.interface.game": {"FinishedRun": {"parts": "finished_components"}},
-    "vicinal.runner.judge.components": {"Component": {"heard": "reported"}},
+    "vicinal.runner._judge.components": {"Component": {"heard": "reported"}},
+}
+# The former names that ``from module import *`` binds, for the modules that define ``__all__``.
+FORMER_EXPORTS = {
+    "vicinal.mechanisms.consensus._protocol.agent": ("consensus_freely",),
+    "vicinal.mechanisms.goods._experiments.deviations": ("Answers",),
+    "vicinal.mechanisms.goods._protocol.private_goods": ("View",),
+    "vicinal.mechanisms.goods._protocol.public_goods": ("View",),
+    "vicinal.mechanisms.testing": ("check_family",),
+    "vicinal.node.protocol": ("Part",),
+    "vicinal.node.protocol.lockstep": ("CHECKED", "Lockstep", "Misaligned", "play"),
+    "vicinal.node.utilities": ("Bounded",),
+    "vicinal.runner._record.parquet": ("PART_ROWS", "PartWriter", "merge", "read", "read_files"),
+    "vicinal.interface.strategies": ("Seen", "kind_of"),
 }
 
 
@@ -42,7 +68,7 @@ def add_former_members(module: ModuleType) -> None:
     for name, renamed in _RENAMED_FIELDS.get(module.__name__, {}).items():
         for former, current in renamed.items():
             setattr(getattr(module, name), former, property(attrgetter(current)))
-    if module.__name__ == "vicinal.runner.judge.result":
+    if module.__name__ == "vicinal.runner._judge.result":
         module.Result.laws = property(methodcaller("list_run_checks"))
         module.Result.kept_promise = property(methodcaller("has_passed"))
         for name in ("balanced", "steady", "rational", "gap_holds", "targets"):

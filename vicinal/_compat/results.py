@@ -6,7 +6,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, ClassVar
 
-from vicinal.runner.judge.result import Result
+from vicinal.runner._judge.result import Result
 
 __all__ = ["ConsensusResult", "NetworkResult", "RunResult"]
 

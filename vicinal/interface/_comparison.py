@@ -11,7 +11,7 @@ if TYPE_CHECKING:
     from numpy.typing import ArrayLike
 
 
-def relative(error: float, *scales: float) -> float:
+def relative_error(error: float, *scales: float) -> float:
     """Return ``|error|`` as a fraction of the largest of ``scales``.
 
     Include a scale that comes from the problem and does not vanish with the outcome, such as a capacity.
@@ -39,4 +39,6 @@ def relative_difference(actual: ArrayLike, expected: ArrayLike, *scales: float) 
     got, due = np.asarray(actual, dtype=np.float64), np.asarray(expected, dtype=np.float64)
     if got.shape != due.shape or not (np.isfinite(got).all() and np.isfinite(due).all()):
         return math.inf
-    return relative(float(np.abs(got - due).max(initial=0.0)), float(np.abs(due).max(initial=0.0)), *scales)
+    return relative_error(
+        float(np.abs(got - due).max(initial=0.0)), float(np.abs(due).max(initial=0.0)), *scales
+    )

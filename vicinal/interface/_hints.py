@@ -7,7 +7,7 @@ from __future__ import annotations
 from typing import get_args
 
 from vicinal.interface import plugins
-from vicinal.interface.nearest import did_you_mean
+from vicinal.interface.suggestions import did_you_mean
 
 _SYNONYMS = {
     **dict.fromkeys(("vcg", "vickrey", "groves"), "clarke"),
@@ -24,12 +24,12 @@ def suggest_mechanism(typed: str) -> str:
     word = typed.casefold()
     if word in _SYNONYMS:
         return f" (did you mean {_SYNONYMS[word]}?)"
-    for name in plugins.names():
+    for name in plugins.mechanism_names():
         try:
-            fields = plugins.family(name).section.model_fields
+            fields = plugins.load_mechanism(name).section.model_fields
         except plugins.BadFamily:
             continue  # a broken plugin is reported when it is used
         for key, field in fields.items():
             if key != "name" and word in get_args(field.annotation):
                 return f' (did you mean {name} with mechanism.{key} = "{word}"?)'
-    return did_you_mean(typed, plugins.names())
+    return did_you_mean(typed, plugins.mechanism_names())

@@ -6,10 +6,10 @@ import sys
 from pathlib import Path
 
 # The attribute that marks a module which vicinal has reloaded after an edit.
-RELOADED = "__vicinal_reloaded__"
+RELOADED_MARKER = "__vicinal_reloaded__"
 
 
-def name_object(target: object) -> str:
+def import_path_of(target: object) -> str:
     """Return ``module:name`` for a function or class. A string is returned unchanged.
 
     Raises:
@@ -19,7 +19,7 @@ def name_object(target: object) -> str:
         return target
     module, name = getattr(target, "__module__", ""), getattr(target, "__qualname__", "")
     home = sys.modules.get(module)
-    superseded = hasattr(home, RELOADED) and hasattr(home, name)
+    superseded = hasattr(home, RELOADED_MARKER) and hasattr(home, name)
     if getattr(home, name, None) is not target and not superseded:
         raise ValueError(
             f"{name or repr(target)} cannot be imported by name; expected a function or class defined "
@@ -28,7 +28,7 @@ def name_object(target: object) -> str:
     return f"{module}:{name}"
 
 
-def find_root(name: str) -> Path | None:
+def find_import_root(name: str) -> Path | None:
     """Return the folder from which the module of ``module:name`` was imported.
 
     Returns None for ``__main__``, which other processes cannot import, and for modules without a file.

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 MEMBERS_SHARE = "members_share"
 
 
-def component_rules(rules: Mapping[str, Any], members: int) -> dict[str, Any]:
+def scale_rules_to_component(rules: Mapping[str, Any], members: int) -> dict[str, Any]:
     """Reduce the capacity in the public settings (``rules``) to the share of a network component with
     ``members`` agents.
 
@@ -43,7 +43,7 @@ def component_rules(rules: Mapping[str, Any], members: int) -> dict[str, Any]:
     return scaled
 
 
-def start_protocol(
+def start_with_capacity_share(
     factory: Callable[[AgentConfig, Any], Protocol], part: AgentConfig, resume: Any
 ) -> Protocol:
     """Start an agent's protocol with the capacity that it may allocate.
@@ -61,7 +61,9 @@ def _run_on_share(
         routes = yield from survey(part.agent)
         resume = len(routes.agents), None
     members, state = resume
-    with closing(factory(replace(part, contract=component_rules(part.rules, members)), state)) as inner:
+    with closing(
+        factory(replace(part, contract=scale_rules_to_component(part.rules, members)), state)
+    ) as inner:
         try:
             say = next(inner)
             while True:

@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING, Protocol, TypeVar
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
+    from vicinal.node.protocol.agent_config import AgentId
     from vicinal.node.protocol.numbers import Matrix, Vector
-    from vicinal.node.protocol.part import AgentId
     from vicinal.node.utilities import Utility
 
 View = TypeVar("View")

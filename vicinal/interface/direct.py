@@ -13,7 +13,7 @@ from vicinal.interface.mechanism import Mechanism
 from vicinal.interface.outcome import AgentResult, Column, OutcomeSpec
 from vicinal.interface.strategies import STRATEGIES, Strategy
 from vicinal.node.consensus.survey import survey
-from vicinal.node.protocol.imports import resolve
+from vicinal.node.protocol.imports import import_object
 
 if TYPE_CHECKING:
     from collections.abc import Generator, Mapping, Sequence
@@ -24,10 +24,10 @@ if TYPE_CHECKING:
     from vicinal.topologies.model import Scenario
 
 T = TypeVar("T")
-_ENTRY_POINT = "vicinal.interface.direct:_run_agent"
+_ENTRY_POINT = "vicinal.interface.direct:run_agent"
 
 
-class _Misreports(DeviationModel):
+class MisreportDeviations(DeviationModel):
     """Deviations in which an agent follows the protocol, but multiplies its private input by a factor."""
 
     protocol = _ENTRY_POINT
@@ -44,14 +44,16 @@ class _Misreports(DeviationModel):
     @staticmethod
     def _compute_payoff(game: Game, agent: AgentId, strategy: Strategy, round_: int) -> float:
         """Return an agent's true payoff if it misreports while all other agents report truthfully."""
-        from vicinal.interface._defaults import flatten, replay
+        from vicinal.interface._default_evaluation import flatten_numbers, simulate_game
 
-        result = replay(game, lambda c: _run_agent(c, None, strategy if c.agent == agent else None))[agent]
-        mechanism = _instantiate(game.rules)
+        result = simulate_game(game, lambda c: run_agent(c, None, strategy if c.agent == agent else None))[
+            agent
+        ]
+        mechanism = instantiate_mechanism(game.rules)
         outcome = mechanism.outcome
         assert outcome is not None
         assert outcome.allocation is not None
-        amounts = flatten(getattr(result, outcome.allocation.name)) or []
+        amounts = flatten_numbers(getattr(result, outcome.allocation.name)) or []
         paid = 0.0 if outcome.payment is None else getattr(result, outcome.payment.name)
         return float(mechanism.utility(game.private[agent]["value"], amounts) - paid)
 
@@ -68,7 +70,7 @@ class DirectMechanism(Mechanism, Generic[T]):
 
     protocols: ClassVar[Mapping[str, str]] = {"rounds": _ENTRY_POINT}
     outcome: ClassVar[OutcomeSpec | None] = OutcomeSpec(payment=Column("payment"))
-    deviations: ClassVar[DeviationModel | None] = _Misreports()
+    deviations: ClassVar[DeviationModel | None] = MisreportDeviations()
     stop_text = "finished"
     # This is set only on an agent's instance of the mechanism. The runner has a separate instance without it.
     _agent_config: AgentConfig
@@ -97,7 +99,7 @@ class DirectMechanism(Mechanism, Generic[T]):
         """Return the private input that an agent reports when it overstates by ``factor``. By default,
         multiply every float in the true input by ``factor``.
         """
-        return cast("T", _scale(private, factor))
+        return cast("T", _scale_floats(private, factor))
 
     def _prepare_inputs(self, spec: Scenario, inputs: dict[str, PrivateInput]) -> dict[str, PrivateInput]:
         """Let a subclass validate or extend the agents' private inputs. By default, return them unchanged."""
@@ -118,31 +120,31 @@ class DirectMechanism(Mechanism, Generic[T]):
         }
 
 
-def _instantiate(rules: Mapping[str, Any]) -> DirectMechanism[Any]:
+def instantiate_mechanism(rules: Mapping[str, Any]) -> DirectMechanism[Any]:
     """Return the mechanism that the public rules name, with its parameters set."""
-    mechanism: DirectMechanism[Any] = resolve(rules["class"])()
+    mechanism: DirectMechanism[Any] = import_object(rules["class"])()
     vars(mechanism).update(rules["parameters"])
     return mechanism
 
 
-def _run_agent(config: AgentConfig, resume: None = None, strategy: Strategy | None = None) -> Protocol:
+def run_agent(config: AgentConfig, resume: None = None, strategy: Strategy | None = None) -> Protocol:
     """Discover the communication graph, then run the mechanism's protocol for one agent. After a crash, the
     agent replays both phases from its message log.
     """
-    mechanism, private = _instantiate(config.rules), copy.deepcopy(config.private["value"])
+    mechanism, private = instantiate_mechanism(config.rules), copy.deepcopy(config.private["value"])
     mechanism._agent_config = config
     if strategy is not None and type(strategy) is not Strategy:  # the base class is the honest strategy
-        if type(strategy) not in _Misreports().strategies.values():
+        if type(strategy) not in MisreportDeviations().strategies.values():
             raise ValueError(f"{config.rules['mechanism']} supports only the strategies scale and exaggerate")
         private = mechanism.misreport(private, strategy.size)
     routes = yield from survey(config.agent)
-    result, rounds = yield from _count_rounds(mechanism.protocol(config.agent, private, routes))
+    result, rounds = yield from _run_counting_rounds(mechanism.protocol(config.agent, private, routes))
     if not isinstance(result, AgentResult):
         raise TypeError(f"protocol() returned {result!r}; expected an Allocation or another AgentResult")
     return replace(result, agents=len(routes.agents), diameter=routes.diameter, play_rounds=rounds)
 
 
-def _count_rounds(protocol: Protocol) -> Generator[Say, Heard, tuple[object, int]]:
+def _run_counting_rounds(protocol: Protocol) -> Generator[Say, Heard, tuple[object, int]]:
     """Run a protocol, and return its result and its number of rounds."""
     rounds = 0
     try:
@@ -154,9 +156,9 @@ def _count_rounds(protocol: Protocol) -> Generator[Say, Heard, tuple[object, int
         return stop.value, rounds
 
 
-def _scale(value: object, factor: float) -> object:
+def _scale_floats(value: object, factor: float) -> object:
     if isinstance(value, dict):
-        return {key: _scale(item, factor) for key, item in value.items()}
+        return {key: _scale_floats(item, factor) for key, item in value.items()}
     if isinstance(value, list):
-        return [_scale(item, factor) for item in value]
+        return [_scale_floats(item, factor) for item in value]
     return value * factor if isinstance(value, float) else value

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from vicinal.interface.game import Amounts, Game, PrivateInput, Results
     from vicinal.interface.section import Section
     from vicinal.node.protocol import AgentId
-    from vicinal.topologies._named_values import NamedValues
+    from vicinal.topologies._tables.named_values import NamedValues
     from vicinal.topologies.model import Scenario
 
 
@@ -52,7 +52,9 @@ class Environment(Plugin):
     allocates_without_utilities: ClassVar[bool] = False
     standing_adapter_path: ClassVar[str | None] = None
 
-    def shared_capacity_settings(self, capacities: Mapping[str, float], agents: Sequence[AgentId]) -> dict[str, Any]:
+    def shared_capacity_settings(
+        self, capacities: Mapping[str, float], agents: Sequence[AgentId]
+    ) -> dict[str, Any]:
         """Return the keys and values for ``[environment]`` that make the agents share these capacities."""
         return {"capacities": list(capacities.values())}
 

@@ -8,14 +8,14 @@ import re
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
-from vicinal.interface.nearest import did_you_mean as did_you_mean
+from vicinal.interface.suggestions import did_you_mean as did_you_mean
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Mapping, Sequence
 
-_BARE = re.compile(r"[A-Za-z0-9_-]+\Z")  # a key that TOML allows without quotes
+_BARE_KEY_PATTERN = re.compile(r"[A-Za-z0-9_-]+\Z")  # a key that TOML allows without quotes
 _CREDENTIALS = re.compile(r"://[^\s\"]*@")
-_SHOWN = 80  # the maximum number of characters of a value that an error message quotes
+_MAX_QUOTED_CHARS = 80  # the maximum number of characters of a value that an error message quotes
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,19 +76,19 @@ def invalid(key: str, got: str, expected: str) -> Invalid:
     return Invalid(Problem(key, got, expected))
 
 
-def key_path(keys: Iterable[str | int]) -> str:
+def format_key_path(keys: Iterable[str | int]) -> str:
     """Format keys and list indices as a path such as ``topology.edges[3]``."""
     path = ""
     for key in keys:
         if isinstance(key, int):
             path += f"[{key}]"
         else:
-            name = key if _BARE.match(key) else json.dumps(key, ensure_ascii=False)
+            name = key if _BARE_KEY_PATTERN.match(key) else json.dumps(key, ensure_ascii=False)
             path += f".{name}" if path else name
     return path
 
 
-def shown(value: object) -> str:
+def format_for_error(value: object) -> str:
     """Format a value for an error message: in the file's syntax, shortened, and without URL credentials."""
     if isinstance(value, float) and not math.isfinite(value):
         return "nan" if math.isnan(value) else ("inf" if value > 0 else "-inf")
@@ -97,16 +97,18 @@ def shown(value: object) -> str:
     except (TypeError, ValueError):
         text = str(value)
     text = _CREDENTIALS.sub("://...@", text)
-    return text if len(text) <= _SHOWN else text[: _SHOWN - 3] + "..."
+    return text if len(text) <= _MAX_QUOTED_CHARS else text[: _MAX_QUOTED_CHARS - 3] + "..."
 
 
-def listed(names: Sequence[str], most: int = 8) -> str:
+def format_name_list(names: Sequence[str], most: int = 8) -> str:
     """Format a list of names, replacing those beyond the first ``most`` with their count."""
     rest = len(names) - most
     return ", ".join(names[:most]) + (f" and {rest} more" if rest > 0 else "")
 
 
-def not_everybody(key: str, given: Collection[str], agents: Sequence[str], each: str) -> list[Problem]:
+def find_agent_entry_problems(
+    key: str, given: Collection[str], agents: Sequence[str], each: str
+) -> list[Problem]:
     """Check that a scenario table has exactly one entry per agent, and return errors for unknown or missing
     agents. ``each`` describes the expected entry in the error message.
     """
@@ -114,10 +116,10 @@ def not_everybody(key: str, given: Collection[str], agents: Sequence[str], each:
         Problem(
             f"{key}.{agent}",
             "no such agent in the topology",
-            f"one of {listed(agents)}{did_you_mean(agent, agents)}",
+            f"one of {format_name_list(agents)}{did_you_mean(agent, agents)}",
         )
         for agent in sorted(set(given) - set(agents))
     ]
     if missing := [agent for agent in agents if agent not in given]:
-        problems.append(Problem(key, f"nothing for {listed(missing)}", f"{each} for every agent"))
+        problems.append(Problem(key, f"nothing for {format_name_list(missing)}", f"{each} for every agent"))
     return problems

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any
 
-from vicinal.interface._members_share import component_rules
+from vicinal.interface._members_share import scale_rules_to_component
 
 if TYPE_CHECKING:
     import random
@@ -15,8 +15,8 @@ if TYPE_CHECKING:
 
     from vicinal.interface.environment import Environment
     from vicinal.node.protocol import AgentConfig, AgentId, Say
-    from vicinal.runner.judge.components import Component
-    from vicinal.runner.record.parquet import Record
+    from vicinal.runner._judge.components import Component
+    from vicinal.runner._record.parquet import Record
 
 
 Rules = dict[str, Any]  # public parameters as JSON data, the same for every agent
@@ -45,16 +45,21 @@ class Game:
         return self.own
 
     def among(self, agents: Iterable[AgentId]) -> Game:
-        """Return the game restricted to these agents. ``Environment.restrict_game_to_agents`` may restrict it further."""
+        """Return the game restricted to these agents. ``Environment.restrict_game_to_agents`` may restrict it
+        further.
+        """
         there = set(agents)
         own = {i: own for i, own in self.own.items() if i in there}
         return replace(
-            self, rules=component_rules(self.rules, len(own)), own=own, graph=self.graph.subgraph(there)
+            self,
+            rules=scale_rules_to_component(self.rules, len(own)),
+            own=own,
+            graph=self.graph.subgraph(there),
         )
 
     def parts(self, run: str, **more: Any) -> dict[AgentId, AgentConfig]:
         """Return each agent's configuration. ``more`` sets further fields of every ``AgentConfig``."""
-        from vicinal.node.protocol.part import AgentConfig
+        from vicinal.node.protocol.agent_config import AgentConfig
 
         return {
             i: AgentConfig(

@@ -9,8 +9,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
 
     from vicinal.interface.game import Amounts, Game
-    from vicinal.runner.judge.components import Component
-    from vicinal.runner.record.parquet import Record
+    from vicinal.runner._judge.components import Component
+    from vicinal.runner._record.parquet import Record
 
 
 @dataclass(frozen=True, slots=True)
@@ -104,7 +104,7 @@ class Legend:
     givers: frozenset[str] = frozenset()
 
 
-def ends_of(name: str) -> tuple[str, str] | None:
+def link_endpoints(name: str) -> tuple[str, str] | None:
     """Return the endpoints of a link with a name like ``Denver--Seattle``, or None for other names."""
     first, _, second = name.partition("--")
     return (first, second) if first and second and "--" not in second else None

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from vicinal.interface._overrides import PROTOCOL_MEMBERS, is_outdated
+from vicinal.interface._stored_protocols import stored_protocol_name
 from vicinal.interface.footprint import Footprint
 from vicinal.interface.outcome import OutcomeSpec
 from vicinal.interface.plugin_base import Plugin
@@ -26,25 +27,19 @@ if TYPE_CHECKING:
     from vicinal.interface.checks import Check
     from vicinal.interface.deviations import DeviationModel
     from vicinal.interface.footprint import ProblemSize
-    from vicinal.interface.game import (
-        FinishedRun,
-        Game,
-        Precheck,
-        Rules,
-        Workload,
-    )
+    from vicinal.interface.game import FinishedRun, Game, Precheck, Rules, Workload
     from vicinal.interface.legend import Quantity as Quantity
     from vicinal.interface.section import Section
-    from vicinal.runner.judge.recorded_run import RecordedRun
-    from vicinal.runner.judge.result import Result
-    from vicinal.runner.record.parquet import Record
+    from vicinal.runner._judge.recorded_run import RecordedRun
+    from vicinal.runner._judge.result import Result
+    from vicinal.runner._record.parquet import Record
     from vicinal.topologies.model import Scenario
 
 # The ``environment.kind`` of mechanisms that declare no environment of their own.
 PRIVATE_INPUTS = "private-inputs"
 
 
-def later(place: str) -> Any:
+def lazy_method(place: str) -> Any:
     """Return a method that imports ``module:name`` when it is called.
 
     The method calls a function without passing ``self``, and returns a constant unchanged. The late import
@@ -52,9 +47,9 @@ def later(place: str) -> Any:
     """
 
     def method(self: Any, *arguments: Any, **options: Any) -> Any:
-        from vicinal.node.protocol.imports import resolve
+        from vicinal.node.protocol.imports import import_object
 
-        found = resolve(place)
+        found = import_object(place)
         return found(*arguments, **options) if callable(found) else found
 
     return method
@@ -157,7 +152,7 @@ class Mechanism(Plugin):
         """
         stopping = spec.stopping.model_dump(include={"tolerance", "max_rounds"}, exclude_none=True)
         own = spec.mechanism.model_dump(mode="json", exclude={"name"}, exclude_none=True)
-        life = self.plugin_hooks.protocols[spec.synchrony.mode]
+        life = stored_protocol_name(self.plugin_hooks.protocols[spec.synchrony.mode])
         return {"mechanism": spec.mechanism.name, "life": life, **own, "stopping": stopping}
 
     def estimate_footprint(self, spec: Scenario, size: ProblemSize) -> Footprint:
@@ -189,17 +184,17 @@ class Mechanism(Plugin):
         differ from the attributes of ``Result``. The runner adds the columns of ``outcome``. By default,
         compare the welfare with that of the environment's optimum.
         """
-        from vicinal.interface._defaults import evaluate
+        from vicinal.interface._default_evaluation import evaluate_welfare
 
-        return evaluate(self._declared_outcome, run)
+        return evaluate_welfare(self._declared_outcome, run)
 
     def checks(self, found: Result) -> Iterable[Check]:
         """Return the checks on the metrics that ``judge`` computed. By default, check that the welfare is
         optimal.
         """
-        from vicinal.interface._defaults import list_checks
+        from vicinal.interface._default_evaluation import list_welfare_checks
 
-        return list_checks(found)
+        return list_welfare_checks(found)
 
     @property
     def _declared_outcome(self) -> OutcomeSpec | None:
@@ -233,7 +228,7 @@ class Mechanism(Plugin):
         """Return the quantities, such as allocations and prices, that tables, figures and the web page show.
         Convergence plots show the error of the first quantity in the list.
         """
-        from vicinal.interface._defaults import list_quantities
+        from vicinal.interface._default_evaluation import list_quantities
 
         outcome = self._declared_outcome
         return () if outcome is None else list_quantities(outcome, found)
@@ -258,7 +253,7 @@ class Mechanism(Plugin):
 
         By default, judge the run again thoroughly, and compare the declared outcome with a replay.
         """
-        from vicinal.interface._defaults import check_replay
+        from vicinal.interface._default_evaluation import check_replay
 
         checks = list(self.plugin_hooks.checks(evidence.judged()))
         if self._declared_outcome is not None:

@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Any
 
 from vicinal.interface.environment import Environment
 from vicinal.interface.mechanism import PRIVATE_INPUTS, Mechanism
-from vicinal.node.protocol.imports import resolve
+from vicinal.node.protocol.imports import import_object
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
@@ -29,19 +29,27 @@ if TYPE_CHECKING:
 
 # Agents must not import these modules, because loading them would take longer than all the rest of an agent's
 # start-up.
-HEAVY = ("pydantic", "networkx", "pyarrow", "matplotlib", "rich", "vicinal.runner", "vicinal.topologies")
+SLOW_IMPORTS = (
+    "pydantic",
+    "networkx",
+    "pyarrow",
+    "matplotlib",
+    "rich",
+    "vicinal.runner",
+    "vicinal.topologies",
+)
 
 
 # The name of both the default environment and the default mechanism.
-USUAL = "private-goods"
+DEFAULT_PLUGIN_NAME = "private-goods"
 
 # The package that contains vicinal's built-in mechanisms and environments.
 _BUNDLED = "vicinal.mechanisms"
 # These plugins are adapters for a user's own code, so lists of the available mechanisms and environments omit
 # them.
-_ADAPTERS = {
-    ("mechanisms", "protocol"): "vicinal.interface._bare_protocol:BareProtocol",
-    ("environments", PRIVATE_INPUTS): "vicinal.interface._private_inputs:PrivateInputs",
+ADAPTERS = {
+    ("mechanisms", "protocol"): "vicinal.interface._generic.bare_protocol:BareProtocol",
+    ("environments", PRIVATE_INPUTS): "vicinal.interface._generic.private_inputs:PrivateInputs",
 }
 
 
@@ -50,7 +58,7 @@ class BadFamily(Exception):
 
 
 @dataclass(frozen=True, slots=True)
-class _Place:
+class _PluginLocation:
     """The location of a plugin.
 
     Attributes:
@@ -63,7 +71,7 @@ class _Place:
 
 
 @functools.cache
-def _places(kind: str) -> Mapping[str, _Place]:
+def _plugin_locations(kind: str) -> Mapping[str, _PluginLocation]:
     """Return the location of each plugin of one kind, by name. ``kind`` is "mechanisms", "environments" or
     "reproductions".
 
@@ -71,8 +79,8 @@ def _places(kind: str) -> Mapping[str, _Place]:
         BadFamily: if two plugins have the same name.
     """
     brought = _entry_points().select(group=f"vicinal.{kind}")
-    found: dict[str, _Place] = {}
-    for name, place in [*_bundled(kind), *((e.name, _of(e)) for e in brought)]:
+    found: dict[str, _PluginLocation] = {}
+    for name, place in [*_bundled_locations(kind), *((e.name, _entry_point_location(e)) for e in brought)]:
         if name in found and found[name] != place:
             taken = f"{kind[:-1]} {name!r} ({place.name}) is taken by {found[name].source}"
             raise BadFamily(f"{place.source}: {taken}; expected a unique name")
@@ -88,11 +96,11 @@ def _entry_points() -> Any:
     return entry_points()
 
 
-def _of(entry: Any) -> _Place:
-    return _Place(f"package {entry.dist.name if entry.dist is not None else '?'}", entry.value)
+def _entry_point_location(entry: Any) -> _PluginLocation:
+    return _PluginLocation(f"package {entry.dist.name if entry.dist is not None else '?'}", entry.value)
 
 
-def _bundled(kind: str) -> Iterator[tuple[str, _Place]]:
+def _bundled_locations(kind: str) -> Iterator[tuple[str, _PluginLocation]]:
     attribute = "FAMILIES" if kind == "mechanisms" else kind.upper()
     mechanisms = import_module(_BUNDLED)
     for folder in sorted(module.name for module in pkgutil.iter_modules(mechanisms.__path__) if module.ispkg):
@@ -102,38 +110,38 @@ def _bundled(kind: str) -> Iterator[tuple[str, _Place]]:
             continue  # the folder holds shared code and no mechanism
         package = import_module(f"{_BUNDLED}.{folder}")
         for name, place in getattr(package, attribute, {}).items():
-            yield name, _Place("vicinal", f"{package.__name__}.{place}")
+            yield name, _PluginLocation("vicinal", f"{package.__name__}.{place}")
 
 
-def names() -> tuple[str, ...]:
+def mechanism_names() -> tuple[str, ...]:
     """Return the names of all registered mechanisms."""
-    return tuple(_places("mechanisms"))
+    return tuple(_plugin_locations("mechanisms"))
 
 
 def find_registered_base(mechanism: Mechanism) -> str | None:
     """Return the name of the nearest registered mechanism that this one derives from, or None. No plugin is
     imported.
     """
-    registered = {place.name: name for name, place in _places("mechanisms").items()}
+    registered = {place.name: name for name, place in _plugin_locations("mechanisms").items()}
     paths = (f"{base.__module__}:{base.__name__}" for base in type(mechanism).__mro__)
     return next((registered[path] for path in paths if path in registered), None)
 
 
-def kinds() -> tuple[str, ...]:
+def environment_kinds() -> tuple[str, ...]:
     """Return the kinds of all registered environments."""
-    return tuple(_places("environments"))
+    return tuple(_plugin_locations("environments"))
 
 
 @functools.cache
-def family(name: str) -> Mechanism:
+def load_mechanism(name: str) -> Mechanism:
     """Return the mechanism with this name or ``module:Class`` path.
 
     Raises:
         KeyError: if no mechanism has this name.
         BadFamily: if the mechanism cannot be used.
     """
-    place = _place("mechanisms", name)
-    found: Mechanism = _made(place, Mechanism)
+    place = _find_plugin_location("mechanisms", name)
+    found: Mechanism = _instantiate_plugin(place, Mechanism)
     what = f"{place.source}: mechanism {name!r} ({place.name})"
     _apply_defaults(found, "name", name)
     if found._declared_outcome is not None:
@@ -158,7 +166,7 @@ def family(name: str) -> Mechanism:
                 if getattr(type(found), method) is getattr(DirectMechanism, method):
                     raise BadFamily(f"{what} has no {method}(); every DirectMechanism must implement it")
     for life in imported:
-        if found_heavy := heavy(life.partition(":")[0]):
+        if found_heavy := find_slow_import(life.partition(":")[0]):
             raise BadFamily(
                 f"{what}: the agents run {life}, which imports {found_heavy}; move that import into "
                 "a function or another module, so that agents start fast"
@@ -168,8 +176,8 @@ def family(name: str) -> Mechanism:
 
 @functools.cache
 def environment(kind: str) -> Environment:
-    """Return the environment of this kind. Raises the same errors as ``family``."""
-    found: Environment = _made(_place("environments", kind), Environment)
+    """Return the environment of this kind. Raises the same errors as ``load_mechanism``."""
+    found: Environment = _instantiate_plugin(_find_plugin_location("environments", kind), Environment)
     _apply_defaults(found, "kind", kind)
     return found
 
@@ -181,48 +189,50 @@ def _apply_defaults(plugin: Mechanism | Environment, key: str, name: str) -> Non
     The default name is the one used to look the plugin up. The model is derived from the plugin's annotated
     attributes.
     """
-    from vicinal.interface.section import _derive_section
+    from vicinal.interface.section import derive_section_model
 
     if not hasattr(plugin, key):
         vars(plugin)[key] = name
     if not hasattr(plugin, "section"):
-        vars(plugin)["section"] = _derive_section(type(plugin), key)
+        vars(plugin)["section"] = derive_section_model(type(plugin), key)
 
 
-def sections(name: str) -> tuple[type[Section], ...]:
+def section_models(name: str) -> tuple[type[Section], ...]:
     """Return the distinct pydantic models that the registered plugins define for one scenario section.
     ``name`` is ``environment`` or ``mechanism``.
     """
     if name == "environment":
-        return tuple(dict.fromkeys(environment(kind).section for kind in kinds()))
-    return tuple(dict.fromkeys(family(each).section for each in names()))
+        return tuple(dict.fromkeys(environment(kind).section for kind in environment_kinds()))
+    return tuple(dict.fromkeys(load_mechanism(each).section for each in mechanism_names()))
 
 
-def reproductions() -> Mapping[str, _Place]:
+def reproductions() -> Mapping[str, _PluginLocation]:
     """Return, by name, the locations of the plugins that reproduce papers for ``vicinal reproduce``."""
-    return _places("reproductions")
+    return _plugin_locations("reproductions")
 
 
 def reproduction(name: str) -> Reproduction:
-    """Return the named plugin that reproduces a paper's results. Raises the same errors as ``family``."""
-    found: Reproduction = _made(_place("reproductions", name), object)
+    """Return the named plugin that reproduces a paper's results. Raises the same errors as
+    ``load_mechanism``.
+    """
+    found: Reproduction = _instantiate_plugin(_find_plugin_location("reproductions", name), object)
     return found
 
 
-def _decision(name: str) -> Any:
+def load_decision_builder(name: str) -> Any:
     """Return the function that turns the arguments of ``vicinal decide NAME`` into a scenario."""
-    return _made(_place("decisions", name), object)
+    return _instantiate_plugin(_find_plugin_location("decisions", name), object)
 
 
-def _place(kind: str, name: str) -> _Place:
-    if (kind, name) in _ADAPTERS and name not in _places(kind):
-        return _Place("vicinal", _ADAPTERS[kind, name])
-    return _Place("the scenario's folder", name) if ":" in name else _places(kind)[name]
+def _find_plugin_location(kind: str, name: str) -> _PluginLocation:
+    if (kind, name) in ADAPTERS and name not in _plugin_locations(kind):
+        return _PluginLocation("vicinal", ADAPTERS[kind, name])
+    return _PluginLocation("the scenario's folder", name) if ":" in name else _plugin_locations(kind)[name]
 
 
-def _made(place: _Place, kind: type[Any]) -> Any:
+def _instantiate_plugin(place: _PluginLocation, kind: type[Any]) -> Any:
     try:
-        found = resolve(place.name)
+        found = import_object(place.name)
         made = found() if isinstance(found, type) else found
     except Exception as error:  # importing a user's module can raise any exception
         raise BadFamily(f"{place.source}: {place.name} cannot be loaded: {error}") from error
@@ -234,8 +244,8 @@ def _made(place: _Place, kind: type[Any]) -> Any:
     return made
 
 
-def heavy(module: str) -> str | None:
-    """Return a slow-loading package (one of ``HEAVY``) that importing this module would load, or None.
+def find_slow_import(module: str) -> str | None:
+    """Return a slow-loading package (one of ``SLOW_IMPORTS``) that importing this module would load, or None.
 
     The search follows top-level imports through the module's own package.
     """
@@ -253,7 +263,7 @@ def heavy(module: str) -> str | None:
             if isinstance(node, ast.ImportFrom) and node.module and not node.level:
                 imported = [node.module]
             for one in imported:
-                if one.startswith(HEAVY):
+                if one.startswith(SLOW_IMPORTS):
                     return f"{one} (in {name})"
                 if one.partition(".")[0] == package != "vicinal":
                     todo.append(one)

@@ -28,7 +28,7 @@ class Section(BaseModel):
         """
         if not rest or (info := cls.model_fields.get(str(rest[0]))) is None:
             return rest, cls
-        keys, model = _within(info.annotation, rest[1:])
+        keys, model = _locate_nested_error(info.annotation, rest[1:])
         return (rest[0], *keys), model or cls
 
 
@@ -72,7 +72,7 @@ class _SettingWithFallback:
         vars(section)[self._key] = value
 
 
-def _within(
+def _locate_nested_error(
     kind: object, rest: tuple[str | int, ...]
 ) -> tuple[tuple[str | int, ...], type[BaseModel] | None]:
     """Find where a pydantic validation error occurred inside a nested value of type ``kind``. ``rest`` is the
@@ -86,21 +86,21 @@ def _within(
         return kind.located(rest)
     members, origin = get_args(kind), get_origin(kind)
     if origin is Annotated:
-        return _within(members[0], rest)
+        return _locate_nested_error(members[0], rest)
     if origin in (Union, UnionType):
         for member in members:
             marks = getattr(member, "__metadata__", ())
             if any(isinstance(mark, Tag) and mark.tag == rest[0] for mark in marks):
-                return _within(member, rest[1:])
-        found = (_within(member, rest) for member in members)
+                return _locate_nested_error(member, rest[1:])
+        found = (_locate_nested_error(member, rest) for member in members)
         return next((each for each in found if each != (rest, None)), (rest, None))
     if origin in (dict, list, tuple):  # the next key is a name that the user chose, or a list index
-        keys, model = _within(members[origin is dict], rest[1:])
+        keys, model = _locate_nested_error(members[origin is dict], rest[1:])
         return (rest[0], *keys), model
     return rest, None
 
 
-def _derive_section(plugin: type, key: str) -> type[Section]:
+def derive_section_model(plugin: type, key: str) -> type[Section]:
     """Build a pydantic model for a plugin's scenario settings from the plugin's class.
 
     Each public annotated attribute becomes a field. One more field, named by ``key``, holds the name of the

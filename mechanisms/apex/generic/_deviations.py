@@ -7,10 +7,10 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from vicinal.interface.direct import _instantiate, _Misreports, _run_agent
+from vicinal.interface.direct import MisreportDeviations, instantiate_mechanism, run_agent
 from vicinal.interface.strategies import Strategy
-from vicinal.mechanisms.apex.bidding import LOWEST
-from vicinal.mechanisms.apex.generic._menu import OptimiserMenu
+from vicinal.mechanisms.apex._protocol.bidding import MIN_BID
+from vicinal.mechanisms.apex.generic._optimiser_menu import OptimiserMenu
 
 if TYPE_CHECKING:
     from vicinal.interface.game import Game
@@ -19,14 +19,14 @@ if TYPE_CHECKING:
 _BISECTIONS = 24
 
 
-def _replay_bids(game: Game) -> list[list[float]]:
+def _replay_honest_bids(game: Game) -> list[list[float]]:
     """Return each agent's bids in the honest run, by ascending id."""
-    from vicinal.interface._defaults import replay
+    from vicinal.interface._default_evaluation import simulate_game
 
     bids: dict[str, list[float]] = {agent: [] for agent in sorted(game.private)}
 
     def collect(config: AgentConfig) -> Protocol:
-        protocol, own = _run_agent(config), bids[config.agent]
+        protocol, own = run_agent(config), bids[config.agent]
         say = next(protocol)
         while True:
             if say.record and "bid" in say.record:
@@ -35,11 +35,11 @@ def _replay_bids(game: Game) -> list[list[float]]:
                 return None
             say = protocol.send((yield say))
 
-    replay(game, collect)
+    simulate_game(game, collect)
     return list(bids.values())
 
 
-class FixedBidMisreports(_Misreports):
+class FixedBidMisreports(MisreportDeviations):
     """A deviation model in which one agent misreports its input and the others keep their bids.
 
     The deviating agent randomises between two constant bids, with probabilities that just use up its budget.
@@ -47,13 +47,13 @@ class FixedBidMisreports(_Misreports):
 
     @staticmethod
     def _compute_payoff(game: Game, agent: str, strategy: Strategy, round_: int) -> float:
-        problem: Any = _instantiate(game.rules)
+        problem: Any = instantiate_mechanism(game.rules)
         inputs = {i: game.private[i]["value"] for i in sorted(game.private)}
         true = inputs[agent]
         if type(strategy) is not Strategy:
             inputs[agent] = problem.misreport(true, strategy.size)
         menu = OptimiserMenu(problem, inputs, agent, problem.optimiser_error)
-        for bids in zip(*_replay_bids(game), strict=True):
+        for bids in zip(*_replay_honest_bids(game), strict=True):
             menu.compute_next_outcome(bids)
 
         def evaluate(bid: float) -> list[float]:
@@ -61,7 +61,7 @@ class FixedBidMisreports(_Misreports):
             rows = [(problem.utility(true, menu.share(x)), menu.vcg_charge(t, x, bid)) for t, x in outcomes]
             return [float(mean) for mean in np.mean(rows, axis=0)]
 
-        low, high = LOWEST, problem.cap
+        low, high = MIN_BID, problem.cap
         for _ in range(_BISECTIONS):
             bid = math.sqrt(low * high)
             low, high = (bid, high) if evaluate(bid)[1] <= 1.0 else (low, bid)

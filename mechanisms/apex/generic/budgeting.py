@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.apex.generic.problem import ApexObjective
     from vicinal.node.protocol.numbers import Vector
 
-_MOST_PROJECTS = 16  # the optimiser enumerates all subsets
+_MAX_PROJECTS = 16  # the optimiser enumerates all subsets
 
 
 class Budgeting(ApexMechanism[list[float]]):
@@ -37,8 +37,8 @@ class Budgeting(ApexMechanism[list[float]]):
 
     def _validate(self, values: Mapping[str, list[float]]) -> None:
         count = len(self.projects)
-        distinct = 1 <= len(set(self.projects)) == count <= _MOST_PROJECTS
-        self._require("projects", distinct, f"1 to {_MOST_PROJECTS} different names")
+        distinct = 1 <= len(set(self.projects)) == count <= _MAX_PROJECTS
+        self._require("projects", distinct, f"1 to {_MAX_PROJECTS} different names")
         self._require("costs", len(self.costs) == count and min(self.costs) >= 0.0, f"{count} numbers >= 0")
         self._require("funds", self.funds > 0.0, "a number > 0")
         super()._validate(values)

@@ -9,24 +9,30 @@ from typing import TYPE_CHECKING, Any, ClassVar, Literal, TypeVar
 
 import numpy as np
 
-from vicinal.interface._comparison import relative
+from vicinal.interface._comparison import relative_error
 from vicinal.interface.checks import measured, shown
-from vicinal.interface.direct import _instantiate
+from vicinal.interface.direct import instantiate_mechanism
 from vicinal.interface.errors import invalid
 from vicinal.interface.outcome import AgentResult, Column, ColumnLayout, OutcomeSpec
-from vicinal.mechanisms._sealed_mechanism import SealedMechanism, require_agreement
-from vicinal.mechanisms.apex.bidding import LOWEST, RULES, BiddingRules, TokenBudget, bidder
+from vicinal.mechanisms._sealed_mechanism import SealedMechanism, require_matching_digests
+from vicinal.mechanisms.apex._protocol.bidding import (
+    BIDDING_RULES,
+    MIN_BID,
+    BiddingParameters,
+    TokenBudget,
+    create_bidder,
+)
+from vicinal.mechanisms.apex._protocol.fixed_point import UNIT, extend_running_hash, shared_random_number
 from vicinal.mechanisms.apex.generic._deviations import FixedBidMisreports
-from vicinal.mechanisms.apex.generic._menu import (
-    ROUNDING,
+from vicinal.mechanisms.apex.generic._optimiser_menu import (
+    OPTIMISER_TOLERANCE,
     OptimiserMenu,
-    compare_lengths,
-    locate_errors,
-    read_range,
+    add_error_context,
+    describe_odd_length,
+    utility_normalisation,
 )
 from vicinal.mechanisms.apex.generic.problem import ApexProblem
-from vicinal.mechanisms.apex.units import UNIT, chance, following
-from vicinal.node.consensus.sealed import drawn_secret
+from vicinal.node.consensus.sealed import derive_secret
 from vicinal.node.protocol import Say, shapes
 
 if TYPE_CHECKING:
@@ -36,12 +42,12 @@ if TYPE_CHECKING:
     from vicinal.interface.game import FinishedRun, Game, Rules
     from vicinal.interface.legend import Quantity
     from vicinal.node.protocol import Heard, Routes
-    from vicinal.runner.judge.result import Result
+    from vicinal.runner._judge.result import Result
     from vicinal.topologies.model import Scenario
 
 T = TypeVar("T")
-_REQUIRED = ("optimise", "feasible", "utility", "utility_range")
-_QUADRATIC = ("gradient", "hessian", "constraints")
+_REQUIRED_METHODS = ("optimise", "feasible", "utility", "utility_range")
+_QUADRATIC_METHODS = ("gradient", "hessian", "constraints")
 _BISECTIONS = 12
 # Send an empty message after this many optimiser calls, so that a busy agent does not seem to have failed.
 _SOLVES_PER_MESSAGE = 50
@@ -100,16 +106,19 @@ class ApexMechanism(ApexProblem[T], SealedMechanism[T]):
         """Return the public rules, adding ``draw``: a number derived from the scenario's seed that agents use
         to sample the final outcome.
         """
-        return {**super().rules(spec), "draw": int(drawn_secret(spec.seed, "")[:12], 16)}
+        return {**super().rules(spec), "draw": int(derive_secret(spec.seed, "")[:12], 16)}
 
     def _validate(self, values: Mapping[str, T]) -> None:
         self._require("rounds", self.rounds >= 1, "a whole number >= 1")
-        self._require("rule", self.rule in RULES, f"one of {', '.join(RULES)}")
-        self._require("cap", LOWEST <= self.cap <= 1e9, f"a number from {LOWEST} to 1e9")
+        self._require("rule", self.rule in BIDDING_RULES, f"one of {', '.join(BIDDING_RULES)}")
+        self._require("cap", MIN_BID <= self.cap <= 1e9, f"a number from {MIN_BID} to 1e9")
         self._require("start", 0.0 < self.start <= self.cap, "a number > 0 and at most mechanism.cap")
         self._require("optimiser_error", 0.0 <= self.optimiser_error < math.inf, "a finite number >= 0")
         self._require("max_gain", self.max_gain is None or self.max_gain > 0.0, "a number > 0")
-        for key, methods in (("name", _REQUIRED), ("charges", _QUADRATIC if self.charges != "exact" else ())):
+        for key, methods in (
+            ("name", _REQUIRED_METHODS),
+            ("charges", _QUADRATIC_METHODS if self.charges != "exact" else ()),
+        ):
             missing = [f"{x}()" for x in methods if getattr(type(self), x) is getattr(ApexProblem, x)]
             if missing:
                 got = f"{type(self).__name__} does not implement {', '.join(missing)}"
@@ -117,7 +126,7 @@ class ApexMechanism(ApexProblem[T], SealedMechanism[T]):
                 raise invalid(f"mechanism.{key}", got, f"a class that does{other}")
         for agent, own in values.items():
             try:
-                read_range(self, own)
+                utility_normalisation(self, own)
             except Exception as error:  # the user's code may raise anything
                 got = f"{type(error).__name__}: {error}"
                 raise invalid(f"environment.values.{agent}", got, "an input with a utility range") from error
@@ -127,15 +136,15 @@ class ApexMechanism(ApexProblem[T], SealedMechanism[T]):
         agent could have gained by deviating.
         """
         texts = yield from self._exchange("inputs", json.dumps(private), routes, shapes.exactly(str))
-        with locate_errors(agent, "reading the inputs"):
+        with add_error_context(agent, "reading the inputs"):
             inputs = {i: json.loads(x) for i, x in texts.items()}
-            menu, hint = OptimiserMenu(self, inputs, agent, self.optimiser_error), compare_lengths(inputs)
-        terms = BiddingRules(
+            menu, hint = OptimiserMenu(self, inputs, agent, self.optimiser_error), describe_odd_length(inputs)
+        terms = BiddingParameters(
             self.rounds, 1.0, self.cap, self.start, None, 30.0, 0.7, damped=self.rule != "root"
         )
         # To prevent overspending, the token account needs a function that gives a bid's largest possible
         # charge. Here that charge equals the bid, so pass `float` as the identity function.
-        account = TokenBudget(terms, bidder(self.rule), ceiling=float, highest=float)
+        account = TokenBudget(terms, create_bidder(self.rule), ceiling=float, highest=float)
         accepts, digest = shapes.row(shapes.integer(0, int(self.cap * UNIT)), shapes.exactly(bytes)), b""
         mean: Any = 0.0
         # Run one extra exchange after the last round, so that the agents can compare their hashes of all
@@ -143,23 +152,29 @@ class ApexMechanism(ApexProblem[T], SealedMechanism[T]):
         for t in range(self.rounds + 1):
             units = account.next_bid() if t < self.rounds else 0
             revealed = yield from self._exchange(f"bids {t}", (units, digest), routes, accepts)
-            require_agreement(
+            require_matching_digests(
                 {i: x[1] for i, x in revealed.items()}, f"decision {t}: the result of optimise()"
             )
             if t == self.rounds:
                 break
             bid = units / UNIT
-            with locate_errors(agent, f"decision {t + 1}", hint):
+            with add_error_context(agent, f"decision {t + 1}", hint):
                 outcome = menu.compute_next_outcome([x[0] / UNIT for x in revealed.values()])
-                charge = menu.vcg_charge(t, outcome, bid) if self.charges == "exact" else menu.approximate_vcg_charge(bid)
+                charge = (
+                    menu.vcg_charge(t, outcome, bid)
+                    if self.charges == "exact"
+                    else menu.approximate_vcg_charge(bid)
+                )
                 account.record_charge(charge, menu.utility(outcome))
-            digest = following(digest, t, (outcome.shape, *(outcome + 0.0).ravel().tolist()))
+            digest = extend_running_hash(digest, t, (outcome.shape, *(outcome + 0.0).ravel().tolist()))
             mean = mean + (menu.share(outcome) - mean) / (t + 1)
             record = {f"allocation.{k}": x for k, x in enumerate(mean.tolist())}
             yield Say(None, kind="charged", accepts=_EMPTY, record={**record, "bid": bid, "charge": charge})
         attainable, bound = yield from self._bound_deviation_utility(agent, menu)
         utility = math.fsum(account.utilities) / self.rounds
-        drawn = menu.outcomes[int(chance(digest, self._agent_config.rules["draw"]) * self.rounds)]
+        drawn = menu.outcomes[
+            int(shared_random_number(digest, self._agent_config.rules["draw"]) * self.rounds)
+        ]
         return _OptimiserResult(
             allocation=tuple(mean.tolist()),
             sample=tuple(menu.share(drawn).tolist()),
@@ -170,19 +185,21 @@ class ApexMechanism(ApexProblem[T], SealedMechanism[T]):
             bound=bound - utility,
         )
 
-    def _bound_deviation_utility(self, agent: str, menu: OptimiserMenu[T]) -> Generator[Say, Heard, tuple[float, float]]:
+    def _bound_deviation_utility(
+        self, agent: str, menu: OptimiserMenu[T]
+    ) -> Generator[Say, Heard, tuple[float, float]]:
         """Estimate how well the agent could have done by deviating. Return two utilities per round: that of
         the best affordable constant bid found, and an upper bound for any strategy.
 
         Every bid gives a bound by weak duality. Bisection seeks the tightest, where the budget is just spent.
         """
-        low, high, attainable, bound = LOWEST, self.cap, 0.0, 1.0
+        low, high, attainable, bound = MIN_BID, self.cap, 0.0, 1.0
         for _ in range(_BISECTIONS):
             bid, total = math.sqrt(low * high), np.zeros(2)
             for t in range(self.rounds):
                 if t % _SOLVES_PER_MESSAGE == 0:
                     yield Say(None, kind="certifying", accepts=_EMPTY)
-                with locate_errors(agent, f"certificate of decision {t + 1}"):
+                with add_error_context(agent, f"certificate of decision {t + 1}"):
                     total += menu.utility_and_charge_with_bid(t, bid)
             utility, price = (total / self.rounds).tolist()
             # The user's optimiser may be inexact, so widen the bound on the agent's utility by twice its
@@ -221,7 +238,10 @@ class ApexMechanism(ApexProblem[T], SealedMechanism[T]):
         """
         overdraft = max(0.0, max(found.numbers["spent"].values()) - found.token_budget)
         yield measured(
-            "budget", relative(overdraft, found.token_budget), ROUNDING, "largest relative overdraft"
+            "budget",
+            relative_error(overdraft, found.token_budget),
+            OPTIMISER_TOLERANCE,
+            "largest relative overdraft",
         )
         bound, meaning = max(found.numbers["bound"].values()), "largest gain per round from any deviation"
         if found.exact_charges:
@@ -230,9 +250,9 @@ class ApexMechanism(ApexProblem[T], SealedMechanism[T]):
             yield shown("certificate", bound, f"{meaning} at exact prices; the charges only approximate them")
 
 
-def _lay_out_columns(game: Game, components: object) -> list[ColumnLayout]:
+def _list_outcome_columns(game: Game, components: object) -> list[ColumnLayout]:
     """Return the layout of the outcome table, with the user's names for the entries of a share."""
-    mechanism = _instantiate(game.rules)
+    mechanism = instantiate_mechanism(game.rules)
     assert isinstance(mechanism, ApexMechanism)
     assert mechanism.outcome is not None
     names = [str(name) for name in mechanism.entry_names()]

@@ -1,1 +1,1 @@
-"""The allocation and tax rules of the unicast, multicast and linear mechanisms."""
+"""The public allocation and tax rules of the network mechanisms."""

@@ -1,1 +1,1 @@
-"""Central evaluation of network runs: optimum, checks and incentives. Agents do not use this package."""
+"""The public evaluation of the network mechanisms."""

@@ -7,26 +7,28 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from vicinal.mechanisms.testing.round_numbers import _decisions, _goods, _links, _markets, _schedules
-from vicinal.mechanisms.testing.round_numbers._common import SHAPES, Sampler
+from vicinal.mechanisms.testing.round_numbers import _decisions, _dispatch, _goods, _links, _markets
+from vicinal.mechanisms.testing.round_numbers._sampler import SHAPES, CaseSampler
 
 if TYPE_CHECKING:
-    from vicinal.mechanisms.testing.cases import Case
+    from vicinal.mechanisms.testing.unit_invariance import Case
 
 __all__ = ["SHAPES", "round_number_case"]
 
-_BUILDERS = {
-    **dict.fromkeys(("private-goods", "summary"), _goods.build_private),
-    "public-goods": _goods.build_public,
-    **dict.fromkeys(("fair", "fair-bayesian", "clarke", "peak-price"), _goods.build_types),
-    **dict.fromkeys(("unicast", "multicast", "linear"), _links.build_network),
-    "clearing": _schedules.build_dispatch,
-    **dict.fromkeys(("trading-post", "maxmin"), _links.build_bandwidth),
-    **dict.fromkeys(("proportional", "proportional-gossip", "proportional-network"), _markets.build_market),
-    "apex-voting": _decisions.build_vote,
-    **dict.fromkeys(("apex-allocation", "apex-matching"), _decisions.build_assignment),
-    "dynamic-game": _decisions.build_game,
-    "consensus": _decisions.build_consensus,
+_CASE_BUILDERS = {
+    **dict.fromkeys(("private-goods", "summary"), _goods.build_private_good_case),
+    "public-goods": _goods.build_public_good_case,
+    **dict.fromkeys(("fair", "fair-bayesian", "clarke", "peak-price"), _goods.build_two_type_case),
+    **dict.fromkeys(("unicast", "multicast", "linear"), _links.build_priced_links_case),
+    "clearing": _dispatch.build_dispatch_case,
+    **dict.fromkeys(("trading-post", "maxmin"), _links.build_bandwidth_case),
+    **dict.fromkeys(
+        ("proportional", "proportional-gossip", "proportional-network"), _markets.build_market_case
+    ),
+    "apex-voting": _decisions.build_voting_case,
+    **dict.fromkeys(("apex-allocation", "apex-matching"), _decisions.build_assignment_case),
+    "dynamic-game": _decisions.build_dynamic_game_case,
+    "consensus": _decisions.build_averaging_case,
 }
 
 
@@ -40,8 +42,8 @@ def round_number_case(mechanism: str, shape: str = "random", seed: int = 0) -> C
     Raises:
         ValueError: for an unknown mechanism or shape.
     """
-    if mechanism not in _BUILDERS:
-        raise ValueError(f"no cases for mechanism {mechanism!r}; expected one of {', '.join(_BUILDERS)}")
+    if mechanism not in _CASE_BUILDERS:
+        raise ValueError(f"no cases for mechanism {mechanism!r}; expected one of {', '.join(_CASE_BUILDERS)}")
     if shape not in SHAPES:
         raise ValueError(f"unknown shape {shape!r}; expected one of {', '.join(SHAPES)}")
-    return _BUILDERS[mechanism](Sampler(mechanism, shape, seed))
+    return _CASE_BUILDERS[mechanism](CaseSampler(mechanism, shape, seed))

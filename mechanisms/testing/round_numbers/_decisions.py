@@ -6,8 +6,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from vicinal.mechanisms.testing.cases import Case
-from vicinal.mechanisms.testing.round_numbers._common import AMOUNT_UNITS, MONEY_UNITS, Sampler
+from vicinal.mechanisms.testing.round_numbers._sampler import AMOUNT_UNITS, MONEY_UNITS, CaseSampler
+from vicinal.mechanisms.testing.unit_invariance import Case
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -18,8 +18,8 @@ if TYPE_CHECKING:
 _LOTTERY_TOLERANCE = 0.02
 
 
-def _build_lottery(
-    sampler: Sampler,
+def _build_lottery_case(
+    sampler: CaseSampler,
     environment: dict[str, Any],
     scores: Mapping[str, list[float]],
     answer: Mapping[str, list[float]],
@@ -31,7 +31,7 @@ def _build_lottery(
     return Case(sampler.name, scenario, answer, MONEY_UNITS, tolerance=_LOTTERY_TOLERANCE)
 
 
-def build_vote(sampler: Sampler) -> Case:
+def build_voting_case(sampler: CaseSampler) -> Case:
     """Build a vote on two alternatives, each preferred by half of the agents. In the variant ``corner`` the
     vote is unanimous instead. In ``zeros`` it is unanimous except for one indifferent agent.
     """
@@ -43,10 +43,10 @@ def build_vote(sampler: Sampler) -> Case:
     if sampler.shape == "zeros":
         scores["a2"] = [0.0, 0.0]
     answer = dict.fromkeys(scores, [0.0, 1.0] if unanimous else [0.5, 0.5])
-    return _build_lottery(sampler, {"kind": "alternatives", "alternatives": 2}, scores, answer)
+    return _build_lottery_case(sampler, {"kind": "alternatives", "alternatives": 2}, scores, answer)
 
 
-def build_assignment(sampler: Sampler) -> Case:
+def build_assignment_case(sampler: CaseSampler) -> Case:
     """Build an assignment or matching problem in which each agent has a different favourite. In the variant
     ``ties``, all agents have the same scores instead.
 
@@ -61,24 +61,29 @@ def build_assignment(sampler: Sampler) -> Case:
         i: [float(k == best) for k in range(size)] for i, best in zip(sampler.agents, favourites, strict=True)
     }
     highest = 0 if sampler.shape == "corner" else 9
-    scores = {i: [10.0 if best else sampler.draw_integer(0, highest) for best in row] for i, row in answer.items()}
+    scores = {
+        i: [10.0 if best else sampler.draw_integer(0, highest) for best in row] for i, row in answer.items()
+    }
     if sampler.shape == "ties":
         scores, answer = dict.fromkeys(scores, scores["a1"]), {i: [1 / size] * size for i in scores}
     elif sampler.shape == "zeros":
         scores["a2"] = [0.0] * size
-    return _build_lottery(sampler, {"kind": "partners" if matching else "items"}, scores, answer)
+    return _build_lottery_case(sampler, {"kind": "partners" if matching else "items"}, scores, answer)
 
 
-def build_game(sampler: Sampler) -> Case:
+def build_dynamic_game_case(sampler: CaseSampler) -> Case:
     """Build a two-player, two-stage game in which action k is dominant for a player of type k.
 
     ``corner``: the types are common knowledge. ``zeros``: an action does not affect the other player.
     """
-    gain, spillover = sampler.draw_integer_per_agent(1, 9), sampler.draw_integer_per_agent(0, 0 if sampler.shape == "zeros" else 9)
+    gain, spillover = (
+        sampler.draw_integer_per_agent(1, 9),
+        sampler.draw_integer_per_agent(0, 0 if sampler.shape == "zeros" else 9),
+    )
     drawn, both = sampler.draw_integer_per_agent(0, 1), (0, 1)
     types = {i: int(drawn[i]) for i in (sampler.agents[0], sampler.agents[-1])}
 
-    def describe(place: int, agent: str, money: float) -> dict[str, Any]:
+    def describe_player(place: int, agent: str, money: float) -> dict[str, Any]:
         def reward(kind: int, *actions: int) -> float:
             return money * (gain[agent] * (actions[place] == kind) + spillover[agent] * actions[1 - place])
 
@@ -92,13 +97,13 @@ def build_game(sampler: Sampler) -> Case:
         }
 
     def scenario(amount: float, money: float) -> dict[str, Any]:
-        players = {agent: describe(place, agent, money) for place, agent in enumerate(types)}
+        players = {agent: describe_player(place, agent, money) for place, agent in enumerate(types)}
         return sampler.build_scenario({"kind": "typed-game", "stages": 2, "players": players})
 
     return Case(sampler.name, scenario, {i: [k, k] for i, k in types.items()}, MONEY_UNITS, key="actions_of")
 
 
-def build_consensus(sampler: Sampler) -> Case:
+def build_averaging_case(sampler: CaseSampler) -> Case:
     """Build an averaging problem. In the variant ``corner`` the values sum to 0; in ``zeros`` all are 0."""
     values = sampler.draw_integer_per_agent(0, 0 if sampler.shape == "zeros" else 10)
     if sampler.shape == "corner":

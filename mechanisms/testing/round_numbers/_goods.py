@@ -6,14 +6,14 @@ import itertools
 import math
 from typing import TYPE_CHECKING, Any
 
-from vicinal.mechanisms.testing.cases import Case
-from vicinal.mechanisms.testing.round_numbers._common import Sampler, bisect
+from vicinal.mechanisms.testing.round_numbers._sampler import CaseSampler, bisect_decreasing
+from vicinal.mechanisms.testing.unit_invariance import Case
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
 
-def _quadratics(
+def _build_quadratic_utilities(
     curvature: Mapping[str, float], slope: Mapping[str, float], amount: float, money: float
 ) -> dict[str, Any]:
     agents = {
@@ -22,11 +22,15 @@ def _quadratics(
     return {"utilities": {"family": "quadratic", "agents": agents}}
 
 
-def build_private(sampler: Sampler) -> Case:
+def build_private_good_case(sampler: CaseSampler) -> Case:
     """Build a problem of dividing one private good. In the variant ``corner``, every agent gets its minimum
     or maximum amount. In ``zeros``, one agent demands nothing.
     """
-    curvature, slope, capacity = sampler.draw_integer_per_agent(1, 3), sampler.draw_integer_per_agent(4, 10), sampler.draw_integer(1, 8)
+    curvature, slope, capacity = (
+        sampler.draw_integer_per_agent(1, 3),
+        sampler.draw_integer_per_agent(4, 10),
+        sampler.draw_integer(1, 8),
+    )
     bounds = {}
     if sampler.shape == "corner":
         slope |= {"a1": 30.0, "a3": 25.0}
@@ -40,13 +44,15 @@ def build_private(sampler: Sampler) -> Case:
 
     def scenario(amount: float, money: float) -> dict[str, Any]:
         environment = {"capacities": [capacity * amount], **{key: x * amount for key, x in bounds.items()}}
-        return sampler.build_scenario(environment) | _quadratics(curvature, slope, amount, money)
+        return sampler.build_scenario(environment) | _build_quadratic_utilities(
+            curvature, slope, amount, money
+        )
 
-    price = bisect(lambda price: sum(demand(price).values()) - capacity, -100, 100)
+    price = bisect_decreasing(lambda price: sum(demand(price).values()) - capacity, -100, 100)
     return Case(sampler.name, scenario, demand(price))
 
 
-def build_public(sampler: Sampler) -> Case:
+def build_public_good_case(sampler: CaseSampler) -> Case:
     """Build a problem of choosing the level of a public good. In the variant ``corner``, the agents'
     preferences cancel out. In ``zeros``, all agents prefer level 0.
     """
@@ -57,12 +63,14 @@ def build_public(sampler: Sampler) -> Case:
         slope = dict.fromkeys(slope, 0.0)
 
     def scenario(amount: float, money: float) -> dict[str, Any]:
-        return sampler.build_scenario({"kind": "public-goods"}) | _quadratics(curvature, slope, amount, money)
+        return sampler.build_scenario({"kind": "public-goods"}) | _build_quadratic_utilities(
+            curvature, slope, amount, money
+        )
 
     return Case(sampler.name, scenario, dict.fromkeys(slope, sum(slope.values()) / sum(curvature.values())))
 
 
-def build_types(sampler: Sampler) -> Case:
+def build_two_type_case(sampler: CaseSampler) -> Case:
     """Build a problem in which each agent has either a low or a high valuation (its type). In the variant
     ``corner``, the high types take the whole good. In ``zeros``, the low types get nothing.
     """
@@ -72,12 +80,14 @@ def build_types(sampler: Sampler) -> Case:
     if sampler.shape in ("corner", "zeros"):
         theta |= {"a1": types[0], "a2": types[1]}
     if sampler.shape == "corner" and sampler.mechanism != "peak-price":
-        return _build_linear_types(sampler, types, theta)
+        return _build_linear_two_type_case(sampler, types, theta)
     cost = sampler.draw_integer(1, 5) / 10
     eps = 0.05 / types[1] ** 2 if sampler.mechanism.startswith("fair") else 0.0
 
     def demand(price: float, t: float) -> float:
-        return bisect(lambda x: (1 - 2 * eps * (t * x - x * x / 4)) * (t - x / 2) - price, 0, 2 * t)
+        return bisect_decreasing(
+            lambda x: (1 - 2 * eps * (t * x - x * x / 4)) * (t - x / 2) - price, 0, 2 * t
+        )
 
     def scenario(amount: float, money: float) -> dict[str, Any]:
         environment = {
@@ -92,7 +102,9 @@ def build_types(sampler: Sampler) -> Case:
     if sampler.mechanism == "peak-price":
         price = _find_monopoly_price(types, len(theta), cost)
     else:
-        price = bisect(lambda p: 2 * cost * sum(demand(p, t) for t in theta.values()) - p, 0, types[1])
+        price = bisect_decreasing(
+            lambda p: 2 * cost * sum(demand(p, t) for t in theta.values()) - p, 0, types[1]
+        )
     # Each change of units multiplies amounts by some factor f, and money by f^2. No other combination gives
     # the same problem, because the valuation's quadratic term has a fixed coefficient.
     units = ((1e9, 1e18), (1e-6, 1e-12))
@@ -103,7 +115,9 @@ def _scale_types(types: Sequence[float], theta: Mapping[str, float], factor: flo
     return {"types": [t * factor for t in types], "values": {i: t * factor for i, t in theta.items()}}
 
 
-def _build_linear_types(sampler: Sampler, types: Sequence[float], theta: Mapping[str, float]) -> Case:
+def _build_linear_two_type_case(
+    sampler: CaseSampler, types: Sequence[float], theta: Mapping[str, float]
+) -> Case:
     capacity, winners = sampler.draw_integer(1, 10), [i for i in theta if theta[i] == types[1]]
 
     def scenario(amount: float, money: float) -> dict[str, Any]:
@@ -126,4 +140,6 @@ def _find_monopoly_price(types: Sequence[float], agents: int, cost: float) -> fl
         return sum(price * total - cost * total**2 for total in totals)
 
     pieces = itertools.pairwise((0.0, *types))
-    return max((bisect(lambda p: profit(p + 1e-7) - profit(p), *piece) for piece in pieces), key=profit)
+    return max(
+        (bisect_decreasing(lambda p: profit(p + 1e-7) - profit(p), *piece) for piece in pieces), key=profit
+    )

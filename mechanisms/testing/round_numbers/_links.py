@@ -5,14 +5,14 @@ from __future__ import annotations
 import math
 from typing import TYPE_CHECKING, Any
 
-from vicinal.mechanisms.testing.cases import Case
-from vicinal.mechanisms.testing.round_numbers._common import AMOUNT_UNITS, Sampler, bisect
+from vicinal.mechanisms.testing.round_numbers._sampler import AMOUNT_UNITS, CaseSampler, bisect_decreasing
+from vicinal.mechanisms.testing.unit_invariance import Case
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
 
-def _draw_links(sampler: Sampler) -> tuple[dict[str, float], dict[str, list[str]]]:
+def _draw_capacities_and_routes(sampler: CaseSampler) -> tuple[dict[str, float], dict[str, list[str]]]:
     """Return the capacities and each agent's route."""
     capacity = {"l1": sampler.draw_integer(1, 10), "l2": sampler.draw_integer(1, 10)}
     routes = {"a1": ["l1", "l2"], "a2": ["l1"], "a3": ["l1"], "a4": ["l2"]}
@@ -22,22 +22,25 @@ def _draw_links(sampler: Sampler) -> tuple[dict[str, float], dict[str, list[str]
     return capacity, {i: routes[i] for i in sampler.agents}
 
 
-def _find_prices(excess: Callable[[Mapping[str, float], str], float]) -> dict[str, float]:
+def _find_clearing_link_prices(excess: Callable[[Mapping[str, float], str], float]) -> dict[str, float]:
     """Return the market-clearing prices of both links, by nested bisection. ``excess(prices, link)`` is a
     link's excess demand, which is the negative gradient of the dual function.
     """
 
     def complete(first: float) -> dict[str, float]:
-        return {"l1": first, "l2": bisect(lambda second: excess({"l1": first, "l2": second}, "l2"), 0, 100)}
+        return {
+            "l1": first,
+            "l2": bisect_decreasing(lambda second: excess({"l1": first, "l2": second}, "l2"), 0, 100),
+        }
 
-    return complete(bisect(lambda first: excess(complete(first), "l1"), 0, 100))
+    return complete(bisect_decreasing(lambda first: excess(complete(first), "l1"), 0, 100))
 
 
-def build_network(sampler: Sampler) -> Case:
+def build_priced_links_case(sampler: CaseSampler) -> Case:
     """Build a problem in which agents with utilities w log(1 + x) share two links. In the variant ``corner``,
     the price is just high enough that agent a3 demands nothing. In ``zeros``, a1 and a2 get nothing.
     """
-    (capacity, routes), weight = _draw_links(sampler), sampler.draw_integer_per_agent(1, 6)
+    (capacity, routes), weight = _draw_capacities_and_routes(sampler), sampler.draw_integer_per_agent(1, 6)
     if sampler.shape == "corner":
         weight |= {"a1": 1.0, "a2": capacity["l1"] + 1, "a3": 1.0}
     elif sampler.shape == "zeros":
@@ -74,14 +77,14 @@ def build_network(sampler: Sampler) -> Case:
             environment["groups"] = {f"g{k}": group for k, group in enumerate(groups)}
         return sampler.build_scenario(environment, hub=True)
 
-    return Case(sampler.name, scenario, demand(_find_prices(excess)))
+    return Case(sampler.name, scenario, demand(_find_clearing_link_prices(excess)))
 
 
-def build_bandwidth(sampler: Sampler) -> Case:
+def build_bandwidth_case(sampler: CaseSampler) -> Case:
     """Build a problem of sharing two links without money. In the variant ``corner``, link l2 is exactly full
     at price 0. In ``zeros``, it has spare capacity.
     """
-    capacity, routes = _draw_links(sampler)
+    capacity, routes = _draw_capacities_and_routes(sampler)
     if sampler.shape in ("corner", "zeros"):
         routes["a4"] = ["l1", "l2"]
         capacity["l2"] = capacity["l1"] * (0.5 if sampler.shape == "corner" else 2.0)
@@ -99,4 +102,4 @@ def build_bandwidth(sampler: Sampler) -> Case:
     if sampler.mechanism == "maxmin":
         share = min(c / sum(link in route for route in routes.values()) for link, c in capacity.items())
         return Case(sampler.name, scenario, dict.fromkeys(routes, share), AMOUNT_UNITS)
-    return Case(sampler.name, scenario, demand(_find_prices(excess)), AMOUNT_UNITS)
+    return Case(sampler.name, scenario, demand(_find_clearing_link_prices(excess)), AMOUNT_UNITS)

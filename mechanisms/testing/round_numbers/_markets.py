@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import Any
 
-from vicinal.mechanisms.testing.cases import Case
-from vicinal.mechanisms.testing.round_numbers._common import Sampler, bisect
+from vicinal.mechanisms.testing.round_numbers._sampler import CaseSampler, bisect_decreasing
+from vicinal.mechanisms.testing.unit_invariance import Case
 
 
-def build_market(sampler: Sampler) -> Case:
+def build_market_case(sampler: CaseSampler) -> Case:
     """Build a market with two suppliers, whose answer is its Nash equilibrium. In the variant ``corner``, one
     supplier is too expensive to sell anything. In ``zeros``, both are.
 
@@ -21,13 +21,15 @@ def build_market(sampler: Sampler) -> Case:
     expensive = {"corner": suppliers[:1], "zeros": suppliers}.get(sampler.shape, [])
     slope |= dict.fromkeys(expensive, max(weight[i] for i in consumers))
 
-    def respond(agent: str, price: float) -> float:
+    def traded_amount(agent: str, price: float) -> float:
         """Return the amount that an agent trades at this price, if it anticipates its own effect on the
         price.
         """
         if agent in consumers:
-            return bisect(lambda x: weight[agent] / (1 + x) * (1 - x / 2) - price, 0, 2)
-        return bisect(lambda x: price / (1 + x) - slope[agent] * (1 if agent in expensive else x), 0, 1)
+            return bisect_decreasing(lambda x: weight[agent] / (1 + x) * (1 - x / 2) - price, 0, 2)
+        return bisect_decreasing(
+            lambda x: price / (1 + x) - slope[agent] * (1 if agent in expensive else x), 0, 1
+        )
 
     def scenario(amount: float, money: float) -> dict[str, Any]:
         players: dict[str, dict[str, Any]] = {
@@ -44,5 +46,7 @@ def build_market(sampler: Sampler) -> Case:
                 player.update({"edge": "road"} if i in suppliers else {"source": "here", "sink": "there"})
         return sampler.build_scenario(environment, hub=sampler.mechanism != "proportional-gossip")
 
-    price = bisect(lambda p: sum(respond(i, p) * (1 if i in consumers else -1) for i in weight), 0, 10)
-    return Case(sampler.name, scenario, {i: respond(i, price) for i in weight})
+    price = bisect_decreasing(
+        lambda p: sum(traded_amount(i, p) * (1 if i in consumers else -1) for i in weight), 0, 10
+    )
+    return Case(sampler.name, scenario, {i: traded_amount(i, price) for i in weight})

@@ -11,36 +11,36 @@ from __future__ import annotations
 import math
 from typing import TYPE_CHECKING
 
-from vicinal.node.consensus.metropolis import next_omega
+from vicinal.node.consensus.metropolis import next_chebyshev_weight
 
 if TYPE_CHECKING:
     from vicinal.node.protocol.numbers import Vector
 
-FIRST_GUESS = 0.5
+INITIAL_EIGENVALUE = 0.5
 # An eigenvalue estimate is tested by comparing predicted and observed convergence. The test is made only once
 # the estimate predicts that the differences between the agents' values have shrunk by the factor
 # cosh(LEAST_DECAY).
-LEAST_DECAY = 3.0
+MIN_DECAY = 3.0
 # An eigenvalue estimate is kept if averaging achieves this fraction of the predicted convergence rate.
-ACCEPTED = 0.7
+ACCEPTED_RATE_FRACTION = 0.7
 # One update of the eigenvalue estimate divides (1 - estimate) by at most this number. This limits how fast
 # the estimate approaches 1.
-LARGEST_STEP = 16.0
+MAX_ESTIMATE_STEP = 16.0
 # Overestimating the eigenvalue slows convergence less than underestimating it. Each new estimate is therefore
 # moved towards 1, by multiplying (1 - estimate) by this factor.
-MARGIN = 0.8
+GAP_SAFETY_FACTOR = 0.8
 # The smallest difference between agents' values that is used to estimate the eigenvalue. Smaller differences
 # are ignored because they may be rounding errors.
-NOISE = 1e-12
+SPREAD_NOISE_FLOOR = 1e-12
 
 
-class Chebyshev:
+class ChebyshevAccelerator:
     """The two-step Chebyshev recursion that accelerates averaging. ``rho`` bounds the weight matrix's second
     eigenvalue; if it is None, the bound is estimated during the run.
     """
 
     def __init__(self, rho: float | None, mass: Vector) -> None:
-        self._adapts, self._rho = rho is None, FIRST_GUESS if rho is None else rho
+        self._adapts, self._rho = rho is None, INITIAL_EIGENVALUE if rho is None else rho
         self._before, self._omega, self._steps, self._first_spread = mass, 1.0, 0, 0.0
 
     def extrapolate(self, now: Vector, mixed: Vector) -> Vector:
@@ -48,7 +48,7 @@ class Chebyshev:
         ``mixed`` is the result of one Metropolis averaging step with its neighbours.
         """
         result = self._omega * (mixed - self._before) + self._before
-        self._before, self._omega = now, next_omega(self._omega, self._rho**2, self._steps)
+        self._before, self._omega = now, next_chebyshev_weight(self._omega, self._rho**2, self._steps)
         self._steps += 1
         return result
 
@@ -62,13 +62,13 @@ class Chebyshev:
         steps = self._steps - age
         if not steps:
             self._first_spread = spread
-        if not self._adapts or min(spread, self._first_spread) < NOISE:
+        if not self._adapts or min(spread, self._first_spread) < SPREAD_NOISE_FLOOR:
             return
         decay = steps * math.acosh(1.0 / self._rho)
         # Work with logarithms, using cosh(t) ~ exp(t) / 2, because cosh overflows after many steps.
         predicted, achieved = decay - math.log(2.0), math.log(self._first_spread / spread)
-        if decay < LEAST_DECAY or achieved >= ACCEPTED * predicted:
+        if decay < MIN_DECAY or achieved >= ACCEPTED_RATE_FRACTION * predicted:
             return
         eigenvalue = self._rho * math.cosh((decay - achieved) / steps)
-        self._rho = 1.0 - max(MARGIN * (1.0 - eigenvalue), (1.0 - self._rho) / LARGEST_STEP)
+        self._rho = 1.0 - max(GAP_SAFETY_FACTOR * (1.0 - eigenvalue), (1.0 - self._rho) / MAX_ESTIMATE_STEP)
         self._omega, self._steps = 1.0, 0

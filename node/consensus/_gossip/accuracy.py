@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from vicinal.node.consensus._gossip.mixers import array_of
+from vicinal.node.consensus._gossip.mixers import array_validator
 from vicinal.node.protocol import Say
 
 if TYPE_CHECKING:
@@ -22,15 +22,15 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.numbers import Vector
 
 # The number of coordinates that are averaged at a time. Five arrays of this length fit into a message.
-BLOCK = 25_000
+COORDINATES_PER_BLOCK = 25_000
 # A vector with more coordinates than this is recorded and displayed as its norm.
-MOST_RECORDED = 16
+MAX_RECORDED_COORDINATES = 16
 # If the estimates stop converging while they differ by less than this fraction of the input range, the
 # difference is attributed to rounding.
-ROUNDING = 1e-10
+SPREAD_ROUNDING_TOLERANCE = 1e-10
 
 
-def enclose(values: Vector | None) -> Vector | None:
+def point_range(values: Vector | None) -> Vector | None:
     """Return the range whose minimum and maximum both equal ``values``. Agents merge such ranges to find
     the range of all their values.
 
@@ -40,7 +40,7 @@ def enclose(values: Vector | None) -> Vector | None:
     return None if values is None else np.array((values, -values))
 
 
-def merge(own: Vector | None, others: Iterable[Vector | None]) -> Vector | None:
+def merge_ranges(own: Vector | None, others: Iterable[Vector | None]) -> Vector | None:
     """Return the smallest range that contains all given ranges. Return None if any of them is None, which
     means that some agent has no estimate yet.
     """
@@ -49,21 +49,21 @@ def merge(own: Vector | None, others: Iterable[Vector | None]) -> Vector | None:
     return own
 
 
-def flood_range(config: AgentConfig, values: Vector, diameter: int) -> Generator[Say, Heard, Any]:
+def flood_input_range(config: AgentConfig, values: Vector, diameter: int) -> Generator[Say, Heard, Any]:
     """Find the minimum and maximum over all agents of each input coordinate, by flooding for ``diameter``
     rounds.
 
     Each agent's averaging weight is treated as an extra, last coordinate.
     """
-    bounds = enclose(np.append(values, config.private.get("weight", 1.0)))
-    accepts = array_of(2, len(values) + 1)
+    bounds = point_range(np.append(values, config.private.get("weight", 1.0)))
+    accepts = array_validator(2, len(values) + 1)
     for _ in range(diameter):
         heard = yield Say(bounds, kind="range", accepts=accepts)
-        bounds = merge(bounds, heard.messages.values())
+        bounds = merge_ranges(bounds, heard.messages.values())
     return bounds
 
 
-class Scale:
+class InputScaling:
     """A transformation that maps each coordinate of the agents' inputs to [-1/2, 1/2] before averaging.
     Rounding errors then do not depend on the inputs' units or offsets.
 
@@ -102,7 +102,7 @@ class SpreadTest:
             converged, and the reason for a stall or None.
     """
 
-    def __init__(self, config: AgentConfig, scale: Scale, agents: int, state: Any = None) -> None:
+    def __init__(self, config: AgentConfig, scale: InputScaling, agents: int, state: Any = None) -> None:
         self._tolerance = scale.tolerance
         period = len(config.rules.get("graphs", ()))
         self._patience = 32 * max(1, period) / config.rules.get("edge_probability", 1.0)
@@ -131,26 +131,26 @@ class SpreadTest:
             converged = bool((spread <= self._tolerance).all())
             if spread.max() < best:
                 best, since = float(spread.max()), window
-        if not converged and best <= ROUNDING and window > 2 * since + self._patience:
+        if not converged and best <= SPREAD_ROUNDING_TOLERANCE and window > 2 * since + self._patience:
             stalled = "values change only by rounding and do not meet the tolerance; raise stopping.tolerance"
         elif not converged and window > 2 * since + self._limit:
             stalled = "estimates stay apart; check that mechanism.graphs connects the remaining agents"
         self.state = (window + 1, best, since, converged, stalled)
 
 
-def norm(values: ArrayLike) -> float:
+def euclidean_norm(values: ArrayLike) -> float:
     """Return the Euclidean norm, without overflow and independently of the BLAS library."""
     sizes = np.abs(values)
     largest = float(sizes.max()) or 1.0
     return largest * math.sqrt(np.square(sizes / largest).sum())
 
 
-def measure(values: Vector) -> dict[str, float]:
+def estimate_measurements(values: Vector) -> dict[str, float]:
     """Return the values to record for an estimate: each coordinate of a short vector, or the norm of a long
     one.
     """
-    if len(values) > MOST_RECORDED:
-        return {"norm": norm(values)}
+    if len(values) > MAX_RECORDED_COORDINATES:
+        return {"norm": euclidean_norm(values)}
     if len(values) == 1:
         return {"estimate": float(values[0])}
     return {f"estimate.{k}": value for k, value in enumerate(values.tolist())}

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 import numpy as np
 
-from vicinal.node.consensus.average import PLAUSIBLE
+from vicinal.node.consensus.average import MAX_PLAUSIBLE_MAGNITUDE
 from vicinal.node.protocol import shapes
 
 if TYPE_CHECKING:
@@ -25,10 +25,12 @@ if TYPE_CHECKING:
 Message = TypeVar("Message")
 
 
-def array_of(*shape: int) -> shapes.Shape:
+def array_validator(*shape: int) -> shapes.Shape:
     """Return a validator for arrays of this shape that can be added without overflow."""
     return lambda value, src="": (
-        type(value) is np.ndarray and value.shape == shape and bool(np.abs(value).max() <= PLAUSIBLE)
+        type(value) is np.ndarray
+        and value.shape == shape
+        and bool(np.abs(value).max() <= MAX_PLAUSIBLE_MAGNITUDE)
     )
 
 
@@ -48,7 +50,7 @@ class Mixer(ABC, Generic[Message]):
         self.mass = self._input = mass
         self._zero = np.zeros_like(mass)
         self.links: dict[AgentId, Any] = {}
-        self.accepts = self._validator(array_of(len(mass)))
+        self.accepts = self._validator(array_validator(len(mass)))
 
     def _validator(self, array: shapes.Shape) -> shapes.Shape:
         return array
@@ -62,7 +64,7 @@ class Mixer(ABC, Generic[Message]):
         """Complete the averaging step by merging the neighbours' messages into this agent's state."""
 
 
-class PushSum(Mixer["Vector"]):
+class PushSumMixer(Mixer["Vector"]):
     """Ratio consensus (push-sum) for rounds without message loss. In each round, an agent splits its values
     and weight equally between itself and its recipients.
     """
@@ -75,7 +77,7 @@ class PushSum(Mixer["Vector"]):
         self.mass = sum(messages.values(), self.mass)
 
 
-class RunningSums(Mixer["Vector"]):
+class RunningSumsMixer(Mixer["Vector"]):
     """Ratio consensus (push-sum) for asynchronous agents, which tolerates lost messages by sending running
     totals. For each neighbour, an agent stores the total sent (None before the first send) and the total
     received.
@@ -101,7 +103,7 @@ class RunningSums(Mixer["Vector"]):
             self.links[j] = (sent, total)
 
 
-class Metropolis(Mixer["tuple[int, Vector]"]):
+class MetropolisMixer(Mixer["tuple[int, Vector]"]):
     """Metropolis averaging on a graph that may change in every round. An edge counts only if both of its
     agents send on it, and its weight depends on their degrees in that round.
     """
@@ -120,7 +122,7 @@ class Metropolis(Mixer["tuple[int, Vector]"]):
                 self.mass = self.mass + (theirs - own) / (1 + max(degree, len(self.links)))
 
 
-class FlowUpdating(Mixer["tuple[int, Vector, Vector]"]):
+class FlowUpdatingMixer(Mixer["tuple[int, Vector, Vector]"]):
     """Averaging by flow updating, in which an agent tracks the net value (the flow) that it has transferred
     to each neighbour.
 

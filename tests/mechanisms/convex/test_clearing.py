@@ -10,13 +10,13 @@ from threadpoolctl import threadpool_limits
 import vicinal
 from tests.mechanisms.convex import instances
 from tests.mechanisms.convex.reference import solve_centrally
-from vicinal.mechanisms.convex import agent
-from vicinal.runner.commands.check.judging import lines_of
-from vicinal.runner.commands.cli import main
-from vicinal.runner.commands.deviate.experiment import DeviateOptions, experiment
-from vicinal.runner.commands.deviate.play import ExperimentSetup
-from vicinal.runner.judge.recorded_run import gather
-from vicinal.topologies.from_python import load
+from vicinal._cli.entry_point import main
+from vicinal.mechanisms.convex._protocol import agent
+from vicinal.runner._check.run_checks import run_all_checks
+from vicinal.runner._deviate.experiment import DeviateOptions, measure_deviation_gains
+from vicinal.runner._deviate.trial import ExperimentSetup
+from vicinal.runner._judge.recorded_run import load_recorded_run
+from vicinal.topologies._python_api.from_python import scenario_from_arguments
 
 STREET, UPPER = "convex-street-3", "environment.limits.transformer.upper"
 CAR, VAN = "environment.agents.car", "environment.agents.van"
@@ -28,7 +28,7 @@ def run(source=STREET, overrides=(), **options):
 
 
 @both_rules
-def test_street_has_the_known_answer_also_on_a_lossy_network(rule):
+def test_street_example_has_the_known_answer_also_on_a_lossy_network(rule):
     result = run(STREET, {"mechanism.prices": rule})
     assert result.passed
     assert result.loads["transformer"] == pytest.approx([7, 10, 10], abs=1e-4)
@@ -65,11 +65,11 @@ def test_infeasibility_is_proved_and_the_proof_is_checked(rule, tmp_path):
     assert (result.status, result.passed, result.conflict) == ("infeasible", False, {"transformer": [0, 1]})
     assert result.overload == pytest.approx(4, abs=1e-4)
     assert result.verdict.startswith("infeasible: the least overload is")
-    evidence = gather(tmp_path / "run")
-    assert [line.name for line in lines_of(evidence) if line.verdict == "fail"] == ["feasibility"]
+    evidence = load_recorded_run(tmp_path / "run")
+    assert [line.name for line in run_all_checks(evidence) if line.verdict == "fail"] == ["feasibility"]
     for account in evidence.accounts.values():
         account["result"]["price"] = [1.0, 0.0, 0.0]
-    assert "least-overload" in [line.name for line in lines_of(evidence) if line.verdict == "fail"]
+    assert "least-overload" in [line.name for line in run_all_checks(evidence) if line.verdict == "fail"]
 
 
 def test_infeasible_run_exits_with_1(capsys):
@@ -116,7 +116,7 @@ def test_a_prohibitive_cost_that_nobody_pays_leaves_the_optimum_unchanged(rule, 
         "grid": {"device": "generator", "high": 10, "linear": [0.3, 0.1, 0.2]},
         "shedding": {"device": "generator", "high": 100, "linear": cost},
     }
-    agents = {i: own["device"] for i, own in load(STREET).utilities.items()} | supply
+    agents = {i: own["device"] for i, own in scenario_from_arguments(STREET).utilities.items()} | supply
     environment = {"periods": 3, "limits": {"balance": {"equal": 0}}, "agents": agents}
     result = run(instances.scenario(environment, rule))
     assert result.verdict == "kept"
@@ -153,9 +153,9 @@ def test_a_battery_that_wastes_energy_is_reported():
 
 
 def test_settling_in_batches_gives_the_same_taxes(monkeypatch):
-    loaded = load(STREET)
+    loaded = scenario_from_arguments(STREET)
     whole = run(loaded)
-    monkeypatch.setattr(agent, "_MESSAGE_NUMBERS", 5)
+    monkeypatch.setattr(agent, "MAX_FLOATS_PER_MESSAGE", 5)
     batched = run(loaded)
     assert batched.rounds > whole.rounds
     assert batched.taxes == pytest.approx(whole.taxes)
@@ -164,7 +164,7 @@ def test_settling_in_batches_gives_the_same_taxes(monkeypatch):
 def test_agents_use_one_blas_thread_and_restore_the_count():
     with threadpool_limits(2):
         before = [library.get_num_threads() for library in agent._find_blas()]
-        with agent._reproducible():
+        with agent.single_threaded_blas():
             assert all(library.get_num_threads() == 1 for library in agent._find_blas())
         assert [library.get_num_threads() for library in agent._find_blas()] == before
 
@@ -196,9 +196,9 @@ def test_overstating_pays_only_during_the_search():
     plant = {"device": "generator", "high": 20, "quadratic": 1}
     agents = {"a": plant, "b": plant, "town": {"device": "load", "power": 10}}
     stage = ExperimentSetup.of(
-        load(instances.scenario({"agents": agents, "limits": {"balance": {"equal": 0}}}))
+        scenario_from_arguments(instances.scenario({"agents": agents, "limits": {"balance": {"equal": 0}}}))
     )
-    report = experiment(stage, DeviateOptions(("a",), "overstate", (1.5,)))
+    report = measure_deviation_gains(stage, DeviateOptions(("a",), "overstate", (1.5,)))
     # When honest, generator a sells 5 units at the price 10.
     assert report.honest.payoffs["a"] == pytest.approx(25, abs=1e-3)
     # If generator a overstates its costs during the price search, it sells 4 units at the price 12.

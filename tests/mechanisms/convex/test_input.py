@@ -8,9 +8,9 @@ import pytest
 
 import vicinal
 from tests.mechanisms.convex import instances
-from vicinal.runner.commands.cli import main
+from vicinal._cli.entry_point import main
 from vicinal.topologies import ScenarioError
-from vicinal.topologies.from_python import load
+from vicinal.topologies._python_api.from_python import scenario_from_arguments
 
 PROGRAM = {"device": "program", "q": [1], "U": [[0], [1], [0]], "G": [[1], [-1]], "h": [1, 0]}
 BATTERY = {"device": "battery", "capacity": 5, "power": 1, "start": 0}
@@ -72,7 +72,7 @@ PUMP = {"device": "heat-pump", "power": 1, "cop": 3, "resistance": 1, "capacitan
 )
 def test_bad_input_is_named(key, value, message):
     with pytest.raises(ScenarioError) as caught:
-        load("convex-street-3", overrides={f"environment.{key}": value})
+        scenario_from_arguments("convex-street-3", overrides={f"environment.{key}": value})
     assert f"environment.{key}" in str(caught.value)
     assert message in str(caught.value)
 
@@ -99,7 +99,7 @@ def test_bad_input_is_named(key, value, message):
 )
 def test_unsupported_settings_are_refused(overrides, message):
     with pytest.raises(ScenarioError, match=message):
-        load("convex-street-3", overrides=overrides)
+        scenario_from_arguments("convex-street-3", overrides=overrides)
 
 
 def test_unsupported_models_are_refused():
@@ -121,7 +121,7 @@ def test_a_model_is_solved_alone_before_the_run(bounds, message):
     use = cp.Variable(3)
     model = vicinal.program(use, 0, [use >= bounds[0], *(use <= most for most in bounds[1:])])
     with pytest.raises(ScenarioError, match=rf"agents\.car: .*{message}"):
-        load("convex-street-3", overrides={"environment.agents.car": model})
+        scenario_from_arguments("convex-street-3", overrides={"environment.agents.car": model})
 
 
 def test_bad_input_exits_with_2_before_the_run(tmp_path, capsys):
@@ -144,7 +144,7 @@ def test_a_scenario_reads_devices_from_a_table(table, tmp_path):
         environment = { kind = "convex", periods = 2, limits.cable.upper = 9 }
         utilities.file = "devices.csv"
     """)
-    assert {i: own["device"] for i, own in load("street.toml").utilities.items()} == {
+    assert {i: own["device"] for i, own in scenario_from_arguments("street.toml").utilities.items()} == {
         "car": {"device": "vehicle", "energy": 8, "power": 7.5},
         "house": {"device": "load", "power": [4, 1]},
     }
@@ -152,16 +152,18 @@ def test_a_scenario_reads_devices_from_a_table(table, tmp_path):
 
 def test_oversized_bids_select_admm():
     environment = instances.fleet(2, 96) | {"limits": {f"l{k}": {"upper": 9} for k in range(8)}}
-    assert load(instances.scenario(environment)).utilities["ev00"]["rule"] == "admm"
+    assert scenario_from_arguments(instances.scenario(environment)).utilities["ev00"]["rule"] == "admm"
     with pytest.raises(ScenarioError, match="a message holds"):
-        load(instances.scenario(environment, "newton"))
+        scenario_from_arguments(instances.scenario(environment, "newton"))
 
 
 def test_a_frame_may_mix_devices():
-    street = load("convex-street-3")
+    street = scenario_from_arguments("convex-street-3")
     frame = pd.DataFrame([{"agent": i, **own["device"]} for i, own in street.utilities.items()])
     environment = street.spec.environment.model_dump(exclude={"agents"}, exclude_none=True)
     assert (
-        load([("car", "house"), ("house", "van")], utilities=frame, environment=environment).utilities
+        scenario_from_arguments(
+            [("car", "house"), ("house", "van")], utilities=frame, environment=environment
+        ).utilities
         == street.utilities
     )

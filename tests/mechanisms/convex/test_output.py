@@ -5,7 +5,7 @@ import pytest
 import vicinal
 from tests.mechanisms.convex import instances
 from tests.mechanisms.convex.test_clearing import STREET, both_rules, run
-from vicinal.runner.commands.cli import main
+from vicinal._cli.entry_point import main
 from vicinal.runner.errors import UserError
 
 

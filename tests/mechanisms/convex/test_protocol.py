@@ -12,9 +12,9 @@ from tests.mechanisms.convex.reference import solve_centrally
 from tests.mechanisms.convex.test_clearing import CAR, STREET, UPPER, both_rules, run
 from vicinal.broker import codec
 from vicinal.interface.registry import block_of, protocol_of
-from vicinal.mechanisms.convex import _newton, agent
+from vicinal.mechanisms.convex._protocol import agent, newton
 from vicinal.node.protocol import lockstep
-from vicinal.topologies.from_python import load
+from vicinal.topologies._python_api.from_python import scenario_from_arguments
 
 
 def trace(loaded, *, together=True):
@@ -28,7 +28,7 @@ def trace(loaded, *, together=True):
         )
 
     protocol = protocol_of if together else lambda config, resume: protocol_of(config)
-    return lockstep.play(block_of(loaded.game().parts("test"), protocol), observe).results, rounds
+    return lockstep.run_block(block_of(loaded.game().parts("test"), protocol), observe).results, rounds
 
 
 @pytest.mark.parametrize(
@@ -42,7 +42,7 @@ def trace(loaded, *, together=True):
     ids=["newton", "admm", "infeasible", "overflow"],
 )
 def test_agents_stepped_together_send_the_bits_of_separate_agents(source, overrides):
-    loaded = load(source, overrides=overrides)
+    loaded = scenario_from_arguments(source, overrides=overrides)
     assert trace(loaded) == trace(loaded, together=False)
 
 
@@ -75,7 +75,7 @@ def test_steps_do_not_grow_with_the_number_of_agents():
 def test_the_largest_bid_that_newton_accepts_fits_into_a_message():
     def problem(periods):
         environment = instances.fleet(2, periods) | {"limits": {f"l{k}": {"upper": 9} for k in range(7)}}
-        return load(instances.scenario(environment, stopping={"max_rounds": 1}))
+        return scenario_from_arguments(instances.scenario(environment, stopping={"max_rounds": 1}))
 
     assert [problem(periods).utilities["ev00"]["rule"] for periods in (95, 96)] == ["newton", "admm"]
     longest = max(len(sent[0]) for round_ in trace(problem(95))[1] for sent in round_.values())
@@ -87,12 +87,12 @@ def test_agents_agree_although_their_arithmetic_differs(rule, monkeypatch):
     """Imitate different processors by adding rounding errors to every solution of a linear system."""
     solve, rng = np.linalg.solve, np.random.default_rng(0)
     monkeypatch.setattr(np.linalg, "solve", lambda a, b: solve(a, b) * (1 + 1e-15 * rng.normal(size=b.shape)))
-    results, _ = trace(load(STREET, overrides={"mechanism.prices": rule}), together=False)
+    results, _ = trace(scenario_from_arguments(STREET, overrides={"mechanism.prices": rule}), together=False)
     assert {(own.status, own.price) for own in results.values()} == {("optimal", results["car"].price)}
 
 
 def test_only_its_parent_sees_the_use_of_a_leaf():
-    configs, sent = load(STREET).game().parts("test"), []
+    configs, sent = scenario_from_arguments(STREET).game().parts("test"), []
     protocols = {i: agent.clearing(config) for i, config in configs.items()}
     hears = {i: config.in_neighbours for i, config in configs.items()}
     results = lockstep.run(protocols, hears, lambda round_, says: sent.append(says["van"])).results
@@ -103,14 +103,14 @@ def test_only_its_parent_sees_the_use_of_a_leaf():
 
 
 def test_an_agent_rejects_a_schedule_that_the_root_wrongly_calls_optimal(monkeypatch):
-    clear_bids = _newton._InteriorPoint._solve_price_changes
+    clear_bids = newton._InteriorPoint._solve_price_changes
 
     def hide_gap(self, sums):
         load, totals, move = clear_bids(self, sums)
         totals[1] -= 1e3
         return [load, totals, move]
 
-    monkeypatch.setattr(_newton._InteriorPoint, "_solve_price_changes", hide_gap)
+    monkeypatch.setattr(newton._InteriorPoint, "_solve_price_changes", hide_gap)
     result = run()
     assert (result.status, result.passed) == ("stalled", False)
     assert "is not its best at the final prices" in result.stalled
@@ -129,7 +129,7 @@ def test_an_agent_rejects_a_schedule_that_the_root_wrongly_calls_optimal(monkeyp
     ids=["equal-bounds", "opposed-inequalities", "dear", "no-interior", "redundant-equations"],
 )
 def test_degenerate_devices(rule, device):
-    loaded = load(STREET, overrides={CAR: device, "mechanism.prices": rule})
+    loaded = scenario_from_arguments(STREET, overrides={CAR: device, "mechanism.prices": rule})
     result = run(loaded)
     assert result.verdict == "kept"
     best = solve_centrally(loaded.spec.environment.model_dump(exclude_none=True))

@@ -6,34 +6,40 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from vicinal.mechanisms.network.contracts.linear import LinearContract
-from vicinal.mechanisms.network.contracts.links import LinkConstraint
-from vicinal.mechanisms.network.contracts.multicast import MulticastContract
-from vicinal.mechanisms.network.contracts.rows import Group, RowConstraint
-from vicinal.mechanisms.network.contracts.unicast import UnicastContract
-from vicinal.mechanisms.network.contracts.valuations import (
-    FAMILIES,
-    AlphaFair,
-    Exponential,
-    Log,
-    Quadratic,
-    SquareRoot,
-    build,
+from vicinal.mechanisms.network._protocol.contracts.linear import LinearContract
+from vicinal.mechanisms.network._protocol.contracts.linear_constraints import PublicGoodGroup, RowConstraint
+from vicinal.mechanisms.network._protocol.contracts.links import LinkConstraint
+from vicinal.mechanisms.network._protocol.contracts.multicast import MulticastContract
+from vicinal.mechanisms.network._protocol.contracts.unicast import UnicastContract
+from vicinal.mechanisms.network._protocol.contracts.valuations import (
+    VALUATION_FAMILIES,
+    AlphaFairValuation,
+    ExponentialValuation,
+    LogValuation,
+    QuadraticValuation,
+    SquareRootValuation,
+    build_valuation,
 )
-from vicinal.mechanisms.network.prices.row_price import Dynamics
-from vicinal.mechanisms.network.prices.takers import taker
+from vicinal.mechanisms.network._protocol.prices.constraint_price import PriceDynamics
+from vicinal.mechanisms.network._protocol.prices.taker_factory import create_taker
 
 if TYPE_CHECKING:
     from typing import Any
 
-    from vicinal.mechanisms.network.contracts.valuations import Valuation
-    from vicinal.mechanisms.network.prices.taker import Taker
+    from vicinal.mechanisms.network._protocol.contracts.valuations import Valuation
+    from vicinal.mechanisms.network._protocol.prices.price_taker import PriceTaker
 
 FIVE = tuple(f"a{k}" for k in range(1, 6))
 VALUES: dict[str, Valuation] = dict(
     zip(
         FIVE,
-        (Log(3.0), Exponential(4.0), SquareRoot(6.0), Log(4.0), AlphaFair(3.0, 2.0)),
+        (
+            LogValuation(3.0),
+            ExponentialValuation(4.0),
+            SquareRootValuation(6.0),
+            LogValuation(4.0),
+            AlphaFairValuation(3.0, 2.0),
+        ),
         strict=True,
     )
 )
@@ -52,7 +58,13 @@ def published_corn(**rules: Any) -> dict[str, UnicastContract]:
     "corn"; see docs/checks/network_corn.py.
     """
     link = LinkConstraint("corn", 1.0, dict.fromkeys(FIVE, 1.0))
-    values = (Log(2.0, 0.3), Log(1.0, 0.1), Log(0.8, 0.05), Exponential(1.2, 0.3), SquareRoot(3.0, 0.2))
+    values = (
+        LogValuation(2.0, 0.3),
+        LogValuation(1.0, 0.1),
+        LogValuation(0.8, 0.05),
+        ExponentialValuation(1.2, 0.3),
+        SquareRootValuation(3.0, 0.2),
+    )
     return {i: UnicastContract(i, v, [link], **rules) for i, v in zip(FIVE, values, strict=True)}
 
 
@@ -91,7 +103,7 @@ def five(**rules: Any) -> dict[str, LinearContract]:
     row = RowConstraint(
         "row", 4.0, {i: 1.0 + 0.3 * k for k, i in enumerate(FIVE)}, dict.fromkeys(FIVE, 0.001)
     )
-    values = {**VALUES, "a2": Quadratic(-1.0, 4.0), "a5": AlphaFair(6.0, 2.0)}
+    values = {**VALUES, "a2": QuadraticValuation(-1.0, 4.0), "a5": AlphaFairValuation(6.0, 2.0)}
     return {i: LinearContract(i, v, [row], floor=0.001, **rules) for i, v in values.items()}
 
 
@@ -99,13 +111,13 @@ def local_goods(**rules: Any) -> dict[str, LinearContract]:
     """Return a five-agent problem for the mechanism with linear constraints. Three agents share a public
     good, and one of them has a low demand for it.
     """
-    group = Group("g", ("a1", "a2", "a3"))
+    group = PublicGoodGroup("g", ("a1", "a2", "a3"))
     floors = dict.fromkeys(FIVE, 0.01)
     rows = [
         RowConstraint("r1", 3.0, {"a1": 0.5, "a2": 0.3, "a3": 0.2, "a4": 1.0, "a5": 2.0}, floors, (group,)),
         RowConstraint("r2", 2.0, {"a4": 1.0, "a5": 1.0, "a2": 1.0}, floors, (group,)),
     ]
-    values = {**VALUES, "a2": Quadratic(-1.0, 1.0), "a5": AlphaFair(6.0, 2.0)}
+    values = {**VALUES, "a2": QuadraticValuation(-1.0, 1.0), "a5": AlphaFairValuation(6.0, 2.0)}
     return {
         i: LinearContract(i, v, rows, group if i in group.members else None, floor=0.01, **rules)
         for i, v in values.items()
@@ -134,7 +146,7 @@ def random_unicast(seed: int, **rules: Any) -> dict[str, UnicastContract]:
         )
         for q in range(m)
     ]
-    families = (Log, Exponential, SquareRoot)
+    families = (LogValuation, ExponentialValuation, SquareRootValuation)
     return {
         i: UnicastContract(
             i,
@@ -155,11 +167,11 @@ def random_linear(seed: int, **rules: Any) -> dict[str, LinearContract]:
     rng = np.random.default_rng(seed)
     n, m = int(rng.integers(5, 11)), int(rng.integers(1, 5))
     names, floor = [f"a{k:02d}" for k in range(n)], 1e-3
-    groups, at = list[Group](), 0
+    groups, at = list[PublicGoodGroup](), 0
     for k in range(int(rng.integers(0, 3))):
         size = min(int(rng.integers(2, 5)), n - 2 - at)
         if size >= 2:
-            groups.append(Group(f"g{k}", tuple(names[at : at + size])))
+            groups.append(PublicGoodGroup(f"g{k}", tuple(names[at : at + size])))
             at += size
     of = {i: group for group in groups for i in group.members}
     units = [group.members for group in groups] + [(i,) for i in names if i not in of]
@@ -183,11 +195,11 @@ def random_linear(seed: int, **rules: Any) -> dict[str, LinearContract]:
                 f"r{q}", float(rng.uniform(1.0, 5.0)), coefficients, dict.fromkeys(names, floor), grouped
             )
         )
-    families = (Log, Exponential, SquareRoot)
+    families = (LogValuation, ExponentialValuation, SquareRootValuation)
     found = {}
     for i in names:
         kind, w, s = int(rng.integers(4)), float(rng.uniform(3.0, 8.0)), float(rng.uniform(0.3, 1.0))
-        value = families[kind](w, s) if kind < 3 else Quadratic(-s, w)
+        value = families[kind](w, s) if kind < 3 else QuadraticValuation(-s, w)
         own = [row for row in rows if i in row.carriers]
         found[i] = LinearContract(i, value, own, of.get(i), floor=floor, **rules)
     return found
@@ -211,7 +223,7 @@ def random_multicast(seed: int, **rules: Any) -> dict[str, MulticastContract]:
         links.append(
             LinkConstraint(f"l{q}", float(rng.uniform(0.5, 5.0)), weights, {i: of[i] for i in weights})
         )
-    families = (Log, Exponential, SquareRoot)
+    families = (LogValuation, ExponentialValuation, SquareRootValuation)
     return {
         i: MulticastContract(
             i,
@@ -223,7 +235,7 @@ def random_multicast(seed: int, **rules: Any) -> dict[str, MulticastContract]:
     }
 
 
-def newton_takers(contracts: dict[str, Any]) -> dict[str, Taker]:
+def newton_takers(contracts: dict[str, Any]) -> dict[str, PriceTaker]:
     """Return agents that update prices by Newton's method. Each is told the routes of all agents with which
     it shares a link.
     """
@@ -237,7 +249,7 @@ def newton_takers(contracts: dict[str, Any]) -> dict[str, Taker]:
         told = {name: {j: routes[j] for j in _members(link)} for name, link in _channels(c).items()}
         if isinstance(c, LinearContract) and c.group is not None:
             told[c.group.name] = {j: routes[j] for j in c.group.members}
-        found[i] = taker(c, Dynamics("newton"), told)
+        found[i] = create_taker(c, PriceDynamics("newton"), told)
     return found
 
 
@@ -249,13 +261,13 @@ def _members(link: Any) -> Any:
     return link.carriers if isinstance(link, RowConstraint) else link.members
 
 
-def of_family(family: str, seed: int) -> dict[str, Any]:
+def sample_family_network(family: str, seed: int) -> dict[str, Any]:
     """Sample 4 to 10 agents on up to 4 links, about 70 % of them with valuations of the given family.
 
     The seed selects the mechanism, except that quadratic valuations need the linear one. Parameters span
     orders of magnitude, so some agents saturate far below capacity and others get almost nothing.
     """
-    rng = np.random.default_rng([list(FAMILIES).index(family), seed])
+    rng = np.random.default_rng([list(VALUATION_FAMILIES).index(family), seed])
     n, m = int(rng.integers(4, 11)), int(rng.integers(1, 5))
     kind = (
         LinearContract
@@ -265,12 +277,12 @@ def of_family(family: str, seed: int) -> dict[str, Any]:
     names = [f"a{k}" for k in range(n)]
     values = {}
     for i in names:
-        rest = [name for name in FAMILIES if name != "quadratic" or kind is LinearContract]
+        rest = [name for name in VALUATION_FAMILIES if name != "quadratic" or kind is LinearContract]
         mine = family if rng.random() < 0.7 else rest[int(rng.integers(len(rest)))]
         ranges = {"w": (0.5, 20), "s": (0.2, 5), "alpha": (0.3, 5), "theta": (0.1, 10), "sigma": (0.5, 20)}
-        spec = {key: float(np.exp(rng.uniform(*np.log(ranges[key])))) for key in FAMILIES[mine][1]}
+        spec = {key: float(np.exp(rng.uniform(*np.log(ranges[key])))) for key in VALUATION_FAMILIES[mine][1]}
         spec.update({"theta": -spec["theta"]} if "theta" in spec else {})
-        values[i] = build({"family": mine, **spec})
+        values[i] = build_valuation({"family": mine, **spec})
     # Multicast instances have three groups. In linear instances with odd seeds, two agents share a public
     # good.
     paired = kind is LinearContract and seed % 2 == 1
@@ -286,7 +298,7 @@ def of_family(family: str, seed: int) -> dict[str, Any]:
     weights = [{names[k]: float(rng.uniform(0.5, 2.0)) for k in np.flatnonzero(line)} for line in on]
     capacities = np.exp(rng.uniform(0.0, np.log(20.0), m)).tolist()
     if kind is LinearContract:
-        group = Group("g", (names[0], names[1])) if paired else None
+        group = PublicGoodGroup("g", (names[0], names[1])) if paired else None
         floors = dict.fromkeys(names, 1e-4)
         rows = [
             RowConstraint(
@@ -314,7 +326,7 @@ def of_family(family: str, seed: int) -> dict[str, Any]:
     return {i: kind(i, v, [link for link in links if i in link.coefficients]) for i, v in values.items()}
 
 
-def described(valuation: Valuation) -> dict[str, Any]:
+def valuation_spec(valuation: Valuation) -> dict[str, Any]:
     """Return a valuation's family and parameters in the format of scenario files."""
-    (family,) = (name for name, (kind, _) in FAMILIES.items() if isinstance(valuation, kind))
-    return {"family": family, **{key: getattr(valuation, key) for key in FAMILIES[family][1]}}
+    (family,) = (name for name, (kind, _) in VALUATION_FAMILIES.items() if isinstance(valuation, kind))
+    return {"family": family, **{key: getattr(valuation, key) for key in VALUATION_FAMILIES[family][1]}}

@@ -9,12 +9,12 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from vicinal.mechanisms.network.contracts.valuations import demand
+from vicinal.mechanisms.network._protocol.contracts.valuations import demand_at_price
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
 
-    from vicinal.mechanisms.network.contracts.unicast import UnicastContract
+    from vicinal.mechanisms.network._protocol.contracts.unicast import UnicastContract
 
 
 def off_equilibrium(p: Sequence[float], z: Sequence[float], i: int, c: float, eta: float) -> float:
@@ -88,7 +88,9 @@ def unicast_rounds(contracts: Mapping[str, UnicastContract], fast: bool) -> Iter
             z = np.maximum(0, p + (t - 1) / t1 * (p - old))
             t = t1
         price = a.T @ z
-        y = np.array([demand(v, q, 0.0, h) for v, q, h in zip(values, price.tolist(), high, strict=True)])
+        y = np.array(
+            [demand_at_price(v, q, 0.0, h) for v, q, h in zip(values, price.tolist(), high, strict=True)]
+        )
         yield y * common_factor(a, c, y)
         spread = 1 / np.array([v.curvature(float(x)) for v, x in zip(values, y, strict=True)])
         excess = a @ y - c

@@ -10,35 +10,40 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from tests.mechanisms.network import instances
-from vicinal.mechanisms.network.contracts.contract import FREE, gather
-from vicinal.mechanisms.network.contracts.linear import LinearContract
-from vicinal.mechanisms.network.contracts.links import GUARD, LinkConstraint
-from vicinal.mechanisms.network.contracts.multicast import MulticastContract
-from vicinal.mechanisms.network.contracts.rows import Group, RowConstraint
-from vicinal.mechanisms.network.contracts.unicast import UnicastContract, limit
-from vicinal.mechanisms.network.contracts.valuations import Log, Quadratic
-from vicinal.mechanisms.network.judging import checks
-from vicinal.mechanisms.network.prices.best_response import factor_of, limits, payoff, with_demand
+from vicinal.mechanisms.network._evaluation import outcome_measures
+from vicinal.mechanisms.network._protocol.contracts.contract import NO_LIMIT, group_quotes_by_link
+from vicinal.mechanisms.network._protocol.contracts.linear import LinearContract
+from vicinal.mechanisms.network._protocol.contracts.linear_constraints import PublicGoodGroup, RowConstraint
+from vicinal.mechanisms.network._protocol.contracts.links import ROUNDING_SAFETY_FACTOR, LinkConstraint
+from vicinal.mechanisms.network._protocol.contracts.multicast import MulticastContract
+from vicinal.mechanisms.network._protocol.contracts.unicast import UnicastContract, max_scaling_factor
+from vicinal.mechanisms.network._protocol.contracts.valuations import LogValuation, QuadraticValuation
+from vicinal.mechanisms.network._protocol.prices.best_response import (
+    best_quotes_for_demand,
+    demand_scaling_factor,
+    payoff_given_quotes,
+    scaling_limits_by_link,
+)
 
 THREE = ("a", "b", "c")
 
 
 def shares(contracts, tables):
-    least = min(limits(contracts, tables).values())
+    least = min(scaling_limits_by_link(contracts, tables).values())
     factor = next(iter(contracts.values())).factor(least)
     return {i: c.share(tables, factor) for i, c in contracts.items()}
 
 
 def unicast_example(strong):
     link = LinkConstraint("l", 2.0, dict.fromkeys(THREE, 1.0))
-    contracts = {i: UnicastContract(i, Log(1.0), [link], strong=strong, eta=0.1) for i in THREE}
+    contracts = {i: UnicastContract(i, LogValuation(1.0), [link], strong=strong, eta=0.1) for i in THREE}
     return contracts, {"l": {"a": (0.5, 1.0, 1.0), "b": (1.0, 2.0, 0.5), "c": (1.5, 3.0, 0.0)}}
 
 
 def multicast_example(strong, printed=False):
     link = LinkConstraint("l", 2.0, {"a": 1.0, "b": 1.0, "c": 2.0}, {"a": "1", "b": "1", "c": "2"})
     contracts = {
-        i: MulticastContract(i, Log(1.0), [link], strong=strong, eta=0.1, xi=0.2, printed=printed)
+        i: MulticastContract(i, LogValuation(1.0), [link], strong=strong, eta=0.1, xi=0.2, printed=printed)
         for i in THREE
     }
     return contracts, {"l": {"a": (1.0, 0.6, 0.3, 1.0), "b": (0.5, 0.2, 0.5, 1.0), "c": (1.0, 1.0, 0.0, 0.5)}}
@@ -47,7 +52,9 @@ def multicast_example(strong, printed=False):
 def linear_example(balance):
     ids = "abcde"
     row = RowConstraint("l", 4.0, dict.fromkeys(ids, 1.0), dict.fromkeys(ids, 0.02))
-    contracts = {i: LinearContract(i, Log(1.0), [row], floor=0.02, balance=balance, eta=0.1) for i in ids}
+    contracts = {
+        i: LinearContract(i, LogValuation(1.0), [row], floor=0.02, balance=balance, eta=0.1) for i in ids
+    }
     return contracts, {"l": {i: (0.2 * (k + 1), k + 1.0) for k, i in enumerate(ids)}}
 
 
@@ -72,7 +79,7 @@ def linear_example(balance):
         "off",
     ),
 )
-def test_the_worked_examples_come_out(example, taxes):
+def test_worked_examples_give_the_expected_values(example, taxes):
     found = shares(*example)
     assert [found[i].tax for i in sorted(found)] == pytest.approx(list(taxes), abs=6e-8)
 
@@ -88,16 +95,16 @@ def test_allocations_of_the_worked_examples():
 
 def test_one_agent_alone_on_a_link_stays_strictly_inside():
     link = LinkConstraint("l", 2.0, dict.fromkeys(THREE, 1.0))
-    assert limit(link, {"a": 0.0, "b": 1.0, "c": 0.0}) == 1.0
-    assert limit(link, {"a": 0.0, "b": 0.0, "c": 0.0}) == FREE
+    assert max_scaling_factor(link, {"a": 0.0, "b": 1.0, "c": 0.0}) == 1.0
+    assert max_scaling_factor(link, {"a": 0.0, "b": 0.0, "c": 0.0}) == NO_LIMIT
     # As the only agent with a demand, b gets half of the link. With even a tiny demand from another agent, b
     # may fill it. The allocation is therefore discontinuous (thesis erratum E5).
-    assert limit(link, {"a": 1e-300, "b": 1.0, "c": 0.0}) == 2.0
+    assert max_scaling_factor(link, {"a": 1e-300, "b": 1.0, "c": 0.0}) == 2.0
 
 
-def test_nobody_demanding_gets_nothing():
+def test_zero_demand_gives_zero_allocation():
     contracts = instances.corn()
-    tables = gather({i: {"corn": (0.0, 1.0, 1.0)} for i in contracts})
+    tables = group_quotes_by_link({i: {"corn": (0.0, 1.0, 1.0)} for i in contracts})
     assert {s.allocation for s in shares(contracts, tables).values()} == {0.0}
 
 
@@ -117,10 +124,10 @@ def test_no_message_makes_the_allocation_infeasible(kind, data):
             name: (y, *(data.draw(prices) for _ in range(wide.get(kind, 5 if name == "g" else 2) - 1)))
             for name in c.channels
         }
-    found = shares(contracts, gather(quotes))
+    found = shares(contracts, group_quotes_by_link(quotes))
     amounts = {i: s.allocation for i, s in found.items()}
-    assert max(checks.used(contracts, amounts).values()) <= 1.0
-    assert checks.unequal(contracts, amounts) == 0.0
+    assert max(outcome_measures.capacity_fractions_used(contracts, amounts).values()) <= 1.0
+    assert outcome_measures.largest_public_good_mismatch(contracts, amounts) == 0.0
     assert all(math.isfinite(s.tax) and s.allocation >= 0.0 for s in found.values())
 
 
@@ -131,10 +138,10 @@ def test_taxes_balance_off_the_equilibrium_where_demands_are_feasible(said, eta)
     load = math.fsum(y for y, _ in said)
     row = RowConstraint("r", load * 1.01, dict.fromkeys(ids, 1.0), dict.fromkeys(ids, 1e-4))
     contracts = {
-        i: LinearContract(i, Log(1.0), [row], floor=1e-4, balance="everywhere", eta=eta) for i in ids
+        i: LinearContract(i, LogValuation(1.0), [row], floor=1e-4, balance="everywhere", eta=eta) for i in ids
     }
     found = shares(contracts, {"r": dict(zip(ids, said, strict=True))})
-    total, size = checks.balance(found)
+    total, size = outcome_measures.tax_sums(found)
     # The taxes must sum to zero up to rounding. Terms as large as (capacity * price)^2 cancel in that sum, so
     # the tolerance scales with them.
     terms = eta * row.capacity**2 * sum(p for _, p in said) ** 2
@@ -144,7 +151,7 @@ def test_taxes_balance_off_the_equilibrium_where_demands_are_feasible(said, eta)
 def test_balance_off_the_equilibrium_fails_where_demands_are_infeasible():
     contracts, tables = linear_example("everywhere")
     outside = {"l": {i: (2.0 * y, p) for i, (y, p) in tables["l"].items()}}
-    total, size = checks.balance(shares(contracts, outside))
+    total, size = outcome_measures.tax_sums(shares(contracts, outside))
     # The taxes sum to zero only if the demands are feasible (thesis erratum E12).
     assert abs(total) > 0.01 * size
 
@@ -169,16 +176,16 @@ def test_permuting_the_agents_permutes_the_outcome():
             lambda: LinkConstraint("l", 1.0, dict.fromkeys("ab", 1.0), dict.fromkeys("ab", "k")),
             "link l: used by group k",
         ),
-        (lambda: UnicastContract("a", Log(1.0), []), "agent a: on no link"),
+        (lambda: UnicastContract("a", LogValuation(1.0), []), "agent a: on no link"),
         (
             lambda: UnicastContract(
-                "a", Quadratic(-1.0, 1.0), [LinkConstraint("l", 1.0, dict.fromkeys("ab", 1.0))]
+                "a", QuadraticValuation(-1.0, 1.0), [LinkConstraint("l", 1.0, dict.fromkeys("ab", 1.0))]
             ),
             "agent a: utility Quadratic is not strictly increasing",
         ),
         (
             lambda: UnicastContract(
-                "a", Log(1.0), [LinkConstraint("l", 1.0, dict.fromkeys("ab", 1.0))], eta=0.0
+                "a", LogValuation(1.0), [LinkConstraint("l", 1.0, dict.fromkeys("ab", 1.0))], eta=0.0
             ),
             "expected eta > 0",
         ),
@@ -188,7 +195,11 @@ def test_permuting_the_agents_permutes_the_outcome():
         ),
         (
             lambda: RowConstraint(
-                "r", 1.0, dict.fromkeys("ab", 1.0), dict.fromkeys("ab", 0.1), (Group("g", ("a", "b")),)
+                "r",
+                1.0,
+                dict.fromkeys("ab", 1.0),
+                dict.fromkeys("ab", 0.1),
+                (PublicGoodGroup("g", ("a", "b")),),
             ),
             "constrains only one amount",
         ),
@@ -207,16 +218,16 @@ def test_permuting_the_agents_permutes_the_outcome():
         (
             lambda: LinearContract(
                 "a",
-                Log(1.0),
+                LogValuation(1.0),
                 [RowConstraint("r", 1.0, dict.fromkeys("abcd", 1.0), dict.fromkeys("abcd", 0.01))],
                 floor=0.01,
                 balance="everywhere",
             ),
             "row r: has 4 agents",
         ),
-        (lambda: Log(-1.0), "w > 0"),
-        (lambda: Log(1.0, 0.0), "s > 0"),
-        (lambda: Quadratic(0.0, 1.0), "theta < 0"),
+        (lambda: LogValuation(-1.0), "w > 0"),
+        (lambda: LogValuation(1.0, 0.0), "s > 0"),
+        (lambda: QuadraticValuation(0.0, 1.0), "theta < 0"),
     ],
 )
 def test_what_the_theory_does_not_cover_is_refused_by_name(make, words):
@@ -224,10 +235,10 @@ def test_what_the_theory_does_not_cover_is_refused_by_name(make, words):
         make()
 
 
-def test_a_guarded_factor_is_a_hair_below_the_exact_one():
+def test_guarded_factor_is_slightly_below_the_exact_one():
     contracts, tables = unicast_example(False)
-    exact = min(limits(contracts, tables).values())
-    assert contracts["a"].factor(exact) == exact * GUARD < exact
+    exact = min(scaling_limits_by_link(contracts, tables).values())
+    assert contracts["a"].factor(exact) == exact * ROUNDING_SAFETY_FACTOR < exact
 
 
 def test_prices_of_the_reply_are_the_best_ones():
@@ -237,19 +248,19 @@ def test_prices_of_the_reply_are_the_best_ones():
     for contracts, tables in (unicast_example(True), multicast_example(True), linear_example("everywhere")):
         for i, c in contracts.items():
             own = {name: tables[name] for name in c.channels}
-            assert factor_of(c, own, FREE) > 0
-            reply = with_demand(c, own, FREE, 0.7)
-            best = payoff(c, own, FREE, reply)
+            assert demand_scaling_factor(c, own, NO_LIMIT) > 0
+            reply = best_quotes_for_demand(c, own, NO_LIMIT, 0.7)
+            best = payoff_given_quotes(c, own, NO_LIMIT, reply)
             for _ in range(50):
                 other = {
                     name: (q[0], *(max(0.0, v + rng.normal(0, 0.1)) for v in q[1:]))
                     for name, q in reply.items()
                 }
-                assert payoff(c, own, FREE, other) <= best + 1e-12, i
+                assert payoff_given_quotes(c, own, NO_LIMIT, other) <= best + 1e-12, i
 
 
-def test_a_load_that_just_fits_is_not_carried_over_the_capacity_by_the_rounding_of_means():
-    floors, group = dict.fromkeys(THREE, 1e-3), Group("g", THREE[:2])
+def test_rounding_of_means_does_not_push_a_tight_load_over_capacity():
+    floors, group = dict.fromkeys(THREE, 1e-3), PublicGoodGroup("g", THREE[:2])
     rng, near = np.random.default_rng(11), 0
     for _ in range(300):
         a = dict(zip(THREE, rng.uniform(0.2, 2.0, 3).tolist(), strict=True))
@@ -257,13 +268,13 @@ def test_a_load_that_just_fits_is_not_carried_over_the_capacity_by_the_rounding_
         capacity = RowConstraint("r", 1e9, a, floors, (group,)).load(y)
         row = RowConstraint("r", capacity, a, floors, (group,))
         contracts = {
-            i: LinearContract(i, Log(1.0), [row], group if i in group.members else None, floor=1e-3)
+            i: LinearContract(i, LogValuation(1.0), [row], group if i in group.members else None, floor=1e-3)
             for i in THREE
         }
         tables = {"r": {i: (y[i], 1.0) for i in THREE}, "g": {i: (y[i], *(0.0,) * 4) for i in group.members}}
-        factor = contracts["c"].factor(min(limits(contracts, tables).values()))
+        factor = contracts["c"].factor(min(scaling_limits_by_link(contracts, tables).values()))
         amounts = {i: c.allocation({n: tables[n] for n in c.channels}, factor) for i, c in contracts.items()}
-        assert checks.overshoot(contracts, amounts) == 0.0
+        assert outcome_measures.worst_overload(contracts, amounts) == 0.0
         # Agents shrink their allocations slightly so that rounding cannot overload a link. Count the cases
         # that needed this margin, to show that the test exercises it.
         mean = group.mean_demand(y)

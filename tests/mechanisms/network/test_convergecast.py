@@ -15,11 +15,11 @@ from hypothesis import strategies as st
 
 from tests.mechanisms.network import instances
 from tests.mechanisms.network.test_protocol import RELAYED, STORM
-from vicinal.mechanisms.network.agent.beside import beside
-from vicinal.mechanisms.network.agent.convergecast import Branch, sums_on_trees
-from vicinal.mechanisms.network.agent.protocol import network
-from vicinal.mechanisms.network.contracts import link_sums, row_sums
-from vicinal.mechanisms.network.contracts.links import LinkConstraint
+from vicinal.mechanisms.network._protocol.agent.combined_rounds import run_in_same_rounds
+from vicinal.mechanisms.network._protocol.agent.link_trees import LinkTreePosition, sum_over_link_trees
+from vicinal.mechanisms.network._protocol.agent.protocol import run_network_agent
+from vicinal.mechanisms.network._protocol.contracts import constraint_sums, link_sums
+from vicinal.mechanisms.network._protocol.contracts.links import LinkConstraint
 from vicinal.node.protocol import Heard, Say, lockstep
 from vicinal.runner.testing import Network
 from vicinal.topologies import load_scenario
@@ -35,7 +35,7 @@ def loaded(name, *overrides):
 def played(scenario, observe=None):
     parts = scenario.parts("test")
     hears = {i: p.hears for i, p in parts.items()}
-    return lockstep.run({i: network(p) for i, p in parts.items()}, hears, observe)
+    return lockstep.run({i: run_network_agent(p) for i, p in parts.items()}, hears, observe)
 
 
 def without_depth(ended):
@@ -54,7 +54,7 @@ def without_depth(ended):
         ("network-microgrid-7", ("mechanism.balance=weak", "mechanism.prices=padr")),
     ],
 )
-def test_convergecast_and_flooding_give_the_same_bits(name, more, pattern):
+def test_convergecast_and_flooding_give_identical_bits(name, more, pattern):
     overrides = (f"topology.links={pattern}", "mechanism.moves=2", "stopping.max_rounds=15", *more)
     tables, added = played(loaded(name, *overrides)), played(loaded(name, *overrides, CONVERGECAST))
     assert without_depth(tables) == without_depth(added)
@@ -120,10 +120,10 @@ def test_a_group_floods_its_table_beside_the_sums_of_rows(tmp_path):
 
 @pytest.mark.parametrize("seed", range(2))
 @pytest.mark.parametrize("name", ["network-corn-5", "network-microgrid-7"])
-def test_sums_survive_storm_and_crash(name, seed):
+def test_sums_survive_random_faults_and_crashes(name, seed):
     scenario = loaded(name, "topology.links=ring", "stopping.max_rounds=6", CONVERGECAST)
     parts = scenario.parts("test")
-    net = Network(parts, network, seed=seed, faults={**STORM, "seed": seed})
+    net = Network(parts, run_network_agent, seed=seed, faults={**STORM, "seed": seed})
     net.advance(2.0)
     net.kill(sorted(parts)[seed], 0.4)
     net.run()
@@ -131,10 +131,10 @@ def test_sums_survive_storm_and_crash(name, seed):
 
 
 @pytest.mark.parametrize("name", ["network-corn-5", "network-microgrid-7"])
-def test_a_life_made_from_a_snapshot_knows_its_trees(name):
+def test_agent_resumed_from_a_snapshot_knows_its_trees(name):
     scenario = loaded(name, "stopping.max_rounds=8", "stopping.tolerance=1e-14", CONVERGECAST)
     parts = scenario.parts("test")
-    protocols, saved = {i: network(p) for i, p in parts.items()}, []
+    protocols, saved = {i: run_network_agent(p) for i, p in parts.items()}, []
 
     def observe(round_, says):
         if all(p.gi_yieldfrom is None for p in protocols.values()):
@@ -142,7 +142,7 @@ def test_a_life_made_from_a_snapshot_knows_its_trees(name):
 
     hears = {i: p.hears for i, p in parts.items()}
     ended = lockstep.run(protocols, hears, observe)
-    resumed = lockstep.run({i: network(p, saved[4][i]) for i, p in parts.items()}, hears)
+    resumed = lockstep.run({i: run_network_agent(p, saved[4][i]) for i, p in parts.items()}, hears)
     assert resumed.results == ended.results
 
 
@@ -164,7 +164,7 @@ def carried(scenario):
 
 
 @pytest.mark.parametrize("mechanism", ["unicast", "linear"])
-def test_on_a_link_of_many_agents_less_is_carried(tmp_path, mechanism):
+def test_convergecast_sends_less_data_on_a_crowded_link(tmp_path, mechanism):
     path = tmp_path / "many.toml"
     agents = ", ".join(f'"a{k:02d}"' for k in range(30))
     path.write_text(
@@ -191,7 +191,7 @@ def test_every_agent_of_a_tree_holds_the_exact_sums(values, seed):
         hops[k] = hops[p] + 1
     height = max(hops.values())
     branches = {
-        names[k]: Branch(
+        names[k]: LinkTreePosition(
             hops[k],
             names[parent[k]] if k else "",
             tuple(names[j] for j, p in parent.items() if p == k),
@@ -201,7 +201,7 @@ def test_every_agent_of_a_tree_holds_the_exact_sums(values, seed):
     hears = {i: tuple(sorted((*b.children, *([b.parent] if b.parent else [])))) for i, b in branches.items()}
     ended = lockstep.run(
         {
-            i: sums_on_trees({"l": branches[i]}, {"l": value}, 2, height, "sums")
+            i: sum_over_link_trees({"l": branches[i]}, {"l": value}, 2, height, "sums")
             for i, value in zip(names, values, strict=True)
         },
         hears,
@@ -218,12 +218,12 @@ def test_every_agent_of_a_tree_holds_the_exact_sums(values, seed):
 
 @pytest.mark.parametrize("demands", [(0.0, 0.0, 0.0), (0.0, 0.7, 0.0), (0.2, 0.0, 0.9), (1e-300, 1.0, 2.0)])
 def test_zeros_travel_with_the_sums(demands):
-    from vicinal.mechanisms.network.contracts.unicast import limit
+    from vicinal.mechanisms.network._protocol.contracts.unicast import max_scaling_factor
 
     link = LinkConstraint("l", 2.0, {"a": 1.0, "b": 0.5, "c": 3.0})
     table = {i: (y, 1.0, 1.0, 1.0, 0.5) for i, y in zip("abc", demands, strict=True)}
-    found = link_sums.of_table(link, "a", table)
-    assert found.limit == limit(link, dict(zip("abc", demands, strict=True)))
+    found = link_sums.link_sums_from_table(link, "a", table)
+    assert found.limit == max_scaling_factor(link, dict(zip("abc", demands, strict=True)))
 
 
 @pytest.mark.parametrize(
@@ -243,7 +243,7 @@ def test_zeros_travel_with_the_sums(demands):
     ],
 )
 def test_malformed_sums_are_not_accepted(told, src, good):
-    say = next(sums_on_trees({"l": Branch(1, "p", ("c",))}, {"l": (1.0, 2.0)}, 2, 2, "sums"))
+    say = next(sum_over_link_trees({"l": LinkTreePosition(1, "p", ("c",))}, {"l": (1.0, 2.0)}, 2, 2, "sums"))
     assert say.accepts_told(told, src) is good
 
 
@@ -256,8 +256,8 @@ def rounds_of(words, result):
     return result, heard
 
 
-def test_two_exchanges_ride_in_the_same_messages_until_the_longer_one_is_over():
-    both = beside(rounds_of(["p", "q"], 1), rounds_of(["u"], 2), "sums")
+def test_two_exchanges_share_messages_until_the_longer_one_ends():
+    both = run_in_same_rounds(rounds_of(["p", "q"], 1), rounds_of(["u"], 2), "sums")
     say = next(both)
     assert (say.to, say.kind) == ({"b": ("p", "u")}, "sums")
     good = [("r", None), (None, None), (None, "v"), ("r", "v")]
@@ -273,18 +273,23 @@ def test_two_exchanges_ride_in_the_same_messages_until_the_longer_one_is_over():
     assert stop.value.value == ((1, [{"b": "r"}, {}]), (2, [{"b": "v"}]))
 
 
-def test_sums_of_a_row_are_those_of_its_table_without_a_rounding():
+def test_row_sums_equal_the_exact_sums_of_its_table():
     # Agents a1 and a3 affect constraint "r2" only indirectly, by sharing a public good with a2.
     row = instances.local_goods()["a1"].rows["r2"]
     rng = np.random.default_rng(7)
     table = {j: tuple(rng.uniform(0.0, 3.0, 4).tolist()) for j in row.carriers}
-    for more, width in ((False, row_sums.TERMS), (True, row_sums.MORE_TERMS)):
-        columns = {j: row_sums.terms(row, j, table[j], more) for j in row.carriers}
+    for more, width in (
+        (False, constraint_sums.CONSTRAINT_TERM_COUNT),
+        (True, constraint_sums.EXTENDED_TERM_COUNT),
+    ):
+        columns = {j: constraint_sums.constraint_total_terms(row, j, table[j], more) for j in row.carriers}
         assert {len(column) for column in columns.values()} == {width}
         for me in row.carriers:
-            found = row_sums.of_table(row, me, table, more)
+            found = constraint_sums.constraint_sums_from_table(row, me, table, more)
             for k in range(width):
                 assert found.total(k) == math.fsum(column[k] for column in columns.values())
                 assert found.total_of_others(k) == math.fsum(c[k] for j, c in columns.items() if j != me)
-            assert found.total(row_sums.LOAD) == row.load({j: q[0] for j, q in table.items()})
-            assert found.total(row_sums.RAW) == row.unaveraged_load({j: q[0] for j, q in table.items()})
+            assert found.total(constraint_sums.LOAD) == row.load({j: q[0] for j, q in table.items()})
+            assert found.total(constraint_sums.RAW) == row.unaveraged_load(
+                {j: q[0] for j, q in table.items()}
+            )

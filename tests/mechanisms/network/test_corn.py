@@ -7,17 +7,22 @@ import itertools
 import pytest
 
 from tests.mechanisms.network import instances
-from vicinal.mechanisms.network.contracts.contract import FREE, gather
-from vicinal.mechanisms.network.judging import checks, naive_prices
-from vicinal.mechanisms.network.judging.in_one_place import play
-from vicinal.mechanisms.network.judging.optimum import program, solve
-from vicinal.mechanisms.network.prices.best_response import payoff, with_demand
-from vicinal.mechanisms.network.prices.row_price import Dynamics
-from vicinal.mechanisms.network.prices.takers import taker
+from vicinal.mechanisms.network._evaluation import naive_prices, outcome_measures
+from vicinal.mechanisms.network._evaluation.central_run import run_centrally
+from vicinal.mechanisms.network._evaluation.optimum import build_welfare_program, solve_welfare_program
+from vicinal.mechanisms.network._protocol.contracts.contract import NO_LIMIT, group_quotes_by_link
+from vicinal.mechanisms.network._protocol.prices.best_response import (
+    best_quotes_for_demand,
+    payoff_given_quotes,
+)
+from vicinal.mechanisms.network._protocol.prices.constraint_price import PriceDynamics
+from vicinal.mechanisms.network._protocol.prices.taker_factory import create_taker
 
 
 def planned(contracts):
-    return solve(program(contracts), {i: c.valuation for i, c in contracts.items()})
+    return solve_welfare_program(
+        build_welfare_program(contracts), {i: c.valuation for i, c in contracts.items()}
+    )
 
 
 def late(errors):
@@ -27,48 +32,54 @@ def late(errors):
 @pytest.mark.parametrize(
     ("dynamics", "published"),
     [
-        (Dynamics("padr"), (4, 5, 6)),
-        (Dynamics("fast"), (5, 6, 8)),
-        (Dynamics("fast", kappa=0.5), (4, 10, 15)),
-        (Dynamics("padr", kappa=0.5), (10, 16, 23)),
-        (Dynamics("padr", kappa=1.9), (23, 67, 111)),
-        (Dynamics("constant", gamma=0.3), (14, 33, 52)),
+        (PriceDynamics("padr"), (4, 5, 6)),
+        (PriceDynamics("fast"), (5, 6, 8)),
+        (PriceDynamics("fast", kappa=0.5), (4, 10, 15)),
+        (PriceDynamics("padr", kappa=0.5), (10, 16, 23)),
+        (PriceDynamics("padr", kappa=1.9), (23, 67, 111)),
+        (PriceDynamics("constant", gamma=0.3), (14, 33, 52)),
     ],
 )
 def test_price_moves_are_as_many_as_published(dynamics, published):
     contracts = instances.published_corn()
     optimum = planned(contracts)
-    takers = {i: taker(c, dynamics) for i, c in contracts.items()}
+    takers = {i: create_taker(c, dynamics) for i, c in contracts.items()}
     errors = [
         max(abs(step.shares[i].allocation - x) for i, x in optimum.allocation.items())
-        for step in itertools.islice(play(takers), 150)
+        for step in itertools.islice(run_centrally(takers), 150)
     ]
     assert late([e / max(optimum.allocation.values()) for e in errors]) == published
 
 
-def test_hiding_demand_pays_as_published_without_the_mechanism_and_costs_with_it():
+def test_hiding_demand_pays_as_published_only_without_the_mechanism():
     contracts = instances.published_corn()
     found = {}
     for report in (1.0, 0.7):
-        rounds = naive_prices.iterate(contracts, 0.1, reports={"a1": report})
+        rounds = naive_prices.iterate_dual_prices(contracts, 0.1, reports={"a1": report})
         prices, demands = next(itertools.islice(rounds, 400, None))
-        found[report] = (prices["corn"], naive_prices.payoff(contracts["a1"], prices, demands))
+        found[report] = (prices["corn"], naive_prices.payoff_at_prices(contracts["a1"], prices, demands))
     assert found[1.0] == pytest.approx((2.933, 0.5220), abs=5e-4)
     assert found[0.7] == pytest.approx((2.768, 0.5534), abs=5e-4)
     assert 100.0 * (found[0.7][1] / found[1.0][1] - 1.0) == pytest.approx(6.0, abs=0.05)
-    tables = gather(checks.equilibrium(contracts, planned(contracts)))
-    lie = with_demand(contracts["a1"], tables, FREE, 0.7 * tables["corn"]["a1"][0])
-    assert payoff(contracts["a1"], tables, FREE, lie) < payoff(contracts["a1"], tables, FREE)
+    tables = group_quotes_by_link(
+        outcome_measures.unicast_equilibrium_messages(contracts, planned(contracts))
+    )
+    lie = best_quotes_for_demand(contracts["a1"], tables, NO_LIMIT, 0.7 * tables["corn"]["a1"][0])
+    assert payoff_given_quotes(contracts["a1"], tables, NO_LIMIT, lie) < payoff_given_quotes(
+        contracts["a1"], tables, NO_LIMIT
+    )
 
 
-def test_the_naive_iteration_takes_the_published_rounds_from_price_two_and_never_settles_with_large_steps():
+def test_naive_iteration_takes_the_published_rounds_and_fails_with_large_steps():
     contracts = instances.published_corn()
     optimum = planned(contracts)
 
     def rounds(gamma):
         errors = [
             max(abs(demands[i] - x) for i, x in optimum.allocation.items())
-            for _, demands in itertools.islice(naive_prices.iterate(contracts, gamma, start=2.0), 300)
+            for _, demands in itertools.islice(
+                naive_prices.iterate_dual_prices(contracts, gamma, start=2.0), 300
+            )
         ]
         return late([e / max(optimum.allocation.values()) for e in errors])
 

@@ -13,29 +13,40 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from tests.mechanisms.network import instances, literal
-from vicinal.mechanisms.network.contracts.linear import LinearContract
-from vicinal.mechanisms.network.contracts.links import LinkConstraint
-from vicinal.mechanisms.network.contracts.rows import Group, RowConstraint
-from vicinal.mechanisms.network.contracts.unicast import UnicastContract
-from vicinal.mechanisms.network.contracts.valuations import Exponential, Log, Quadratic
-from vicinal.mechanisms.network.judging import checks
-from vicinal.mechanisms.network.judging.in_one_place import play
-from vicinal.mechanisms.network.judging.optimum import program, solve
-from vicinal.mechanisms.network.prices.ring_price import project
-from vicinal.mechanisms.network.prices.row_price import PATIENCE, Dynamics, RowPrice, Safeguard
-from vicinal.mechanisms.network.prices.taker import HOLD
-from vicinal.mechanisms.network.prices.takers import taker
+from vicinal.mechanisms.network._evaluation import outcome_measures
+from vicinal.mechanisms.network._evaluation.central_run import run_centrally
+from vicinal.mechanisms.network._evaluation.optimum import build_welfare_program, solve_welfare_program
+from vicinal.mechanisms.network._protocol.contracts.linear import LinearContract
+from vicinal.mechanisms.network._protocol.contracts.linear_constraints import PublicGoodGroup, RowConstraint
+from vicinal.mechanisms.network._protocol.contracts.links import LinkConstraint
+from vicinal.mechanisms.network._protocol.contracts.unicast import UnicastContract
+from vicinal.mechanisms.network._protocol.contracts.valuations import (
+    ExponentialValuation,
+    LogValuation,
+    QuadraticValuation,
+)
+from vicinal.mechanisms.network._protocol.prices.constraint_price import (
+    STALL_ROUNDS,
+    ConstraintPrice,
+    PriceDynamics,
+    StepSizeSafeguard,
+)
+from vicinal.mechanisms.network._protocol.prices.price_taker import PROXIMAL_STEP_PRODUCT
+from vicinal.mechanisms.network._protocol.prices.receiver_prices import project_receiver_prices
+from vicinal.mechanisms.network._protocol.prices.taker_factory import create_taker
 
 KINDS = ("corn", "line", "tree", "five", "local_goods")
 
 
 def optimum_of(contracts):
-    return solve(program(contracts), {i: c.valuation for i, c in contracts.items()})
+    return solve_welfare_program(
+        build_welfare_program(contracts), {i: c.valuation for i, c in contracts.items()}
+    )
 
 
 def run(contracts, dynamics, rounds):
-    takers = {i: taker(c, dynamics) for i, c in contracts.items()}
-    return takers, list(itertools.islice(play(takers), rounds))
+    takers = {i: create_taker(c, dynamics) for i, c in contracts.items()}
+    return takers, list(itertools.islice(run_centrally(takers), rounds))
 
 
 def error(step, optimum):
@@ -43,7 +54,7 @@ def error(step, optimum):
     return off / max(optimum.allocation.values())
 
 
-def settled(contracts, optimum, dynamics, tolerance, rounds):
+def convergence_round(contracts, optimum, dynamics, tolerance, rounds):
     """Return the first round from which the relative allocation error stays below the tolerance."""
     _, steps = run(contracts, dynamics, rounds)
     late = [k for k, step in enumerate(steps) if error(step, optimum) >= tolerance]
@@ -52,24 +63,24 @@ def settled(contracts, optimum, dynamics, tolerance, rounds):
 
 @pytest.mark.parametrize("kind", KINDS)
 @pytest.mark.parametrize("rule", ["fast", "padr"])
-def test_play_comes_to_the_optimum(kind, rule):
+def test_dynamics_converge_to_the_optimum(kind, rule):
     contracts = getattr(instances, kind)()
     optimum = optimum_of(contracts)
-    assert settled(contracts, optimum, Dynamics(rule), 1e-6, 400) < 400
+    assert convergence_round(contracts, optimum, PriceDynamics(rule), 1e-6, 400) < 400
 
 
 @pytest.mark.parametrize("kind", ["corn", "line", "five"])
-def test_the_proved_step_comes_to_the_optimum_and_never_farther_from_it(kind):
+def test_proved_step_converges_monotonically_to_the_optimum(kind):
     contracts = getattr(instances, kind)()
     optimum = optimum_of(contracts)
-    takers = {i: taker(c, Dynamics("proved")) for i, c in contracts.items()}
+    takers = {i: create_taker(c, PriceDynamics("proved")) for i, c in contracts.items()}
     distances = []
-    for step in itertools.islice(play(takers), 150):
+    for step in itertools.islice(run_centrally(takers), 150):
         # The demands x and prices p must never move away from the optimum (x*, p*). The distance is the
         # Lyapunov function |x - x*|^2 / tau + |p - p*|^2 / sigma - 2 (p - p*) A (x - x*). Here tau and sigma
         # are the step sizes, and A is the matrix of the capacity constraints.
         off = {i: t.demand - optimum.allocation[i] for i, t in takers.items()}
-        parts = [off[i] ** 2 / (HOLD * t.spread) for i, t in takers.items()]
+        parts = [off[i] ** 2 / (PROXIMAL_STEP_PRODUCT * t.spread) for i, t in takers.items()]
         prices = {name: price.price for t in takers.values() for name, price in t.prices.items()}
         for name, price in prices.items():
             link = next(_channels(c)[name] for c in contracts.values() if name in _channels(c))
@@ -88,30 +99,34 @@ def _channels(contract):
 
 
 def test_a_saturated_member_of_a_group_does_not_stop_prices():
-    group, floors = Group("g", ("a", "b")), dict.fromkeys("abc", 0.001)
+    group, floors = PublicGoodGroup("g", ("a", "b")), dict.fromkeys("abc", 0.001)
     row = RowConstraint("l", 7.0, {"b": 1.0, "c": 1.0}, floors, (group,))
-    values = {"a": Quadratic(-1.0, 7.0), "b": Exponential(3.0, 0.6), "c": Exponential(10.0, 2.0)}
+    values = {
+        "a": QuadraticValuation(-1.0, 7.0),
+        "b": ExponentialValuation(3.0, 0.6),
+        "c": ExponentialValuation(10.0, 2.0),
+    }
     contracts = {
         i: LinearContract(i, v, [row], group if i in group.members else None, floor=0.001)
         for i, v in values.items()
     }
     optimum = optimum_of(contracts)
-    assert settled(contracts, optimum, Dynamics("fast"), 1e-3, 300) == 300
-    assert settled(contracts, optimum, Dynamics("proved"), 1e-6, 100) < 100
+    assert convergence_round(contracts, optimum, PriceDynamics("fast"), 1e-3, 300) == 300
+    assert convergence_round(contracts, optimum, PriceDynamics("proved"), 1e-6, 100) < 100
 
 
 def test_a_constant_step_converges_if_small_and_not_if_large():
     contracts = instances.corn()
     optimum = optimum_of(contracts)
-    assert settled(contracts, optimum, Dynamics("constant", gamma=0.1), 1e-6, 400) < 400
-    assert settled(contracts, optimum, Dynamics("constant", gamma=3.0), 1e-2, 400) == 400
+    assert convergence_round(contracts, optimum, PriceDynamics("constant", gamma=0.1), 1e-6, 400) < 400
+    assert convergence_round(contracts, optimum, PriceDynamics("constant", gamma=3.0), 1e-2, 400) == 400
 
 
 @pytest.mark.parametrize("fast", [False, True])
 @pytest.mark.parametrize("kind", ["corn", "line"])
 def test_agents_step_by_step_equal_the_matrix_form(kind, fast):
     contracts = getattr(instances, kind)()
-    _, steps = run(contracts, Dynamics("fast" if fast else "padr"), 60)
+    _, steps = run(contracts, PriceDynamics("fast" if fast else "padr"), 60)
     agents = sorted(contracts)
     for step, x in zip(steps, literal.unicast_rounds(contracts, fast), strict=False):
         found = [step.shares[i].allocation for i in agents]
@@ -121,14 +136,14 @@ def test_agents_step_by_step_equal_the_matrix_form(kind, fast):
 # The thesis assumes (A4) that at least two agents use every link at the optimum. These are the first seeds
 # that generate such a network.
 @pytest.mark.parametrize("seed", [1, 2, 3, 4, 7, 8, 11, 12, 14, 16, 17, 18])
-def test_fast_play_settles_on_random_networks(seed):
+def test_fast_dynamics_converge_on_random_networks(seed):
     contracts = instances.random_unicast(seed)
     optimum = optimum_of(contracts)
-    assert checks.lonely(contracts, optimum.allocation, 1e-9) == []
-    assert settled(contracts, optimum, Dynamics("fast"), 1e-4, 300) < 300
+    assert outcome_measures.uncontested_links(contracts, optimum.allocation, 1e-9) == []
+    assert convergence_round(contracts, optimum, PriceDynamics("fast"), 1e-4, 300) < 300
 
 
-def test_where_too_few_agents_want_a_link_the_allocation_stays_off_and_is_not_certified():
+def test_allocation_with_too_few_users_of_a_link_is_not_certified():
     # Only one agent has a positive demand on link l. Assumption A4 of the thesis excludes this case, in which
     # the allocation rule never uses the link's full capacity.
     link, other = (
@@ -136,13 +151,16 @@ def test_where_too_few_agents_want_a_link_the_allocation_stays_off_and_is_not_ce
         LinkConstraint("m", 1.0, {"b": 1.0, "c": 1.0}),
     )
     contracts = {
-        "a": UnicastContract("a", Log(3.0), [link]),
-        "b": UnicastContract("b", Log(0.1), [link, other]),
-        "c": UnicastContract("c", Log(5.0), [other]),
+        "a": UnicastContract("a", LogValuation(3.0), [link]),
+        "b": UnicastContract("b", LogValuation(0.1), [link, other]),
+        "c": UnicastContract("c", LogValuation(5.0), [other]),
     }
     optimum = optimum_of(contracts)
-    takers, steps = run(contracts, Dynamics("fast"), 200)
-    assert checks.lonely(contracts, {i: t.demand for i, t in takers.items()}) == ["l", "m"]
+    takers, steps = run(contracts, PriceDynamics("fast"), 200)
+    assert outcome_measures.uncontested_links(contracts, {i: t.demand for i, t in takers.items()}) == [
+        "l",
+        "m",
+    ]
     assert error(steps[-1], optimum) > 0.1
     assert not any(claim.proves_accuracy(steps[-1].gap, 0.05) for claim in steps[-1].claims.values())
 
@@ -151,9 +169,9 @@ def test_where_too_few_agents_want_a_link_the_allocation_stays_off_and_is_not_ce
 def test_no_certificate_is_ever_wrong(kind):
     contracts = getattr(instances, kind)()
     optimum = optimum_of(contracts)
-    takers = {i: taker(c, Dynamics("fast")) for i, c in contracts.items()}
+    takers = {i: create_taker(c, PriceDynamics("fast")) for i, c in contracts.items()}
     certified = 0
-    for step in itertools.islice(play(takers), 80):
+    for step in itertools.islice(run_centrally(takers), 80):
         shown = optimum.welfare - math.fsum(
             claim.valuation.value(claim.allocation) for claim in step.claims.values()
         )
@@ -175,7 +193,7 @@ def test_a_floor_above_the_optimum_is_never_certified():
     object.__setattr__(low["a5"], "lowest", 0.4)  # a minimum demand above agent a5's optimal amount
     optimum = optimum_of(contracts)
     assert optimum.allocation["a5"] < 0.4
-    _, steps = run(low, Dynamics("fast"), 100)
+    _, steps = run(low, PriceDynamics("fast"), 100)
     assert not steps[-1].claims["a1"].proves_accuracy(steps[-1].gap, 1e-3)
 
 
@@ -190,7 +208,7 @@ def test_the_projection_of_multicast_prices_satisfies_its_optimality_conditions(
     points = {i: float(rng.normal(1.0, 2.0)) for i in members}
     scales = {i: float(rng.uniform(0.1, 3.0)) for i in members}
     c = float(rng.uniform(0.1, 4.0))
-    mu = project(points, scales, groups, c)
+    mu = project_receiver_prices(points, scales, groups, c)
     assert min(mu.values()) >= 0.0
     sums = [math.fsum(mu[i] for i in on) for on in groups.values()]
     assert max(sums) - min(sums) <= 1e-12 * (1.0 + max(sums))
@@ -213,22 +231,24 @@ def test_the_projection_of_multicast_prices_satisfies_its_optimality_conditions(
 
 
 def test_the_safeguard_halves_a_step_that_makes_no_progress():
-    guard = Safeguard(1.0)
+    guard = StepSizeSafeguard(1.0)
     assert not guard.detect_stall(1.0, 0.0)
-    assert [guard.detect_stall(1.0, 0.0) for _ in range(PATIENCE)] == [False] * (PATIENCE - 1) + [True]
+    assert [guard.detect_stall(1.0, 0.0) for _ in range(STALL_ROUNDS)] == [False] * (STALL_ROUNDS - 1) + [
+        True
+    ]
     assert guard.kappa == 0.5
     assert not guard.detect_stall(0.5, 0.0)
     # The price step is halved when the excess demand stops shrinking. That must not happen if the excess is
     # only rounding noise.
-    assert not any(guard.detect_stall(1e-16, 1e-13) for _ in range(3 * PATIENCE))
+    assert not any(guard.detect_stall(1e-16, 1e-13) for _ in range(3 * STALL_ROUNDS))
 
 
-def test_a_price_made_from_its_state_goes_on_with_the_same_bits():
-    one = RowPrice(Dynamics("fast"), 2.0)
+def test_price_restored_from_its_state_continues_bit_for_bit():
+    one = ConstraintPrice(PriceDynamics("fast"), 2.0)
     for k in range(5):
         one.announce()
         one.update(2.0 + 0.3 / (k + 1), 1.5, 1.0)
-    two = RowPrice(Dynamics("fast"), 2.0)
+    two = ConstraintPrice(PriceDynamics("fast"), 2.0)
     two.restore(one.state())
     for k in range(20):
         assert one.announce() == two.announce()
@@ -236,10 +256,10 @@ def test_a_price_made_from_its_state_goes_on_with_the_same_bits():
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_a_taker_made_from_its_state_says_the_same(kind):
+def test_restored_price_taker_sends_the_same_message(kind):
     contracts = getattr(instances, kind)()
-    takers, steps = run(contracts, Dynamics("fast"), 7)
-    again = {i: taker(c, Dynamics("fast")) for i, c in contracts.items()}
+    takers, steps = run(contracts, PriceDynamics("fast"), 7)
+    again = {i: create_taker(c, PriceDynamics("fast")) for i, c in contracts.items()}
     for i, t in takers.items():
         again[i].restore(t.state())
     for i in contracts:
@@ -259,4 +279,4 @@ def test_a_taker_made_from_its_state_says_the_same(kind):
 )
 def test_wrong_dynamics_are_refused(arguments, words):
     with pytest.raises(ValueError, match=words):
-        Dynamics(**arguments)
+        PriceDynamics(**arguments)

@@ -11,24 +11,24 @@ import pytest
 
 from tests.mechanisms.network import instances
 from tests.mechanisms.network.test_dynamics import error, optimum_of, run
-from vicinal.mechanisms.network.contracts.contract import FREE, gather
-from vicinal.mechanisms.network.contracts.multicast import ring
-from vicinal.mechanisms.network.judging import checks, naive_prices
-from vicinal.mechanisms.network.judging.in_one_place import play
-from vicinal.mechanisms.network.prices.best_response import (
-    limits,
-    payoff,
+from vicinal.mechanisms.network._evaluation import naive_prices, outcome_measures
+from vicinal.mechanisms.network._evaluation.central_run import run_centrally
+from vicinal.mechanisms.network._protocol.contracts.contract import NO_LIMIT, group_quotes_by_link
+from vicinal.mechanisms.network._protocol.contracts.multicast import ring_neighbours
+from vicinal.mechanisms.network._protocol.prices.best_response import (
+    best_quotes_for_demand,
+    one_shot_regrets,
+    payoff_given_quotes,
     play_best_responses,
-    regrets,
-    rest_of,
-    with_demand,
+    scaling_limit_of_other_links,
+    scaling_limits_by_link,
 )
-from vicinal.mechanisms.network.prices.row_price import Dynamics
-from vicinal.mechanisms.network.prices.takers import taker
+from vicinal.mechanisms.network._protocol.prices.constraint_price import PriceDynamics
+from vicinal.mechanisms.network._protocol.prices.taker_factory import create_taker
 
 
 def shares_of(contracts, tables):
-    factor = next(iter(contracts.values())).factor(min(limits(contracts, tables).values()))
+    factor = next(iter(contracts.values())).factor(min(scaling_limits_by_link(contracts, tables).values()))
     return {i: c.share(tables, factor) for i, c in contracts.items()}
 
 
@@ -38,7 +38,7 @@ def shares_of(contracts, tables):
 def test_unicast_equilibria(kind, strong, scale):
     contracts = getattr(instances, kind)(strong=strong)
     optimum = optimum_of(contracts)
-    tables = gather(checks.equilibrium(contracts, optimum, scale))
+    tables = group_quotes_by_link(outcome_measures.unicast_equilibrium_messages(contracts, optimum, scale))
     found = shares_of(contracts, tables)
     for i, c in contracts.items():
         assert found[i].allocation == pytest.approx(optimum.allocation[i], abs=1e-11)
@@ -46,21 +46,21 @@ def test_unicast_equilibria(kind, strong, scale):
             x = optimum.allocation[i]
             paid = sum(link.coefficients[i] * optimum.prices[name] for name, link in c.links.items())
             assert found[i].tax == pytest.approx(x * paid, abs=1e-10)
-    total, size = checks.balance(found)
+    total, size = outcome_measures.tax_sums(found)
     assert abs(total) <= 1e-9 * size if strong else total == pytest.approx(size)
-    assert min(checks.rationality(contracts, found).values()) >= 0.0
-    assert max(checks.deviations(contracts, tables).values()) <= 1e-9
-    assert checks.overshoot(contracts, {i: s.allocation for i, s in found.items()}) == 0.0
+    assert min(outcome_measures.participation_gains(contracts, found).values()) >= 0.0
+    assert max(outcome_measures.largest_deviation_gains(contracts, tables).values()) <= 1e-9
+    assert outcome_measures.worst_overload(contracts, {i: s.allocation for i, s in found.items()}) == 0.0
 
 
 @pytest.mark.parametrize("rules", [{"strong": False}, {"strong": True}])
 def test_multicast_play_ends_at_an_equilibrium(rules):
     contracts = instances.tree(**rules)
-    _, steps = run(contracts, Dynamics("fast"), 120)
-    total, size = checks.balance(steps[-1].shares)
+    _, steps = run(contracts, PriceDynamics("fast"), 120)
+    total, size = outcome_measures.tax_sums(steps[-1].shares)
     assert abs(total) <= 1e-9 * size if rules["strong"] else total > 0
-    assert max(checks.deviations(contracts, steps[-1].tables).values()) <= 1e-9
-    assert min(checks.rationality(contracts, steps[-1].shares).values()) >= 0.0
+    assert max(outcome_measures.largest_deviation_gains(contracts, steps[-1].tables).values()) <= 1e-9
+    assert min(outcome_measures.participation_gains(contracts, steps[-1].shares).values()) >= 0.0
 
 
 def test_the_printed_multicast_redistribution_can_be_gamed_and_the_corrected_one_cannot():
@@ -72,15 +72,15 @@ def test_the_printed_multicast_redistribution_can_be_gamed_and_the_corrected_one
     gains = {}
     for printed in (False, True):
         contracts = instances.tree(printed=printed)
-        _, steps = run(contracts, Dynamics("fast"), 120)
+        _, steps = run(contracts, PriceDynamics("fast"), 120)
         tables = steps[-1].tables
-        every, best = limits(contracts, tables), 0.0
+        every, best = scaling_limits_by_link(contracts, tables), 0.0
         for i, c in contracts.items():
             own = {name: tables[name] for name in c.channels}
-            rest = rest_of(c, every)
-            now = payoff(c, own, rest)
+            rest = scaling_limit_of_other_links(c, every)
+            now = payoff_given_quotes(c, own, rest)
             for name, link in c.links.items():
-                if ring(c.groups[name], link, i)[0] == i:
+                if ring_neighbours(c.groups[name], link, i)[0] == i:
                     # Each member of a multicast group announces a price for the next member. Skip an agent
                     # that is alone in its group, because it has no such price to falsify.
                     continue
@@ -88,7 +88,7 @@ def test_the_printed_multicast_redistribution_can_be_gamed_and_the_corrected_one
                     quotes = {q: table[i] for q, table in own.items()}
                     y, q1, q2, rho, *rest_of_entry = quotes[name]
                     quotes[name] = (y, q1, q2 * factor + 0.0, rho, *rest_of_entry)
-                    best = max(best, payoff(c, own, rest, quotes) - now)
+                    best = max(best, payoff_given_quotes(c, own, rest, quotes) - now)
         gains[printed] = best
     assert gains[False] <= 1e-9
     assert gains[True] > 1e-3
@@ -98,18 +98,18 @@ def test_the_printed_multicast_redistribution_can_be_gamed_and_the_corrected_one
 @pytest.mark.parametrize("eta", [0.05, 10.0])
 def test_linear_equilibria_exist_for_every_eta(balance, eta):
     contracts = instances.five(balance=balance, eta=eta)
-    _, steps = run(contracts, Dynamics("padr"), 200)
-    assert max(checks.deviations(contracts, steps[-1].tables).values()) <= 1e-9
-    total, size = checks.balance(steps[-1].shares)
+    _, steps = run(contracts, PriceDynamics("padr"), 200)
+    assert max(outcome_measures.largest_deviation_gains(contracts, steps[-1].tables).values()) <= 1e-9
+    total, size = outcome_measures.tax_sums(steps[-1].shares)
     assert balance == "weak" or abs(total) <= 1e-9 * size
 
 
 def test_local_public_goods_end_balanced_and_nobody_deviates():
     contracts = instances.local_goods()
-    _, steps = run(contracts, Dynamics("fast"), 200)
-    total, size = checks.balance(steps[-1].shares)
+    _, steps = run(contracts, PriceDynamics("fast"), 200)
+    total, size = outcome_measures.tax_sums(steps[-1].shares)
     assert abs(total) <= 1e-9 * size
-    assert max(checks.deviations(contracts, steps[-1].tables).values()) <= 1e-9
+    assert max(outcome_measures.largest_deviation_gains(contracts, steps[-1].tables).values()) <= 1e-9
 
 
 def test_an_eta_that_is_too_large_leaves_no_equilibrium():
@@ -119,20 +119,20 @@ def test_an_eta_that_is_too_large_leaves_no_equilibrium():
     for eta, gains in ((0.02, False), (3.0, True)):
         contracts = instances.line(eta=eta)
         optimum = optimum_of(contracts)
-        tables = gather(checks.equilibrium(contracts, optimum))
-        assert (max(checks.deviations(contracts, tables).values()) > 1e-3) is gains
-    assert checks.eta_bound(instances.line(), optimum) < 3.0
+        tables = group_quotes_by_link(outcome_measures.unicast_equilibrium_messages(contracts, optimum))
+        assert (max(outcome_measures.largest_deviation_gains(contracts, tables).values()) > 1e-3) is gains
+    assert outcome_measures.safe_eta_limit(instances.line(), optimum) < 3.0
 
 
 def test_an_equilibrium_outside_the_feasible_demands_has_a_deficit():
     contracts = instances.five(balance="equilibrium")
-    _, steps = run(contracts, Dynamics("padr"), 200)
+    _, steps = run(contracts, PriceDynamics("padr"), 200)
     row = next(iter(contracts["a1"].rows.values()))
     theta, table = 0.0005, steps[-1].tables["row"]
     outside = {"row": {i: (theta + 1.5 * (q[0] - theta), q[1]) for i, q in table.items()}}
     found = shares_of(contracts, outside)
-    assert max(checks.deviations(contracts, outside).values()) <= 1e-9
-    total, _ = checks.balance(found)
+    assert max(outcome_measures.largest_deviation_gains(contracts, outside).values()) <= 1e-9
+    total, _ = outcome_measures.tax_sums(found)
     assert total == pytest.approx(
         table["a1"][1]
         * (
@@ -144,10 +144,10 @@ def test_an_equilibrium_outside_the_feasible_demands_has_a_deficit():
     assert total < 0.0
 
 
-def test_regret_falls_as_play_goes_on():
+def test_regret_falls_over_the_iterations():
     contracts = instances.line(eta=0.05)
-    _, steps = run(contracts, Dynamics("fast"), 41)
-    worst = [max(regrets(contracts, steps[k].tables).values()) for k in (0, 10, 40)]
+    _, steps = run(contracts, PriceDynamics("fast"), 41)
+    worst = [max(one_shot_regrets(contracts, steps[k].tables).values()) for k in (0, 10, 40)]
     assert worst[0] > worst[1] > worst[2]
     assert worst[2] <= 1e-6
 
@@ -179,37 +179,43 @@ def test_the_naive_iteration_pays_an_agent_that_hides_demand_and_the_mechanism_d
     optimum = optimum_of(contracts)
     payoffs = {}
     for report in (1.0, 0.7):
-        rounds = naive_prices.iterate(contracts, 0.1, reports={"a3": report})
+        rounds = naive_prices.iterate_dual_prices(contracts, 0.1, reports={"a3": report})
         prices, demands = next(itertools.islice(rounds, 400, None))
-        payoffs[report] = naive_prices.payoff(contracts["a3"], prices, demands)
+        payoffs[report] = naive_prices.payoff_at_prices(contracts["a3"], prices, demands)
         if report == 1.0:
             assert prices["corn"] == pytest.approx(optimum.prices["corn"], rel=1e-6)
     assert payoffs[0.7] > 1.1 * payoffs[1.0]
     # At the mechanism's equilibrium, understating the demand by the same factor lowers the payoff.
-    tables = gather(checks.equilibrium(contracts, optimum))
-    c, rest = contracts["a3"], FREE
+    tables = group_quotes_by_link(outcome_measures.unicast_equilibrium_messages(contracts, optimum))
+    c, rest = contracts["a3"], NO_LIMIT
     y = tables["corn"]["a3"][0]
-    lie = with_demand(c, tables, rest, 0.7 * y)
-    assert payoff(c, tables, rest, lie) < payoff(c, tables, rest)
+    lie = best_quotes_for_demand(c, tables, rest, 0.7 * y)
+    assert payoff_given_quotes(c, tables, rest, lie) < payoff_given_quotes(c, tables, rest)
 
 
 def test_naive_transients_exceed_the_capacity_until_projected():
     contracts = instances.corn()
-    _, demands = next(naive_prices.iterate(contracts, 0.1, start=0.1))
-    assert checks.overshoot(contracts, demands) > 0.1
-    assert checks.overshoot(contracts, naive_prices.projected(contracts, demands)) <= 4.5e-16
+    _, demands = next(naive_prices.iterate_dual_prices(contracts, 0.1, start=0.1))
+    assert outcome_measures.worst_overload(contracts, demands) > 0.1
+    assert (
+        outcome_measures.worst_overload(contracts, naive_prices.scale_demands_to_fit(contracts, demands))
+        <= 4.5e-16
+    )
 
 
 def test_every_round_of_play_is_feasible_for_all_mechanisms():
     for kind in ("corn", "line", "tree", "five", "local_goods"):
         contracts = getattr(instances, kind)()
-        takers = {i: taker(c, Dynamics("fast")) for i, c in contracts.items()}
-        for step in itertools.islice(play(takers), 60):
-            assert checks.overshoot(contracts, {i: s.allocation for i, s in step.shares.items()}) == 0.0
+        takers = {i: create_taker(c, PriceDynamics("fast")) for i, c in contracts.items()}
+        for step in itertools.islice(run_centrally(takers), 60):
+            assert (
+                outcome_measures.worst_overload(contracts, {i: s.allocation for i, s in step.shares.items()})
+                == 0.0
+            )
 
 
 def test_prices_on_a_link_are_equal_in_every_round():
     contracts = instances.line()
-    _, steps = run(contracts, Dynamics("fast"), 30)
-    assert all(checks.price_spread(step.tables) == 0.0 for step in steps)
+    _, steps = run(contracts, PriceDynamics("fast"), 30)
+    assert all(outcome_measures.price_spread(step.tables) == 0.0 for step in steps)
     assert error(steps[-1], optimum_of(contracts)) < 1e-3

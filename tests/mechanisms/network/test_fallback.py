@@ -12,13 +12,13 @@ import math
 import pytest
 
 from tests.mechanisms.network import instances
-from vicinal.mechanisms.network.agent import protocol
-from vicinal.mechanisms.network.judging.in_one_place import play
-from vicinal.mechanisms.network.judging.optimum import program, solve
-from vicinal.mechanisms.network.prices.fallback import PATIENCE, Fallback
-from vicinal.mechanisms.network.prices.group_price import OffsetPrices
-from vicinal.mechanisms.network.prices.row_price import Dynamics
-from vicinal.mechanisms.network.prices.takers import taker
+from vicinal.mechanisms.network._evaluation.central_run import run_centrally
+from vicinal.mechanisms.network._evaluation.optimum import build_welfare_program, solve_welfare_program
+from vicinal.mechanisms.network._protocol.agent import protocol
+from vicinal.mechanisms.network._protocol.prices.constraint_price import PriceDynamics
+from vicinal.mechanisms.network._protocol.prices.fallback import STALL_UPDATES, PriceRuleFallback
+from vicinal.mechanisms.network._protocol.prices.group_price import OffsetPrices
+from vicinal.mechanisms.network._protocol.prices.taker_factory import create_taker
 from vicinal.node.protocol import lockstep
 from vicinal.topologies import load_scenario
 
@@ -26,18 +26,18 @@ KINDS = ("corn", "line", "tree", "five", "local_goods")
 
 
 def gaps(contracts, dynamics, steps, fallback=None, moves=1):
-    takers = {i: taker(c, dynamics) for i, c in contracts.items()}
-    return [step.gap for step in itertools.islice(play(takers, moves, fallback), steps)]
+    takers = {i: create_taker(c, dynamics) for i, c in contracts.items()}
+    return [step.gap for step in itertools.islice(run_centrally(takers, moves, fallback), steps)]
 
 
 def test_nothing_happens_while_the_gap_is_halved_in_time():
-    rule = Fallback(patience=10)
+    rule = PriceRuleFallback(patience=10)
     assert not any(rule.observe_gap(0.7**k, 1) for k in range(100))
     assert not rule.calm
 
 
-def test_proved_steps_are_played_until_the_gap_is_half_and_the_next_time_a_quarter():
-    rule = Fallback(patience=10)
+def test_fallback_uses_proved_steps_until_the_gap_is_halved_then_quartered():
+    rule = PriceRuleFallback(patience=10)
     rule.observe_gap(1.0, 2)
     assert [rule.observe_gap(0.9, 2) for _ in range(5)] == [False] * 4 + [True]
     assert rule.calm
@@ -49,8 +49,8 @@ def test_proved_steps_are_played_until_the_gap_is_half_and_the_next_time_a_quart
     assert rule.learn(0.125, 2)
 
 
-def test_a_fallback_made_from_its_state_decides_the_same():
-    one, two = Fallback(patience=6), Fallback(patience=6)
+def test_restored_fallback_makes_the_same_decisions():
+    one, two = PriceRuleFallback(patience=6), PriceRuleFallback(patience=6)
     for gap in (1.0, 0.9, 0.9):
         one.observe_gap(gap, 2)
     two.restore(one.state())
@@ -60,12 +60,12 @@ def test_a_fallback_made_from_its_state_decides_the_same():
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_the_fallback_is_not_called_where_fast_play_gets_on(kind):
-    contracts, rule = getattr(instances, kind)(), Fallback()
-    found = gaps(contracts, Dynamics("fast"), 150, rule)
-    assert found == gaps(contracts, Dynamics("fast"), 150)
+def test_fallback_is_unused_while_fast_dynamics_make_progress(kind):
+    contracts, rule = getattr(instances, kind)(), PriceRuleFallback()
+    found = gaps(contracts, PriceDynamics("fast"), 150, rule)
+    assert found == gaps(contracts, PriceDynamics("fast"), 150)
     assert min(found) < 1e-9
-    assert 10 * max(_halvings(found)) < PATIENCE
+    assert 10 * max(_halvings(found)) < STALL_UPDATES
 
 
 def _halvings(found):
@@ -83,22 +83,22 @@ def _halvings(found):
 
 
 @pytest.mark.parametrize("kind", ["corn", "five"])
-def test_a_step_that_never_settles_is_brought_home_by_the_fallback(monkeypatch, kind):
+def test_fallback_makes_a_non_converging_step_converge(monkeypatch, kind):
     # The step size kappa = 1.9 makes the price updates unstable, so agents would normally halve it. Prevent
     # that, so that the updates stay unstable.
-    monkeypatch.setattr("vicinal.mechanisms.network.prices.row_price.PATIENCE", 10**9)
+    monkeypatch.setattr("vicinal.mechanisms.network._protocol.prices.constraint_price.STALL_ROUNDS", 10**9)
     contracts = getattr(instances, kind)()
-    wild = Dynamics("fast", kappa=1.9)
-    alone, helped = gaps(contracts, wild, 800), gaps(contracts, wild, 800, Fallback(patience=20))
+    wild = PriceDynamics("fast", kappa=1.9)
+    alone, helped = gaps(contracts, wild, 800), gaps(contracts, wild, 800, PriceRuleFallback(patience=20))
     assert min(alone) > 1e-4
     assert min(helped) < 1e-6
 
 
 def test_agents_change_the_rule_together_and_as_in_sequential_play(monkeypatch):
-    monkeypatch.setattr(protocol, "Fallback", lambda *_: Fallback(patience=1))
+    monkeypatch.setattr(protocol, "PriceRuleFallback", lambda *_: PriceRuleFallback(patience=1))
     scenario = load_scenario("network-microgrid-7", ["stopping.max_rounds=20", "mechanism.moves=1"])
     turned = []
-    follow = protocol.taker
+    follow = protocol.create_taker
 
     def watched(contract, dynamics, routes):
         made = follow(contract, dynamics, routes)
@@ -106,15 +106,15 @@ def test_agents_change_the_rule_together_and_as_in_sequential_play(monkeypatch):
         made.switch_rule = lambda rule: (turned.append((contract.me, rule.rule)), inner(rule))[1]
         return made
 
-    monkeypatch.setattr(protocol, "taker", watched)
+    monkeypatch.setattr(protocol, "create_taker", watched)
     parts = scenario.parts("test")
     hears = {i: p.hears for i, p in parts.items()}
-    ended = lockstep.run({i: protocol.network(p) for i, p in parts.items()}, hears)
+    ended = lockstep.run({i: protocol.run_network_agent(p) for i, p in parts.items()}, hears)
     first = next(iter(ended.results.values()))
     rules = scenario.contract()
-    contracts = {i: protocol.own_of(p).contract for i, p in parts.items()}
-    takers = {i: taker(c, protocol.dynamics_of(rules)) for i, c in contracts.items()}
-    steps = list(itertools.islice(play(takers, 1, Fallback(patience=1)), first.steps))
+    contracts = {i: protocol.build_local_problem(p).contract for i, p in parts.items()}
+    takers = {i: create_taker(c, protocol.read_price_dynamics(rules)) for i, c in contracts.items()}
+    steps = list(itertools.islice(run_centrally(takers, 1, PriceRuleFallback(patience=1)), first.steps))
     step = steps[first.steps - (3 if first.satisfied else 2)]
     assert {rule for _, rule in turned} == {"proved", "fast"}
     assert len(turned) % len(contracts) == 0
@@ -127,29 +127,31 @@ def test_agents_change_the_rule_together_and_as_in_sequential_play(monkeypatch):
 @pytest.mark.parametrize("kind", ["line", "tree"])
 def test_moves_between_allocations_change_no_price(kind, moves):
     contracts = getattr(instances, kind)(strong=False)
-    every = {i: taker(c, Dynamics("fast")) for i, c in contracts.items()}
-    some = {i: taker(c, Dynamics("fast")) for i, c in contracts.items()}
-    one = list(itertools.islice(play(every), 3 * moves + 1))
-    other = list(itertools.islice(play(some, moves), 4))
+    every = {i: create_taker(c, PriceDynamics("fast")) for i, c in contracts.items()}
+    some = {i: create_taker(c, PriceDynamics("fast")) for i, c in contracts.items()}
+    one = list(itertools.islice(run_centrally(every), 3 * moves + 1))
+    other = list(itertools.islice(run_centrally(some, moves), 4))
     for k, step in enumerate(other):
         assert step.shares == one[k * moves].shares
 
 
 def test_offsets_settle_a_group_in_fewer_steps_than_pairs_of_prices(monkeypatch):
     contracts = instances.local_goods()
-    optimum = solve(program(contracts), {i: c.valuation for i, c in contracts.items()})
+    optimum = solve_welfare_program(
+        build_welfare_program(contracts), {i: c.valuation for i, c in contracts.items()}
+    )
 
     def settled(pairs):
-        takers = {i: taker(c, Dynamics("fast")) for i, c in contracts.items()}
+        takers = {i: create_taker(c, PriceDynamics("fast")) for i, c in contracts.items()}
         if pairs:
             for i, c in contracts.items():
                 # Agents that share a public good normally keep one price offset each. For comparison, make
                 # them keep one price per pair of agents. Creating an agent with the price update rule "padr"
                 # selects this.
-                takers[i] = taker(c, Dynamics("padr"))
-                takers[i].switch_rule(Dynamics("fast"))
+                takers[i] = create_taker(c, PriceDynamics("padr"))
+                takers[i].switch_rule(PriceDynamics("fast"))
         late = 0
-        for k, step in enumerate(itertools.islice(play(takers), 300)):
+        for k, step in enumerate(itertools.islice(run_centrally(takers), 300)):
             off = max(abs(step.shares[i].allocation - x) for i, x in optimum.allocation.items())
             late = k + 1 if off >= 1e-6 * max(optimum.allocation.values()) else late
         return late
@@ -159,7 +161,7 @@ def test_offsets_settle_a_group_in_fewer_steps_than_pairs_of_prices(monkeypatch)
 
 def test_the_prices_of_the_pairs_add_up_to_the_offsets():
     members = ("a", "b", "c", "d")
-    prices = OffsetPrices(Dynamics("fast"), members)
+    prices = OffsetPrices(PriceDynamics("fast"), members)
     for k in range(6):
         prices.announce()
         total = math.fsum(prices.announced.values())
@@ -174,10 +176,10 @@ def test_the_prices_of_the_pairs_add_up_to_the_offsets():
 
 def test_an_agent_that_deviates_changes_the_rule_with_the_others():
     from vicinal.interface.strategies import bundled
-    from vicinal.mechanisms.network.strategies import DeviatingTaker
+    from vicinal.mechanisms.network._protocol.strategies import DeviatingTaker
 
     contracts = instances.corn()
-    honest = taker(contracts["a1"], Dynamics("fast"))
+    honest = create_taker(contracts["a1"], PriceDynamics("fast"))
     bent = DeviatingTaker(honest, bundled.Exaggerate(2.0))
-    bent.switch_rule(Dynamics("fast").fallback_settings)
+    bent.switch_rule(PriceDynamics("fast").fallback_settings)
     assert honest.dynamics.rule == bent.dynamics.rule == "proved"

@@ -10,12 +10,12 @@ import pytest
 
 import vicinal
 from vicinal.interface.registry import block_of, protocol_of
-from vicinal.mechanisms.network.contracts._summed_table import SummedTable, with_quote
-from vicinal.mechanisms.network.contracts.link_sums import of_table, terms
-from vicinal.mechanisms.network.contracts.links import LinkConstraint
-from vicinal.mechanisms.network.prices.row_price import Dynamics, RowPrice
+from vicinal.mechanisms.network._protocol.contracts.link_sums import link_sums_from_table, link_total_terms
+from vicinal.mechanisms.network._protocol.contracts.links import LinkConstraint
+from vicinal.mechanisms.network._protocol.contracts.summed_table import SummedTable, table_with_quote
+from vicinal.mechanisms.network._protocol.prices.constraint_price import ConstraintPrice, PriceDynamics
 from vicinal.node.protocol import lockstep
-from vicinal.topologies import from_python
+from vicinal.topologies._python_api import from_python
 from vicinal.topologies.scenario import load_scenario
 
 
@@ -29,12 +29,14 @@ def test_stored_totals_equal_a_fresh_sum_after_quotes_are_replaced(seed):
 
     link = LinkConstraint("l", 3.0, {i: rng.uniform(0.1, 9.0) for i in "abcd"}, corners=bool(seed % 2))
     plain = {i: quote() for i in link.members}
-    summed = SummedTable.wrap(partial(terms, link), plain)
+    summed = SummedTable.wrap(partial(link_total_terms, link), plain)
     for agent in "abacd":
         plain = {**plain, agent: quote()}
-        summed = with_quote(summed, agent, plain[agent])
+        summed = table_with_quote(summed, agent, plain[agent])
         assert dict(summed) == plain
-        assert [of_table(link, i, summed) for i in plain] == [of_table(link, i, plain) for i in plain]
+        assert [link_sums_from_table(link, i, summed) for i in plain] == [
+            link_sums_from_table(link, i, plain) for i in plain
+        ]
 
 
 def without_skipping(protocol):
@@ -84,7 +86,7 @@ def test_crowded_links_exchange_sums_by_default(tmp_path, flows, overrides, sums
 
 
 def test_a_price_converges_although_demand_is_steeper_than_reported():
-    price = RowPrice(Dynamics(start=0.0, corners=True), 4.0)
+    price = ConstraintPrice(PriceDynamics(start=0.0, corners=True), 4.0)
     # The price changes direction in every second update, and converges only after its step size has been
     # halved twice.
     for _ in range(400):
@@ -93,7 +95,7 @@ def test_a_price_converges_although_demand_is_steeper_than_reported():
 
 
 def test_a_constant_excess_does_not_shorten_the_step():
-    price = RowPrice(Dynamics(start=0.0, corners=True), 4.0)
+    price = ConstraintPrice(PriceDynamics(start=0.0, corners=True), 4.0)
     for _ in range(200):
         announced = price.announce()
         price.update(5.0, 1.0, 1.0)
@@ -106,11 +108,13 @@ def test_a_crowded_link_stops_when_only_rounding_error_is_left():
     # any one agent.
     weights = np.random.default_rng(1).uniform(1, 2, 200)
     utilities = {i: {"family": "log", "w": w} for i, w in enumerate(weights.tolist())}
-    loaded = from_python.load(nx.star_graph(199), utilities=utilities, capacities=[200.0], mechanism="linear")
+    loaded = from_python.scenario_from_arguments(
+        nx.star_graph(199), utilities=utilities, capacities=[200.0], mechanism="linear"
+    )
 
     def observe(round_, messages):
         assert round_ < 200
 
-    results = lockstep.play(block_of(loaded.parts("test")), observe).results
+    results = lockstep.run_block(block_of(loaded.parts("test")), observe).results
     expected = weights * 400.0 / weights.sum() - 1.0  # the optimum of sum w log(1 + x)
     assert [results[str(i)].allocation for i in range(200)] == pytest.approx(expected.tolist(), abs=1e-9)

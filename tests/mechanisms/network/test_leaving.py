@@ -10,11 +10,11 @@ from functools import cache, partial
 
 import pytest
 
-from vicinal.mechanisms.network.agent.facts import contract_of
-from vicinal.mechanisms.network.agent.protocol import network
-from vicinal.mechanisms.network.judging.capacity_in_use import CapacityInUse
+from vicinal.mechanisms.network._evaluation.capacity_in_use import CapacityMonitor
+from vicinal.mechanisms.network._protocol.agent.local_problem import build_contract
+from vicinal.mechanisms.network._protocol.agent.protocol import run_network_agent
 from vicinal.node.protocol import lockstep
-from vicinal.node.protocol.errors import TooFew
+from vicinal.node.protocol.errors import ComponentTooSmall
 from vicinal.runner.testing import Network
 from vicinal.topologies import load_scenario
 
@@ -39,20 +39,22 @@ def without(parts, gone):
 
 
 def in_lockstep(parts):
-    return lockstep.run({i: network(p) for i, p in parts.items()}, {i: p.hears for i, p in parts.items()})
+    return lockstep.run(
+        {i: run_network_agent(p) for i, p in parts.items()}, {i: p.hears for i, p in parts.items()}
+    )
 
 
 def reason(parts):
     """Return the reason why the agents cannot continue. Assert that all agents report this reason in the
     same round.
     """
-    protocols, told = {i: network(part) for i, part in parts.items()}, {}
+    protocols, told = {i: run_network_agent(part) for i, part in parts.items()}, {}
 
     def caught(i):
         def run():
             try:
                 return (yield from protocols[i])
-            except TooFew as few:
+            except ComponentTooSmall as few:
                 told[i] = str(few)
 
         return run()
@@ -99,7 +101,7 @@ def rewritten(scenario, gone, path):
         ("network-microgrid-7", ("school", "house-4"), "fast"),
     ],
 )
-def test_those_that_are_left_play_the_scenario_without_the_others_bit_for_bit(tmp_path, name, gone, prices):
+def test_remaining_agents_match_the_reduced_scenario_bit_for_bit(tmp_path, name, gone, prices):
     scenario = loaded(name, f"mechanism.prices={prices}", "stopping.tolerance=1e-2")
     written = rewritten(scenario, gone, tmp_path / "without.json")
     expected = in_lockstep(written.parts("test"))
@@ -113,7 +115,7 @@ def test_those_that_are_left_play_the_scenario_without_the_others_bit_for_bit(tm
 @pytest.mark.parametrize(
     ("name", "gone"), [("network-corn-5", ("a1",)), ("network-microgrid-7", ("house-2",))]
 )
-def test_it_is_the_same_with_sums_on_trees(name, gone):
+def test_remaining_agents_match_the_reduced_scenario_with_convergecast(name, gone):
     ended = {
         exchange: in_lockstep(
             without(
@@ -151,7 +153,7 @@ def test_it_is_the_same_with_sums_on_trees(name, gone):
         ),
     ],
 )
-def test_what_cannot_be_played_ends_for_all_in_one_round_with_agent_and_link_named(name, gone, said):
+def test_unsolvable_remainder_stops_all_in_one_round_naming_agent_and_link(name, gone, said):
     assert said in reason(without(loaded(name, "defaults=1").parts("test"), gone))
 
 
@@ -190,7 +192,7 @@ def path_parts(tmp_path):
     return load_scenario(path).parts("test")
 
 
-def test_a_share_of_a_member_that_is_cut_off_is_not_handed_out(tmp_path):
+def test_share_of_a_disconnected_member_is_not_reallocated(tmp_path):
     parts = without(path_parts(tmp_path), ("d",))
     cut_off = {i: part for i, part in parts.items() if i != "e"}
     said = reason(cut_off)
@@ -199,7 +201,7 @@ def test_a_share_of_a_member_that_is_cut_off_is_not_handed_out(tmp_path):
     assert "agent e: link long: a, b cannot be reached" in reason({"e": parts["e"]})
 
 
-def test_a_share_of_a_member_that_all_know_has_left_is_handed_out(tmp_path):
+def test_share_of_a_member_known_to_have_left_is_reallocated(tmp_path):
     # Agent e, a user of link "long", leaves. Only its neighbour d sees this, and d does not use that link.
     ended = in_lockstep(without(path_parts(tmp_path), ("e",)))
     assert all(r.satisfied and r.agents == 4 for r in ended.results.values())
@@ -207,7 +209,7 @@ def test_a_share_of_a_member_that_all_know_has_left_is_handed_out(tmp_path):
     assert sum(ended.results[i].allocation for i in "ab") == pytest.approx(1.0, rel=1e-3)
 
 
-def test_a_relay_that_has_left_is_missed_only_where_no_other_way_is_left(tmp_path):
+def test_lost_relay_matters_only_without_an_alternative_path(tmp_path):
     parts = path_parts(tmp_path)
     closer = {
         i: replace(part, hears=more, heard_by=more) for i, part in parts.items() if (more := part.hears)
@@ -221,7 +223,7 @@ def test_a_relay_that_has_left_is_missed_only_where_no_other_way_is_left(tmp_pat
     assert "cannot be reached" in reason(far)
 
 
-def test_silence_shows_of_nobody_that_it_uses_nothing():
+def test_silence_is_not_taken_as_zero_usage():
     parts = {
         i: replace(part, on_down="continue")
         for i, part in without(loaded("network-corn-5").parts("test"), ("a2",)).items()
@@ -241,11 +243,11 @@ STORM = {"loss": 0.1, "duplicate": 0.1, "delay": [0.001, 0.05]}
     ],
 )
 @pytest.mark.parametrize("seed", range(2))
-def test_whoever_leaves_is_unwound_and_no_capacity_is_exceeded_at_any_instant(name, gone, overrides, seed):
+def test_leaving_agent_is_unwound_and_no_capacity_is_ever_exceeded(name, gone, overrides, seed):
     scenario = loaded(name, "stopping.max_rounds=12", "stopping.tolerance=1e-14", *overrides)
     parts, made = scenario.parts("test"), []
-    contracts = {i: contract_of(i, scenario.contract(), own) for i, own in scenario.utilities.items()}
-    ledger = CapacityInUse(contracts, lambda: made[0].agents if made else {})
+    contracts = {i: build_contract(i, scenario.contract(), own) for i, own in scenario.utilities.items()}
+    ledger = CapacityMonitor(contracts, lambda: made[0].agents if made else {})
     net = Network(parts, ledger.monitored_protocol, seed=seed, faults={**STORM, "seed": seed})
     made.append(net)
     for k, i in enumerate(gone):
@@ -266,7 +268,7 @@ def test_whoever_leaves_is_unwound_and_no_capacity_is_exceeded_at_any_instant(na
     }
 
 
-class Keeps(CapacityInUse):
+class StaleShareMonitor(CapacityMonitor):
     """A capacity monitor that simulates a bug: agent a3 keeps using its old share after the computation
     restarts.
     """
@@ -277,11 +279,11 @@ class Keeps(CapacityInUse):
             super()._record_usage(agent, stamp, amount)
 
 
-def test_an_agent_that_keeps_what_an_older_computation_gave_is_seen():
+def test_agent_that_keeps_a_stale_allocation_is_detected():
     scenario = loaded("network-corn-5", "stopping.tolerance=1e-4")
-    contracts = {i: contract_of(i, scenario.contract(), own) for i, own in scenario.utilities.items()}
+    contracts = {i: build_contract(i, scenario.contract(), own) for i, own in scenario.utilities.items()}
     made = []
-    ledger = Keeps(contracts, lambda: made[0].agents if made else {})
+    ledger = StaleShareMonitor(contracts, lambda: made[0].agents if made else {})
     made.append(Network(scenario.parts("test"), ledger.monitored_protocol, seed=1))
     net = made[0]
     net.run_until(lambda: min(agent.round for agent in net.agents.values()) > 20)
@@ -290,11 +292,11 @@ def test_an_agent_that_keeps_what_an_older_computation_gave_is_seen():
     net.run_until(lambda: ledger.over > 0, limit=60.0)
 
 
-def test_whoever_is_stranded_uses_nothing_any_more():
+def test_agent_in_a_too_small_component_stops_using_capacity():
     scenario = loaded("network-corn-5", "defaults=1")
     parts, made = scenario.parts("test"), []
-    contracts = {i: contract_of(i, scenario.contract(), own) for i, own in scenario.utilities.items()}
-    ledger = CapacityInUse(contracts, lambda: made[0].agents if made else {})
+    contracts = {i: build_contract(i, scenario.contract(), own) for i, own in scenario.utilities.items()}
+    ledger = CapacityMonitor(contracts, lambda: made[0].agents if made else {})
     made.append(Network(parts, ledger.monitored_protocol, seed=2))
     net = made[0]
     net.run_until(lambda: min(ledger.amounts.values()) > 0.0)
@@ -306,26 +308,26 @@ def test_whoever_is_stranded_uses_nothing_any_more():
     assert ledger.amounts == dict.fromkeys(parts, 0.0)
 
 
-def test_a_life_made_from_a_snapshot_plays_with_those_that_are_left():
+def test_agent_resumed_from_a_snapshot_continues_with_the_remaining_agents():
     scenario = loaded("network-abilene-18", "stopping.tolerance=1e-14", "stopping.max_rounds=8")
     parts = without(scenario.parts("test"), ("f12",))
     hears = {i: p.hears for i, p in parts.items()}
-    protocols, saved = {i: network(p) for i, p in parts.items()}, []
+    protocols, saved = {i: run_network_agent(p) for i, p in parts.items()}, []
 
     def observe(round_, says):
         if says["f01"].snapshot is not None and protocols["f01"].gi_yieldfrom is None:
             saved.append({i: say.snapshot for i, say in says.items()})
 
     ended = lockstep.run(protocols, hears, observe)
-    resumed = lockstep.run({i: network(p, saved[4][i]) for i, p in parts.items()}, hears)
+    resumed = lockstep.run({i: run_network_agent(p, saved[4][i]) for i, p in parts.items()}, hears)
     assert resumed.results == ended.results
 
 
-def test_whoever_joins_late_is_waited_for():
+def test_late_joiner_is_waited_for():
     scenario = loaded("network-corn-5")
     parts = scenario.parts("test")
     join = {"event": [{"kind": "join", "at": 2.0, "agents": ["a3"]}]}
-    net = Network(parts, partial(network), seed=4, faults=join)
+    net = Network(parts, partial(run_network_agent), seed=4, faults=join)
     net.advance(1.9)
     assert all(agent.result is None for agent in net.agents.values())
     net.run()

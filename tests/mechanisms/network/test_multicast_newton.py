@@ -14,19 +14,19 @@ from hypothesis import strategies as st
 
 from tests.mechanisms.network import instances
 from tests.mechanisms.network.test_protocol import STORM
-from vicinal.mechanisms.network.agent.agreement import agreement
-from vicinal.mechanisms.network.agent.protocol import network, own_of
-from vicinal.mechanisms.network.judging import checks, judge
-from vicinal.mechanisms.network.judging.capacity_in_use import CapacityInUse
-from vicinal.mechanisms.network.judging.in_one_place import play, settle
-from vicinal.mechanisms.network.judging.optimum import program, solve
-from vicinal.mechanisms.network.prices import multicast_newton
-from vicinal.mechanisms.network.prices.active_set import solve_any
-from vicinal.mechanisms.network.prices.interior_point import ValueCurvature
-from vicinal.mechanisms.network.prices.multicast_newton import MulticastLinkReport
-from vicinal.mechanisms.network.prices.ring_model import Capacity, minimise
-from vicinal.mechanisms.network.prices.row_price import Dynamics
-from vicinal.mechanisms.network.prices.takers import taker
+from vicinal.mechanisms.network._evaluation import judge, outcome_measures
+from vicinal.mechanisms.network._evaluation.capacity_in_use import CapacityMonitor
+from vicinal.mechanisms.network._evaluation.central_run import compute_final_taxes, run_centrally
+from vicinal.mechanisms.network._evaluation.optimum import build_welfare_program, solve_welfare_program
+from vicinal.mechanisms.network._protocol.agent.newton_flood import flood_newton_inputs
+from vicinal.mechanisms.network._protocol.agent.protocol import build_local_problem, run_network_agent
+from vicinal.mechanisms.network._protocol.prices import multicast_newton
+from vicinal.mechanisms.network._protocol.prices.active_set import solve_by_full_pivoting
+from vicinal.mechanisms.network._protocol.prices.constraint_price import PriceDynamics
+from vicinal.mechanisms.network._protocol.prices.interior_point import ValueCurvature
+from vicinal.mechanisms.network._protocol.prices.multicast_model import MulticastLink, minimise_multicast_dual
+from vicinal.mechanisms.network._protocol.prices.multicast_newton import MulticastLinkReport
+from vicinal.mechanisms.network._protocol.prices.taker_factory import create_taker
 from vicinal.node.protocol import lockstep
 from vicinal.runner.testing import Network
 from vicinal.topologies import load_scenario
@@ -55,7 +55,7 @@ def model(seed):
         groups = {}
         for k, i in enumerate(on if len(on) > 1 else names):
             groups.setdefault(f"g{k % 3}", {})[i] = float(rng.uniform(0.5, 2.0))
-        links[f"l{q}"] = Capacity(float(rng.uniform(0.5, 5.0)), groups)
+        links[f"l{q}"] = MulticastLink(float(rng.uniform(0.5, 5.0)), groups)
     return bends, links
 
 
@@ -69,17 +69,17 @@ def once(monkeypatch):
     def minimised(bends, links):
         key = repr((bends, links))
         if key not in known:
-            known[key] = minimise(bends, links)
+            known[key] = minimise_multicast_dual(bends, links)
         return known[key]
 
-    monkeypatch.setattr(multicast_newton, "minimise", minimised)
+    monkeypatch.setattr(multicast_newton, "minimise_multicast_dual", minimised)
 
 
 @settings(deadline=None, max_examples=60)
 @given(st.integers(0, 10**6))
 def test_the_model_is_minimised_over_prices_whose_groups_have_one_sum(seed):
     bends, links = model(seed)
-    mu = minimise(bends, links)
+    mu = minimise_multicast_dual(bends, links)
     amounts = {}
     for i, b in bends.items():
         paid = sum(
@@ -102,12 +102,12 @@ def test_the_model_is_minimised_over_prices_whose_groups_have_one_sum(seed):
 
 @settings(deadline=None, max_examples=40)
 @given(st.integers(0, 10**6), st.integers(1, 9))
-def test_equations_that_depend_on_each_other_are_solved_all_the_same(seed, n):
+def test_linearly_dependent_equations_are_solved(seed, n):
     rng = np.random.default_rng(seed)
     rank = int(rng.integers(1, n + 1))
     matrix = rng.normal(size=(n, rank)) @ rng.normal(size=(rank, n))
     right = matrix @ rng.normal(size=n)
-    x = solve_any(matrix.tolist(), right.tolist())
+    x = solve_by_full_pivoting(matrix.tolist(), right.tolist())
     assert matrix @ x == pytest.approx(right, abs=1e-6)
 
 
@@ -119,21 +119,25 @@ USED = (0, 3, 7, 12, 15, 20, 26, 29)
 @pytest.mark.parametrize("seed", USED)
 def test_random_multicast_networks_are_settled_in_fifteen_moves(once, seed):
     contracts = instances.random_multicast(seed)
-    optimum = solve(program(contracts), {i: c.valuation for i, c in contracts.items()})
-    assert checks.lonely(contracts, optimum.allocation, 1e-7) == []
-    takers = {i: taker(c, Dynamics("newton")) for i, c in contracts.items()}
-    *_, step = itertools.islice(play(takers), 16)
+    optimum = solve_welfare_program(
+        build_welfare_program(contracts), {i: c.valuation for i, c in contracts.items()}
+    )
+    assert outcome_measures.uncontested_links(contracts, optimum.allocation, 1e-7) == []
+    takers = {i: create_taker(c, PriceDynamics("newton")) for i, c in contracts.items()}
+    *_, step = itertools.islice(run_centrally(takers), 16)
     shares = {i: share.allocation for i, share in step.shares.items()}
     off = max(abs(shares[i] - x) for i, x in optimum.allocation.items())
     assert off <= 1e-6 * max(optimum.allocation.values())
-    assert checks.overshoot(contracts, shares) == 0.0
+    assert outcome_measures.worst_overload(contracts, shares) == 0.0
 
 
-def test_the_dual_of_the_kept_points_falls_to_the_welfare_and_every_gap_bounds_what_is_missing():
+def test_dual_at_accepted_points_falls_to_the_welfare_and_gaps_bound_the_loss():
     contracts = instances.tree()
-    optimum = solve(program(contracts), {i: c.valuation for i, c in contracts.items()})
-    takers, kept = {i: taker(c, Dynamics("newton")) for i, c in contracts.items()}, []
-    for step in itertools.islice(play(takers), 12):
+    optimum = solve_welfare_program(
+        build_welfare_program(contracts), {i: c.valuation for i, c in contracts.items()}
+    )
+    takers, kept = {i: create_taker(c, PriceDynamics("newton")) for i, c in contracts.items()}, []
+    for step in itertools.islice(run_centrally(takers), 12):
         path = takers["a1"]._path
         kept.append(path.value(path._kept))
         assert kept[-1] >= optimum.welfare - 1e-12
@@ -147,40 +151,44 @@ def test_the_dual_of_the_kept_points_falls_to_the_welfare_and_every_gap_bounds_w
     assert step.residual <= 1e-9
 
 
-def test_agents_do_what_sequential_play_does_bit_for_bit_and_prove_the_end():
+def test_agents_match_sequential_play_bit_for_bit_and_certify_the_result():
     scenario = load_scenario("network-multicast-9", [NEWTON, "mechanism.start=1.0"])
     parts = scenario.parts("test")
-    ended = lockstep.run({i: network(p) for i, p in parts.items()}, {i: p.hears for i, p in parts.items()})
-    contracts = judge.contracts_of(scenario.game())
+    ended = lockstep.run(
+        {i: run_network_agent(p) for i, p in parts.items()}, {i: p.hears for i, p in parts.items()}
+    )
+    contracts = judge.build_game_contracts(scenario.game())
     first = next(iter(ended.results.values()))
     assert first.satisfied
     assert first.steps <= 12
-    takers = {i: taker(c, Dynamics("newton")) for i, c in contracts.items()}
-    *_, step, _ = itertools.islice(play(takers), first.steps - 1)
-    _, shares = settle(takers, step)
-    optimum = solve(program(contracts), {i: c.valuation for i, c in contracts.items()})
+    takers = {i: create_taker(c, PriceDynamics("newton")) for i, c in contracts.items()}
+    *_, step, _ = itertools.islice(run_centrally(takers), first.steps - 1)
+    _, shares = compute_final_taxes(takers, step)
+    optimum = solve_welfare_program(
+        build_welfare_program(contracts), {i: c.valuation for i, c in contracts.items()}
+    )
     tolerance = scenario.contract()["stopping"]["tolerance"] * max(optimum.allocation.values())
     for i, result in ended.results.items():
         assert (result.allocation, result.tax) == (step.shares[i].allocation, shares[i].tax)
         assert abs(result.allocation - optimum.allocation[i]) <= tolerance
 
 
-def test_a_receiver_made_from_its_state_goes_on_with_the_same_bits():
+def test_restored_receiver_continues_bit_for_bit():
     contracts = instances.tree()
-    takers = {i: taker(c, Dynamics("newton")) for i, c in contracts.items()}
-    next(itertools.islice(play(takers), 3, None))
-    again = {i: taker(c, Dynamics("newton")) for i, c in contracts.items()}
+    takers = {i: create_taker(c, PriceDynamics("newton")) for i, c in contracts.items()}
+    next(itertools.islice(run_centrally(takers), 3, None))
+    again = {i: create_taker(c, PriceDynamics("newton")) for i, c in contracts.items()}
     for i, player in takers.items():
         again[i].restore(player.state())
-    for one, two in itertools.islice(zip(play(takers), play(again), strict=True), 3):
+    for one, two in itertools.islice(zip(run_centrally(takers), run_centrally(again), strict=True), 3):
         assert one.tables == two.tables
 
 
-def test_the_path_survives_storm_and_crash_and_no_capacity_is_exceeded_meanwhile(once):
+def test_newton_path_survives_faults_without_exceeding_a_capacity(once):
     chosen = [NEWTON, "topology.links=ring", "stopping.max_rounds=6"]
     parts, made = load_scenario("network-multicast-9", chosen).parts("test"), []
-    ledger = CapacityInUse(
-        {i: own_of(p).contract for i, p in parts.items()}, lambda: made[0].agents if made else {}
+    ledger = CapacityMonitor(
+        {i: build_local_problem(p).contract for i, p in parts.items()}, lambda: made[0].agents if made else {}
     )
     net = Network(parts, ledger.monitored_protocol, seed=3, faults={**STORM, "seed": 3})
     made.append(net)
@@ -217,5 +225,5 @@ GOOD = (4.0, (("a", ONE), ("b", TWO)))
     ],
 )
 def test_malformed_reports_are_not_accepted(report, good):
-    say = next(agreement((1.0,), {}, 3, MulticastLinkReport.accepts))
+    say = next(flood_newton_inputs((1.0,), {}, 3, MulticastLinkReport.accepts))
     assert say.accepts(((1.0,), (("l", report),)), "b") is good

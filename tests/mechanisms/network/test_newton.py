@@ -14,18 +14,18 @@ from hypothesis import strategies as st
 
 from tests.mechanisms.network import instances
 from tests.mechanisms.network.test_protocol import STORM
-from vicinal.mechanisms.network.agent.agreement import agreement
-from vicinal.mechanisms.network.agent.protocol import network, own_of
-from vicinal.mechanisms.network.judging import checks, judge
-from vicinal.mechanisms.network.judging.capacity_in_use import CapacityInUse
-from vicinal.mechanisms.network.judging.in_one_place import play, settle
-from vicinal.mechanisms.network.judging.optimum import program
-from vicinal.mechanisms.network.judging.optimum import solve as plan
-from vicinal.mechanisms.network.prices import active_set
-from vicinal.mechanisms.network.prices.active_set import minimise, solve
-from vicinal.mechanisms.network.prices.newton import LEAST_PART, LinkPath, LinkSummary
-from vicinal.mechanisms.network.prices.row_price import Dynamics
-from vicinal.mechanisms.network.prices.takers import taker
+from vicinal.mechanisms.network._evaluation import judge, outcome_measures
+from vicinal.mechanisms.network._evaluation.capacity_in_use import CapacityMonitor
+from vicinal.mechanisms.network._evaluation.central_run import compute_final_taxes, run_centrally
+from vicinal.mechanisms.network._evaluation.optimum import build_welfare_program
+from vicinal.mechanisms.network._evaluation.optimum import solve_welfare_program as plan
+from vicinal.mechanisms.network._protocol.agent.newton_flood import flood_newton_inputs
+from vicinal.mechanisms.network._protocol.agent.protocol import build_local_problem, run_network_agent
+from vicinal.mechanisms.network._protocol.prices import active_set
+from vicinal.mechanisms.network._protocol.prices.active_set import minimise_quadratic_dual, solve_by_cholesky
+from vicinal.mechanisms.network._protocol.prices.constraint_price import PriceDynamics
+from vicinal.mechanisms.network._protocol.prices.newton import LEAST_PART, LinkNewtonIteration, LinkSummary
+from vicinal.mechanisms.network._protocol.prices.taker_factory import create_taker
 from vicinal.node.protocol import lockstep
 from vicinal.runner.testing import Network
 from vicinal.topologies import load_scenario
@@ -34,12 +34,15 @@ NEWTON = "mechanism.prices=newton"
 
 
 def settled(contracts, takers, rounds, tolerance=1e-6):
-    optimum = plan(program(contracts), {i: c.valuation for i, c in contracts.items()})
+    optimum = plan(build_welfare_program(contracts), {i: c.valuation for i, c in contracts.items()})
     late, largest = 0, max(optimum.allocation.values())
-    for k, step in enumerate(itertools.islice(play(takers), rounds)):
+    for k, step in enumerate(itertools.islice(run_centrally(takers), rounds)):
         off = max(abs(step.shares[i].allocation - x) for i, x in optimum.allocation.items())
         late = k + 1 if off >= tolerance * largest else late
-        assert checks.overshoot(contracts, {i: x.allocation for i, x in step.shares.items()}) == 0.0
+        assert (
+            outcome_measures.worst_overload(contracts, {i: x.allocation for i, x in step.shares.items()})
+            == 0.0
+        )
     return late
 
 
@@ -49,7 +52,7 @@ def positive(seed, n):
     return rng, half @ half.T + 0.1 * np.eye(n)
 
 
-@pytest.mark.parametrize("sets", [active_set.ACTIVE_SETS, 0])
+@pytest.mark.parametrize("sets", [active_set.MAX_ACTIVE_SET_GUESSES, 0])
 @settings(
     deadline=None,
     max_examples=60,
@@ -57,13 +60,13 @@ def positive(seed, n):
 )
 @given(st.integers(0, 10**6), st.integers(1, 8), st.booleans())
 def test_the_model_is_minimised_over_prices_that_are_not_negative(monkeypatch, sets, seed, n, equalities):
-    monkeypatch.setattr(active_set, "ACTIVE_SETS", sets)  # 0 forces the Lawson-Hanson method
+    monkeypatch.setattr(active_set, "MAX_ACTIVE_SET_GUESSES", sets)  # 0 forces the Lawson-Hanson method
     rng, hessian = positive(seed, n)
     signed = rng.random(n) < (0.4 if equalities else 0.0)
     start = rng.normal(size=n)
     start = np.where(signed, start, np.maximum(0.0, start))
     excess = rng.normal(size=n) * 2.0
-    point, lower = minimise(hessian.tolist(), excess.tolist(), start.tolist(), signed.tolist())
+    point, lower = minimise_quadratic_dual(hessian.tolist(), excess.tolist(), start.tolist(), signed.tolist())
     point, d = np.array(point), np.array(point) - start
     slope, tiny = hessian @ d - excess, 1e-8 * (1.0 + abs(excess).max()) * (1.0 + abs(np.array(point)).max())
     assert point[~signed].min(initial=0.0) >= 0.0
@@ -79,15 +82,17 @@ def test_the_model_is_minimised_over_prices_that_are_not_negative(monkeypatch, s
 def test_linear_systems_are_solved(seed, n):
     rng, matrix = positive(seed, n)
     right = rng.normal(size=n)
-    assert matrix @ solve(matrix.tolist(), right.tolist()) == pytest.approx(right, rel=1e-8, abs=1e-8)
+    assert matrix @ solve_by_cholesky(matrix.tolist(), right.tolist()) == pytest.approx(
+        right, rel=1e-8, abs=1e-8
+    )
 
 
 def summary(price, value, excess=1.0):
     return {"l": LinkSummary(price, excess, value, {"l": (1.0, 0.5)})}
 
 
-def test_a_point_at_which_the_dual_does_not_fall_is_left_again():
-    path = LinkPath()
+def test_point_that_does_not_lower_the_dual_is_rejected():
+    path = LinkNewtonIteration()
     first = path.choose_next_prices(summary(1.0, 10.0))["l"]
     assert first == pytest.approx(1.0 + 1.0 / (1.0 + 0.5 * LEAST_PART))
     tried = [path.choose_next_prices(summary(first, 11.0))["l"] for _ in range(6)]
@@ -100,8 +105,8 @@ def test_a_point_at_which_the_dual_does_not_fall_is_left_again():
     assert path.choose_next_prices(summary(tried[-1], 9.0))["l"] > tried[-1]
 
 
-def test_a_path_made_from_its_state_goes_on_with_the_same_bits():
-    one, two = LinkPath(), LinkPath()
+def test_restored_path_continues_bit_for_bit():
+    one, two = LinkNewtonIteration(), LinkNewtonIteration()
     one.choose_next_prices(summary(1.0, 10.0))
     one.choose_next_prices(summary(1.5, 12.0))
     two.restore(one.state())
@@ -123,7 +128,7 @@ INNER = (4, 6, 11, 12, 16, 19, 21, 22, 23, 24, 38, 41, 42, 47, 48, 49, 51, 56, 5
 @pytest.mark.parametrize("seed", INNER)
 def test_random_linear_constraints_with_groups_are_settled_in_twenty_moves(seed):
     contracts = instances.random_linear(seed)
-    optimum = plan(program(contracts), {i: c.valuation for i, c in contracts.items()})
+    optimum = plan(build_welfare_program(contracts), {i: c.valuation for i, c in contracts.items()})
     assert all(c.lowest < optimum.allocation[i] < c.highest for i, c in contracts.items())
     assert settled(contracts, instances.newton_takers(contracts), 40) <= 20
 
@@ -131,12 +136,12 @@ def test_random_linear_constraints_with_groups_are_settled_in_twenty_moves(seed)
 @pytest.mark.parametrize("kind", ["corn", "line", "five", "local_goods"])
 def test_the_dual_of_the_kept_points_falls_and_bounds_the_welfare(kind):
     contracts = getattr(instances, kind)()
-    optimum = plan(program(contracts), {i: c.valuation for i, c in contracts.items()})
+    optimum = plan(build_welfare_program(contracts), {i: c.valuation for i, c in contracts.items()})
     takers, kept = instances.newton_takers(contracts), []
     # Each agent measures its surplus relative to the utility of its minimum demand (0 in unicast). Add those
     # utilities back, so that the dual value can be compared with the welfare.
     least = math.fsum(c.valuation.value(c.lowest) for c in contracts.values())
-    for step in itertools.islice(play(takers), 15):
+    for step in itertools.islice(run_centrally(takers), 15):
         path = takers["a1"]._path
         kept.append(least + path.value(path._kept))
         assert kept[-1] >= optimum.welfare - 1e-12
@@ -151,18 +156,20 @@ def test_the_dual_of_the_kept_points_falls_and_bounds_the_welfare(kind):
 @pytest.mark.parametrize(
     "name", ["network-corn-5", "network-abilene-18", "network-wireless-8", "network-microgrid-7"]
 )
-def test_agents_do_what_sequential_play_does_bit_for_bit_and_prove_the_end(name):
+def test_agents_match_sequential_play_bit_for_bit_and_certify_the_result(name):
     scenario = load_scenario(name, [NEWTON, "mechanism.start=1.0"])
     parts = scenario.parts("test")
-    ended = lockstep.run({i: network(p) for i, p in parts.items()}, {i: p.hears for i, p in parts.items()})
+    ended = lockstep.run(
+        {i: run_network_agent(p) for i, p in parts.items()}, {i: p.hears for i, p in parts.items()}
+    )
     first = next(iter(ended.results.values()))
-    contracts = judge.contracts_of(scenario.game())
+    contracts = judge.build_game_contracts(scenario.game())
     assert first.satisfied
     assert first.moves == 1
     takers = instances.newton_takers(contracts)
-    *_, step, _ = itertools.islice(play(takers), first.steps - 1)
-    _, shares = settle(takers, step)
-    optimum = plan(program(contracts), {i: c.valuation for i, c in contracts.items()})
+    *_, step, _ = itertools.islice(run_centrally(takers), first.steps - 1)
+    _, shares = compute_final_taxes(takers, step)
+    optimum = plan(build_welfare_program(contracts), {i: c.valuation for i, c in contracts.items()})
     tolerance = scenario.contract()["stopping"]["tolerance"] * max(optimum.allocation.values())
     for i, result in ended.results.items():
         assert (result.allocation, result.tax) == (step.shares[i].allocation, shares[i].tax)
@@ -170,10 +177,10 @@ def test_agents_do_what_sequential_play_does_bit_for_bit_and_prove_the_end(name)
 
 
 @pytest.mark.parametrize("name", ["network-nsfnet-24", "network-microgrid-7"])
-def test_a_life_made_from_a_snapshot_goes_on_along_the_same_path(name):
+def test_agent_resumed_from_a_snapshot_follows_the_same_path(name):
     chosen = [NEWTON, "stopping.max_rounds=7", "stopping.tolerance=1e-14"]
     parts = load_scenario(name, chosen).parts("test")
-    protocols, saved = {i: network(p) for i, p in parts.items()}, []
+    protocols, saved = {i: run_network_agent(p) for i, p in parts.items()}, []
 
     def observe(round_, says):
         if all(p.gi_yieldfrom is None for p in protocols.values()):
@@ -181,15 +188,15 @@ def test_a_life_made_from_a_snapshot_goes_on_along_the_same_path(name):
 
     hears = {i: p.hears for i, p in parts.items()}
     ended = lockstep.run(protocols, hears, observe)
-    resumed = lockstep.run({i: network(p, saved[3][i]) for i, p in parts.items()}, hears)
+    resumed = lockstep.run({i: run_network_agent(p, saved[3][i]) for i, p in parts.items()}, hears)
     assert resumed.results == ended.results
 
 
 @pytest.mark.parametrize(("name", "victim"), [("network-corn-5", "a2"), ("network-microgrid-7", "bakery")])
-def test_the_path_survives_storm_and_crash_and_no_capacity_is_exceeded_meanwhile(name, victim):
+def test_newton_path_survives_faults_without_exceeding_a_capacity(name, victim):
     parts, made = load_scenario(name, [NEWTON, "topology.links=ring"]).parts("test"), []
-    ledger = CapacityInUse(
-        {i: own_of(p).contract for i, p in parts.items()}, lambda: made[0].agents if made else {}
+    ledger = CapacityMonitor(
+        {i: build_local_problem(p).contract for i, p in parts.items()}, lambda: made[0].agents if made else {}
     )
     net = Network(parts, ledger.monitored_protocol, seed=3, faults={**STORM, "seed": 3})
     made.append(net)
@@ -229,11 +236,11 @@ GOOD = (1.0, -2.0, 3.0, (("l", 1.0, 0.0), ("m", 0.0, -2.0)), False)
     ],
 )
 def test_malformed_summaries_are_not_accepted(body, good):
-    say = next(agreement((1.0, 2.0), {}, 3, LinkSummary.accepts))
+    say = next(flood_newton_inputs((1.0, 2.0), {}, 3, LinkSummary.accepts))
     assert say.accepts(body, "b") is good
 
 
 @pytest.mark.parametrize("kind", ["corn", "five"])
 def test_newton_needs_routes(kind):
     with pytest.raises(ValueError, match="agent a1: Newton's prices need the members' routes"):
-        taker(getattr(instances, kind)()["a1"], Dynamics("newton"))
+        create_taker(getattr(instances, kind)()["a1"], PriceDynamics("newton"))

@@ -10,17 +10,22 @@ from scipy.optimize import LinearConstraint, minimize
 
 from docs.checks import network_families
 from tests.mechanisms.network import instances
-from vicinal.mechanisms.network.contracts.links import LinkConstraint
-from vicinal.mechanisms.network.contracts.unicast import UnicastContract
-from vicinal.mechanisms.network.contracts.valuations import FAMILIES, Exponential, Log, SquareRoot
-from vicinal.mechanisms.network.judging.optimum import program, solve
+from vicinal.mechanisms.network._evaluation.optimum import build_welfare_program, solve_welfare_program
+from vicinal.mechanisms.network._protocol.contracts.links import LinkConstraint
+from vicinal.mechanisms.network._protocol.contracts.unicast import UnicastContract
+from vicinal.mechanisms.network._protocol.contracts.valuations import (
+    VALUATION_FAMILIES,
+    ExponentialValuation,
+    LogValuation,
+    SquareRootValuation,
+)
 
 
 @pytest.mark.parametrize("kind", ["corn", "line", "tree", "five", "local_goods"])
 def test_the_planner_agrees_with_scipy(kind):
     contracts = getattr(instances, kind)()
-    problem = program(contracts)
-    found = solve(problem, {i: c.valuation for i, c in contracts.items()})
+    problem = build_welfare_program(contracts)
+    found = solve_welfare_program(problem, {i: c.valuation for i, c in contracts.items()})
     assert found.residual < 1e-10
 
     def loss(x):
@@ -51,25 +56,31 @@ def test_the_planner_agrees_with_scipy(kind):
 @pytest.mark.parametrize("seed", range(40))
 def test_random_networks_are_solved_to_rounding(seed):
     contracts = instances.random_unicast(seed)
-    found = solve(program(contracts), {i: c.valuation for i, c in contracts.items()})
+    found = solve_welfare_program(
+        build_welfare_program(contracts), {i: c.valuation for i, c in contracts.items()}
+    )
     assert found.residual < 1e-10
     assert min(found.prices.values()) >= -1e-12
 
 
-@pytest.mark.parametrize("family", FAMILIES)
-def test_of_every_family_networks_are_solved_as_clarabel_does(family):
+@pytest.mark.parametrize("family", VALUATION_FAMILIES)
+def test_planner_matches_clarabel_for_every_utility_family(family):
     for seed in range(6):
         residual, gain = network_families.compared(family, seed)
         assert residual < 1e-12
         assert abs(gain) <= network_families.MORE
 
 
-def test_a_saturating_utility_does_not_send_the_planner_in_circles():
+def test_planner_does_not_cycle_on_a_saturating_utility():
     one = LinkConstraint("l0", 10.0, dict.fromkeys(("a0", "a1", "a2"), 1.0))
     two = LinkConstraint("l1", 2.0, dict.fromkeys(("a0", "a2"), 1.0))
-    values = {"a0": Log(3.0, 0.5), "a1": Exponential(10.0), "a2": SquareRoot(9.0, 2.0)}
+    values = {
+        "a0": LogValuation(3.0, 0.5),
+        "a1": ExponentialValuation(10.0),
+        "a2": SquareRootValuation(9.0, 2.0),
+    }
     contracts = {i: UnicastContract(i, v, [one] if i == "a1" else [one, two]) for i, v in values.items()}
-    found = solve(program(contracts), values)
+    found = solve_welfare_program(build_welfare_program(contracts), values)
     # a0 and a2 split link l1 at equal marginal values, and a1 gets the rest of l0.
     assert found.allocation["a0"] + found.allocation["a2"] == pytest.approx(2.0, rel=1e-14)
     assert found.allocation["a1"] == pytest.approx(8.0, rel=1e-14)
@@ -84,6 +95,8 @@ def test_equal_agents_share_a_link_equally():
     # central path instead.
     agents = [f"n{k:02d}" for k in range(34)]
     link = LinkConstraint("l", 100.0, dict.fromkeys(agents, 1.0))
-    contracts = {i: UnicastContract(i, Log(1.0), [link]) for i in agents}
-    found = solve(program(contracts), {i: c.valuation for i, c in contracts.items()})
+    contracts = {i: UnicastContract(i, LogValuation(1.0), [link]) for i in agents}
+    found = solve_welfare_program(
+        build_welfare_program(contracts), {i: c.valuation for i, c in contracts.items()}
+    )
     assert list(found.allocation.values()) == pytest.approx([100.0 / 34] * 34, rel=1e-12)

@@ -11,16 +11,20 @@ from functools import cache
 
 import pytest
 
-from vicinal.mechanisms.network.agent.exchange import Contradiction, Unreachable, Withheld
-from vicinal.mechanisms.network.agent.facts import dynamics_of
-from vicinal.mechanisms.network.agent.protocol import network
-from vicinal.mechanisms.network.agent.tables import Channel, flood
-from vicinal.mechanisms.network.judging import checks, judge
-from vicinal.mechanisms.network.judging.capacity_in_use import CapacityInUse
-from vicinal.mechanisms.network.judging.in_one_place import play, settle
-from vicinal.mechanisms.network.prices.takers import taker
+from vicinal.mechanisms.network._evaluation import judge, outcome_measures
+from vicinal.mechanisms.network._evaluation.capacity_in_use import CapacityMonitor
+from vicinal.mechanisms.network._evaluation.central_run import compute_final_taxes, run_centrally
+from vicinal.mechanisms.network._protocol.agent.local_problem import read_price_dynamics
+from vicinal.mechanisms.network._protocol.agent.protocol import run_network_agent
+from vicinal.mechanisms.network._protocol.agent.quote_exchange import (
+    LinkParametersDiffer,
+    LinkUsersUnreachable,
+    QuoteWithheld,
+)
+from vicinal.mechanisms.network._protocol.agent.quote_flood import LinkChannel, flood_quotes
+from vicinal.mechanisms.network._protocol.prices.taker_factory import create_taker
 from vicinal.node.protocol import lockstep
-from vicinal.node.protocol.part import AgentConfig
+from vicinal.node.protocol.agent_config import AgentConfig
 from vicinal.runner.testing import Network
 from vicinal.topologies import load_scenario
 
@@ -33,12 +37,12 @@ def loaded(name, *overrides):
 
 
 def contracts_of(scenario):
-    return judge.contracts_of(scenario.game())
+    return judge.build_game_contracts(scenario.game())
 
 
 def in_lockstep(parts, observe=None):
     return lockstep.run(
-        {i: network(p) for i, p in parts.items()}, {i: p.hears for i, p in parts.items()}, observe
+        {i: run_network_agent(p) for i, p in parts.items()}, {i: p.hears for i, p in parts.items()}, observe
     )
 
 
@@ -48,16 +52,16 @@ def test_the_agents_do_what_sequential_play_does_bit_for_bit(name, prices):
     scenario = loaded(name, f"mechanism.prices={prices}", "stopping.max_rounds=25")
     ended = in_lockstep(scenario.parts("test"))
     contracts = contracts_of(scenario)
-    takers = {i: taker(c, dynamics_of(scenario.contract())) for i, c in contracts.items()}
+    takers = {i: create_taker(c, read_price_dynamics(scenario.contract())) for i, c in contracts.items()}
     first = next(iter(ended.results.values()))
     assert first.moves == max(1, 2 * first.diameter // first.depth)
-    steps = list(itertools.islice(play(takers, first.moves), first.steps - 1))
+    steps = list(itertools.islice(run_centrally(takers, first.moves), first.steps - 1))
     more = (first.steps - 1) * (first.moves - 1) * first.depth
     assert ended.rounds > first.steps * (first.depth + first.diameter) + more
     # Find the iteration that produced the result. Agents stop two iterations after it if they proved that it
     # meets the tolerance, and one iteration after it otherwise.
     step = steps[-2 if first.satisfied else -1]
-    tables, shares = settle(takers, step)
+    tables, shares = compute_final_taxes(takers, step)
     for i, result in ended.results.items():
         assert (result.allocation, result.tax) == (step.shares[i].allocation, shares[i].tax)
         assert result.quotes == {name: tables[name][i] for name in contracts[i].channels}
@@ -66,13 +70,15 @@ def test_the_agents_do_what_sequential_play_does_bit_for_bit(name, prices):
 
 
 @pytest.mark.parametrize("name", SCENARIOS)
-def test_agents_stop_when_the_accuracy_is_proved_and_it_is_there(name):
-    from vicinal.mechanisms.network.judging.optimum import program, solve
+def test_agents_stop_when_accuracy_is_certified_and_it_holds(name):
+    from vicinal.mechanisms.network._evaluation.optimum import build_welfare_program, solve_welfare_program
 
     scenario = loaded(name)
     ended = in_lockstep(scenario.parts("test"))
     contracts = contracts_of(scenario)
-    optimum = solve(program(contracts), {i: c.valuation for i, c in contracts.items()})
+    optimum = solve_welfare_program(
+        build_welfare_program(contracts), {i: c.valuation for i, c in contracts.items()}
+    )
     assert all(r.satisfied for r in ended.results.values())
     off = max(abs(r.allocation - optimum.allocation[i]) for i, r in ended.results.items())
     assert off <= scenario.contract()["stopping"]["tolerance"] * max(optimum.allocation.values())
@@ -93,7 +99,7 @@ def test_no_capacity_is_exceeded_at_any_instant_whatever_the_network_does(name, 
     scenario = loaded(name, *TWELVE)
     parts = scenario.parts("test")
     made = []
-    ledger = CapacityInUse(contracts_of(scenario), lambda: made[0].agents if made else {})
+    ledger = CapacityMonitor(contracts_of(scenario), lambda: made[0].agents if made else {})
     net = Network(parts, ledger.monitored_protocol, seed=seed, faults={**STORM, "seed": seed})
     made.append(net)
     victims = sorted(parts)
@@ -108,7 +114,7 @@ def test_no_capacity_is_exceeded_at_any_instant_whatever_the_network_does(name, 
     assert ledger.amounts == {i: agent.result.allocation for i, agent in net.agents.items()}
 
 
-class Late(CapacityInUse):
+class LateReleaseMonitor(CapacityMonitor):
     """A capacity monitor that simulates a bug: agent a1 reduces its usage too late, when other agents are
     already increasing theirs.
     """
@@ -119,10 +125,12 @@ class Late(CapacityInUse):
         )
 
 
-def test_an_agent_that_makes_room_too_late_is_seen():
+def test_agent_that_releases_capacity_too_late_is_detected():
     parts = loaded("network-corn-5", *TWELVE).parts("test")
     made = []
-    ledger = Late(contracts_of(loaded("network-corn-5", *TWELVE)), lambda: made[0].agents if made else {})
+    ledger = LateReleaseMonitor(
+        contracts_of(loaded("network-corn-5", *TWELVE)), lambda: made[0].agents if made else {}
+    )
     made.append(Network(parts, ledger.monitored_protocol, seed=1))
     made[0].run()
     assert ledger.over > 0
@@ -134,17 +142,17 @@ def test_using_allocations_at_once_would_exceed_a_capacity():
     # one. Show that this mix overloads the link.
     scenario = loaded("network-corn-5")
     contracts = contracts_of(scenario)
-    takers = {i: taker(c, dynamics_of(scenario.contract())) for i, c in contracts.items()}
-    one, two = itertools.islice(play(takers), 2)
+    takers = {i: create_taker(c, read_price_dynamics(scenario.contract())) for i, c in contracts.items()}
+    one, two = itertools.islice(run_centrally(takers), 2)
     mixed = {i: max(one.shares[i].allocation, two.shares[i].allocation) for i in contracts}
-    assert checks.overshoot(contracts, mixed) > 1e-3
+    assert outcome_measures.worst_overload(contracts, mixed) > 1e-3
 
 
-def test_an_agent_that_forgets_makes_everybody_start_again_within_the_capacities():
+def test_state_loss_restarts_all_agents_within_the_capacities():
     scenario = loaded("network-wireless-8", "stopping.max_rounds=12")
     parts = scenario.parts("test")
     made = []
-    ledger = CapacityInUse(contracts_of(scenario), lambda: made[0].agents if made else {})
+    ledger = CapacityMonitor(contracts_of(scenario), lambda: made[0].agents if made else {})
     net = Network(parts, ledger.monitored_protocol, seed=5)
     made.append(net)
     net.advance(1.0)
@@ -157,12 +165,12 @@ def test_an_agent_that_forgets_makes_everybody_start_again_within_the_capacities
 
 
 @pytest.mark.parametrize("name", SCENARIOS)
-def test_a_life_made_from_a_snapshot_goes_on_with_the_same_words(name):
+def test_agent_resumed_from_a_snapshot_sends_the_same_messages(name):
     scenario = loaded(name, *TWELVE)
     parts = scenario.parts("test")
     hears = {i: p.hears for i, p in parts.items()}
     words = []
-    protocols = {i: network(p) for i, p in parts.items()}
+    protocols = {i: run_network_agent(p) for i, p in parts.items()}
     snapshots = {}
 
     def observe(round_, says):
@@ -182,12 +190,14 @@ def test_a_life_made_from_a_snapshot_goes_on_with_the_same_words(name):
                 assert {i: dict(s.record) for i, s in says.items()} == {i: r for i, (_, r) in saved.items()}
             again.append({i: (s.kind, s.body, dict(s.to)) for i, s in says.items()})
 
-        resumed = lockstep.run({i: network(p, saved[i][0]) for i, p in parts.items()}, hears, listen)
+        resumed = lockstep.run(
+            {i: run_network_agent(p, saved[i][0]) for i, p in parts.items()}, hears, listen
+        )
         assert again == words[round_:]
         assert resumed.results == ended.results
 
 
-def test_nobody_but_the_members_and_relays_of_a_link_hears_of_it():
+def test_only_members_and_relays_receive_a_links_messages():
     scenario = loaded("network-abilene-18", "stopping.max_rounds=3")
     carriers = {}
     for i, own in scenario.utilities.items():
@@ -239,7 +249,9 @@ def test_relays_carry_a_link_whose_members_are_not_neighbours(tmp_path):
     ended = in_lockstep(scenario.parts("test"))
     assert all(r.satisfied for r in ended.results.values())
     assert {r.depth for r in ended.results.values()} == {2}
-    used = checks.used(contracts_of(scenario), {i: r.allocation for i, r in ended.results.items()})
+    used = outcome_measures.capacity_fractions_used(
+        contracts_of(scenario), {i: r.allocation for i, r in ended.results.items()}
+    )
     assert used["one"] == pytest.approx(1.0)
 
 
@@ -256,18 +268,18 @@ def test_members_that_cannot_reach_one_another_are_named(tmp_path):
         lamed[i] = AgentConfig(
             **{f: getattr(part, f) for f in AgentConfig.__slots__ if f != "utility"}, utility=own
         )
-    with pytest.raises(Unreachable, match="link one: agent a cannot be reached by b; expected"):
+    with pytest.raises(LinkUsersUnreachable, match="link one: agent a cannot be reached by b; expected"):
         in_lockstep(lamed)
 
 
-def test_different_facts_about_a_link_are_found_before_anything_is_played():
+def test_conflicting_link_parameters_are_detected_before_the_first_step():
     parts = loaded("network-corn-5").parts("test")
     own = dict(parts["a2"].utility)
     own["links"] = {"corn": {**own["links"]["corn"], "capacity": 5.0}}
     parts["a2"] = AgentConfig(
         **{f: getattr(parts["a2"], f) for f in AgentConfig.__slots__ if f != "utility"}, utility=own
     )
-    with pytest.raises(Contradiction, match="agents a1 and a2 have different settings for link corn"):
+    with pytest.raises(LinkParametersDiffer, match="agents a1 and a2 have different settings for link corn"):
         in_lockstep(parts)
 
 
@@ -286,19 +298,19 @@ def test_what_a_neighbour_withholds_is_named(exchange, who, message):
     parts = loaded("network-corn-5", f"mechanism.exchange={exchange}").parts("test")
 
     def withholding(part):
-        protocol = network(part)
+        protocol = run_network_agent(part)
         say = next(protocol)
         while True:
             say = protocol.send((yield replace(say, to={}) if say.kind == "tables" else say))
 
-    protocols = {i: withholding(part) if i == who else network(part) for i, part in parts.items()}
-    with pytest.raises(Withheld, match=message):
+    protocols = {i: withholding(part) if i == who else run_network_agent(part) for i, part in parts.items()}
+    with pytest.raises(QuoteWithheld, match=message):
         lockstep.run(protocols, {i: part.hears for i, part in parts.items()})
 
 
 def flooding(me="a", rounds=2):
-    channels = {"l": Channel("l", ("a", "b", "c")), "m": Channel("m", ("b", "c"), ("a",))}
-    return flood(me, ("b", "c"), channels, {"l": (1.0, 2.0)}, {"l": 2, "m": 1}, rounds, "tables")
+    channels = {"l": LinkChannel("l", ("a", "b", "c")), "m": LinkChannel("m", ("b", "c"), ("a",))}
+    return flood_quotes(me, ("b", "c"), channels, {"l": (1.0, 2.0)}, {"l": 2, "m": 1}, rounds, "tables")
 
 
 @pytest.mark.parametrize(
@@ -328,7 +340,7 @@ def test_malformed_tables_are_not_accepted(told, good):
     assert not say.accepts(1.0, "b")
 
 
-def test_an_entry_is_told_once_and_not_back_to_who_told_it():
+def test_entry_is_forwarded_once_and_not_back_to_its_sender():
     from vicinal.node.protocol import Heard
 
     protocol = flooding()

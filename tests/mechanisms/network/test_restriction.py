@@ -8,16 +8,16 @@ import random
 
 import pytest
 
-from vicinal.mechanisms.network.agent.facts import contract_of
-from vicinal.mechanisms.network.agent.restriction import among
-from vicinal.mechanisms.network.environment import building
-from vicinal.mechanisms.network.environment.sections import NetworkEnvironment, NetworkMechanism
+from vicinal.mechanisms.network._protocol.agent.local_problem import build_contract
+from vicinal.mechanisms.network._protocol.agent.restriction import restrict_private_input
+from vicinal.mechanisms.network._scenario import link_network
+from vicinal.mechanisms.network._scenario.sections import LinkEnvironmentSection, LinkMechanismSection
 from vicinal.topologies import load_scenario
 
 FLOOR = 1e-3
 
 
-def drawn(mechanism, rng):
+def sample_network(mechanism, rng):
     """Sample a network, and return its links, groups and agents, and the subset of agents that stay."""
     agents = [f"a{k:02d}" for k in range(rng.randint(5, 9))]
     links = {}
@@ -41,18 +41,20 @@ def drawn(mechanism, rng):
 
 
 def told(mechanism, prices, links, groups, agents):
-    network = building.LinkNetwork(links, groups, tuple(agents))
-    environment = NetworkEnvironment(kind="network", floor=FLOOR)
-    chosen = NetworkMechanism(name=mechanism, prices=prices)
-    return building.told(network, environment, chosen, {i: {"family": "log", "w": 3.0} for i in agents})
+    network = link_network.LinkNetwork(links, groups, tuple(agents))
+    environment = LinkEnvironmentSection(kind="network", floor=FLOOR)
+    chosen = LinkMechanismSection(name=mechanism, prices=prices)
+    return link_network.private_inputs_from_network(
+        network, environment, chosen, {i: {"family": "log", "w": 3.0} for i in agents}
+    )
 
 
 @pytest.mark.parametrize("prices", ["fast", "newton"])
 @pytest.mark.parametrize("mechanism", ["unicast", "multicast", "linear"])
-def test_it_is_what_the_scenario_tells_without_the_others(mechanism, prices):
+def test_restriction_equals_the_scenario_without_the_removed_agents(mechanism, prices):
     compared = changed = 0
     for seed in range(60):
-        links, groups, agents, there = drawn(mechanism, random.Random(seed))
+        links, groups, agents, there = sample_network(mechanism, random.Random(seed))
         left = {
             name: {
                 "capacity": link["capacity"],
@@ -70,8 +72,8 @@ def test_it_is_what_the_scenario_tells_without_the_others(mechanism, prices):
         rules = {"mechanism": mechanism, "dynamics": {"rule": prices}}
         everybody = told(mechanism, prices, links, groups, agents)
         for i in sorted(there):
-            assert among(i, rules, everybody[i], agents) == everybody[i]
-            assert among(i, rules, everybody[i], there) == expected[i], (seed, i)
+            assert restrict_private_input(i, rules, everybody[i], agents) == everybody[i]
+            assert restrict_private_input(i, rules, everybody[i], there) == expected[i], (seed, i)
             compared, changed = compared + 1, changed + (expected[i] != everybody[i])
     assert compared > 50
     assert changed > 20
@@ -102,23 +104,23 @@ def flow(narrow):
         ("newton", 1.0, ["narrow", "wide"]),
     ],
 )
-def test_a_link_that_one_agent_is_left_on_is_dropped_if_it_cannot_bind_and_refused_otherwise(
-    rule, narrow, kept
-):
+def test_single_user_link_is_dropped_if_it_cannot_bind_and_refused_otherwise(rule, narrow, kept):
     rules = {**UNICAST, "dynamics": {"rule": rule}}
-    left = among("a", rules, flow(narrow), {"a", "c"})
+    left = restrict_private_input("a", rules, flow(narrow), {"a", "c"})
     assert list(left["links"]) == list(left["relays"]) == kept
     if len(kept) == 1:
-        assert contract_of("a", rules, left).channels == ("wide",)
+        assert build_contract("a", rules, left).channels == ("wide",)
     else:
         with pytest.raises(ValueError, match="link narrow: used by a alone"):
-            contract_of("a", rules, left)
+            build_contract("a", rules, left)
 
 
-def test_a_group_with_one_member_left_is_none_and_its_rows_are_only_those_with_a_coefficient():
+def test_single_member_groups_and_rows_without_coefficients_are_dropped():
     scenario = load_scenario("network-microgrid-7")
     own = scenario.utilities["bakery"]
-    left = among("bakery", scenario.contract(), own, set(scenario.agents) - {"house-1", "house-2"})
+    left = restrict_private_input(
+        "bakery", scenario.contract(), own, set(scenario.agents) - {"house-1", "house-2"}
+    )
     # Once house-1 has left, the constraint "branch" no longer applies to the agent "bakery". It applied only
     # because the two agents shared a battery.
     assert own["group"]["name"] == "battery"

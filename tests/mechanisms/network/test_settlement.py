@@ -12,13 +12,13 @@ import numpy as np
 import pytest
 
 from tests.mechanisms.network import instances
-from vicinal.mechanisms.network.agent.protocol import UNSETTLED, network
-from vicinal.mechanisms.network.contracts.contract import Share, gather
-from vicinal.mechanisms.network.judging import checks, judge
-from vicinal.mechanisms.network.judging.in_one_place import play, settle
-from vicinal.mechanisms.network.prices import best_response
-from vicinal.mechanisms.network.prices.row_price import Dynamics
-from vicinal.mechanisms.network.prices.takers import taker
+from vicinal.mechanisms.network._evaluation import judge, outcome_measures
+from vicinal.mechanisms.network._evaluation.central_run import compute_final_taxes, run_centrally
+from vicinal.mechanisms.network._protocol.agent.protocol import MAX_UNREFUNDED_FRACTION, run_network_agent
+from vicinal.mechanisms.network._protocol.contracts.contract import AllocationAndTax, group_quotes_by_link
+from vicinal.mechanisms.network._protocol.prices import best_response
+from vicinal.mechanisms.network._protocol.prices.constraint_price import PriceDynamics
+from vicinal.mechanisms.network._protocol.prices.taker_factory import create_taker
 from vicinal.node.protocol import lockstep
 from vicinal.runner.testing import Network
 from vicinal.topologies import load_scenario
@@ -35,29 +35,29 @@ def loaded(name, *overrides):
 
 
 @cache
-def played(name, *overrides):
+def run_settlement(name, *overrides):
     """Run a scenario. Return the agents' tax rules, their results, and the kind of message sent in each
     round.
     """
     scenario = loaded(name, *overrides)
     parts, kinds = scenario.parts("test"), []
     ended = lockstep.run(
-        {i: network(p) for i, p in parts.items()},
+        {i: run_network_agent(p) for i, p in parts.items()},
         {i: p.hears for i, p in parts.items()},
         lambda round_, says: kinds.append(says[min(says)].kind),
     )
-    contracts = judge.contracts_of(scenario.game())
+    contracts = judge.build_game_contracts(scenario.game())
     return contracts, ended.results, kinds
 
 
 def imbalance(results):
-    shares = {i: Share(r.allocation, r.tax) for i, r in results.items()}
-    return checks.imbalance(shares, {i: r.price for i, r in results.items()})
+    shares = {i: AllocationAndTax(r.allocation, r.tax) for i, r in results.items()}
+    return outcome_measures.relative_budget_imbalance(shares, {i: r.price for i, r in results.items()})
 
 
 @pytest.mark.parametrize("name", BUNDLED)
-def test_taxes_with_strong_balance_add_up_to_rounding(name):
-    _, results, kinds = played(name)
+def test_strongly_balanced_taxes_sum_to_zero_up_to_rounding(name):
+    _, results, kinds = run_settlement(name)
     assert all(r.satisfied for r in results.values())
     assert imbalance(results) <= 1e-14
     # The run must end with exactly one exchange of final demands and prices (the settlement). One exchange
@@ -82,15 +82,15 @@ def test_taxes_with_strong_balance_add_up_to_rounding(name):
         ("network-microgrid-7", "stopping.rule=observed"),
     ],
 )
-def test_they_do_with_other_rules_and_where_play_is_cut_short(name, override):
-    assert imbalance(played(name, override)[1]) <= 1e-11
+def test_taxes_balance_with_other_rules_and_after_an_early_stop(name, override):
+    assert imbalance(run_settlement(name, override)[1]) <= 1e-11
 
 
 @pytest.mark.parametrize("name", BUNDLED)
-def test_allocations_and_taxes_are_what_the_contract_makes_of_the_last_quotes(name):
-    contracts, results, _ = played(name)
-    tables = gather({i: r.quotes for i, r in results.items()})
-    least = min(best_response.limits(contracts, tables).values())
+def test_allocations_and_taxes_follow_from_the_last_quotes(name):
+    contracts, results, _ = run_settlement(name)
+    tables = group_quotes_by_link({i: r.quotes for i, r in results.items()})
+    least = min(best_response.scaling_limits_by_link(contracts, tables).values())
     for i, c in contracts.items():
         share = c.share({n: tables[n] for n in c.channels}, c.factor(least))
         assert c.factor(least) == results[i].factor
@@ -101,8 +101,8 @@ def test_allocations_and_taxes_are_what_the_contract_makes_of_the_last_quotes(na
 
 @pytest.mark.parametrize("balance", ["weak", "strong"])
 def test_a_settled_guess_is_the_best_answer_to_all_others(balance):
-    contracts, results, _ = played("network-corn-5", f"mechanism.balance={balance}")
-    tables = gather({i: r.quotes for i, r in results.items()})
+    contracts, results, _ = run_settlement("network-corn-5", f"mechanism.balance={balance}")
+    tables = group_quotes_by_link({i: r.quotes for i, r in results.items()})
     factor = next(iter(results.values())).factor
     for i, r in results.items():
         y, p, rho = r.quotes["corn"]
@@ -113,9 +113,9 @@ def test_a_settled_guess_is_the_best_answer_to_all_others(balance):
             assert tax > r.tax if balance == "strong" else tax == r.tax
 
 
-def test_who_says_another_guess_in_the_settlement_pays_for_it_itself():
+def test_agent_that_misreports_its_settlement_guess_bears_the_cost():
     scenario = loaded("network-corn-5", "mechanism.zeta=1.0")
-    honest = played("network-corn-5", "mechanism.zeta=1.0")[1]
+    honest = run_settlement("network-corn-5", "mechanism.zeta=1.0")[1]
 
     def lying(made):
         made.settle = lambda quotes: {name: (9.0 * y, p, rho + 0.5) for name, (y, p, rho) in quotes.items()}
@@ -123,7 +123,7 @@ def test_who_says_another_guess_in_the_settlement_pays_for_it_itself():
 
     parts = scenario.parts("test")
     ended = lockstep.run(
-        {i: network(p, behave=lying if i == "a2" else None) for i, p in parts.items()},
+        {i: run_network_agent(p, behave=lying if i == "a2" else None) for i, p in parts.items()},
         {i: p.hears for i, p in parts.items()},
     )
     lied = ended.results
@@ -135,9 +135,9 @@ def test_who_says_another_guess_in_the_settlement_pays_for_it_itself():
     assert imbalance(lied) > 1e-3
 
 
-def test_under_linear_constraints_the_settled_demand_is_feasible_and_changes_nobodys_own_tax():
-    contracts, results, _ = played("network-microgrid-7")
-    tables = gather({i: r.quotes for i, r in results.items()})
+def test_settled_demand_meets_linear_constraints_and_changes_no_own_tax():
+    contracts, results, _ = run_settlement("network-microgrid-7")
+    tables = group_quotes_by_link({i: r.quotes for i, r in results.items()})
     for i, c in contracts.items():
         assert results[i].demand == results[i].allocation
         assert results[i].factor == 1.0
@@ -148,56 +148,64 @@ def test_under_linear_constraints_the_settled_demand_is_feasible_and_changes_nob
                 assert c.back(name, changed) == c.back(name, own[name])
 
 
-def test_agents_go_on_until_nothing_of_what_they_pay_would_get_lost():
+def test_agents_continue_until_their_payments_balance():
     # The tolerance is so loose that the allocation meets it while some capacity is still unused. The agents
     # must not stop at that point. They would pay a penalty for the unused capacity, and this penalty is not
     # refunded.
-    contracts, results, _ = played(
+    contracts, results, _ = run_settlement(
         "network-microgrid-7", "stopping.tolerance=0.1", "mechanism.eta=0.05", "mechanism.start=1.0"
     )
-    takers = {i: taker(c, Dynamics("fast")) for i, c in contracts.items()}
+    takers = {i: create_taker(c, PriceDynamics("fast")) for i, c in contracts.items()}
     first = next(iter(results.values()))
-    steps = list(itertools.islice(play(takers, first.moves), first.steps - 1))
+    steps = list(itertools.islice(run_centrally(takers, first.moves), first.steps - 1))
     lost = [
         max(c.unsettled({n: step.tables[n] for n in c.channels}, step.factor) for c in contracts.values())
         for step in steps
     ]
     error = 0.1 * max(r.allocation for r in results.values())
     assert all(claim.proves_accuracy(steps[-3].gap, error) for claim in steps[-3].claims.values())
-    assert lost[-3] > UNSETTLED >= lost[-2]
+    assert lost[-3] > MAX_UNREFUNDED_FRACTION >= lost[-2]
     assert imbalance(results) <= 1e-10
 
 
-def test_momentum_may_carry_sums_of_groups_apart_but_not_those_that_are_settled():
+def test_momentum_may_separate_group_sums_but_not_the_settled_ones():
     contracts = instances.tree()
-    takers = {i: taker(c, Dynamics("fast")) for i, c in contracts.items()}
+    takers = {i: create_taker(c, PriceDynamics("fast")) for i, c in contracts.items()}
     worst = 0.0
-    for step in itertools.islice(play(takers), 60):
+    for step in itertools.islice(run_centrally(takers), 60):
         for name, table in step.tables.items():
             groups = contracts["a1"].groups[name].values()
             worst = max(worst, float(np.ptp([math.fsum(table[j][1] for j in k) for k in groups])))
-        tables, shares = settle(takers, step)
+        tables, shares = compute_final_taxes(takers, step)
         for name, table in tables.items():
             sums = [math.fsum(table[j][1] for j in k) for k in contracts["a1"].groups[name].values()]
             assert max(sums) - min(sums) <= 1e-13 * max(1.0, *sums)
-        total, size = checks.balance(shares)
+        total, size = outcome_measures.tax_sums(shares)
         assert abs(total) <= 1e-12 * max(1.0, size)
     assert worst > 1e-3
 
 
-def test_taxes_of_equal_agents_vanish_and_are_not_held_against_their_own_rounding():
-    shares = {i: Share(1.0, tax) for i, tax in zip("abc", (1e-16, 1e-16, -3e-16), strict=True)}
-    assert checks.imbalance(shares, dict.fromkeys("abc", 2.0)) <= checks.BALANCED
-    assert checks.imbalance(shares, dict.fromkeys("abc", 0.0)) == pytest.approx(0.2)
-    assert checks.imbalance(dict.fromkeys("abc", Share(0.0, 0.0)), dict.fromkeys("abc", 0.0)) == 0.0
+def test_zero_taxes_of_equal_agents_are_not_compared_with_rounding_error():
+    shares = {i: AllocationAndTax(1.0, tax) for i, tax in zip("abc", (1e-16, 1e-16, -3e-16), strict=True)}
+    assert (
+        outcome_measures.relative_budget_imbalance(shares, dict.fromkeys("abc", 2.0))
+        <= outcome_measures.BALANCE_TOLERANCE
+    )
+    assert outcome_measures.relative_budget_imbalance(shares, dict.fromkeys("abc", 0.0)) == pytest.approx(0.2)
+    assert (
+        outcome_measures.relative_budget_imbalance(
+            dict.fromkeys("abc", AllocationAndTax(0.0, 0.0)), dict.fromkeys("abc", 0.0)
+        )
+        == 0.0
+    )
 
 
 def test_a_crash_in_the_middle_of_the_settlement_changes_no_bit():
     overrides = ("topology.links=ring", "stopping.max_rounds=2")
     scenario = loaded("network-corn-5", *overrides)
-    _, results, kinds = played("network-corn-5", *overrides)
+    _, results, kinds = run_settlement("network-corn-5", *overrides)
     first = kinds.index("settlement")
-    net = Network(scenario.parts("test"), network, seed=3, faults={"loss": 0.1, "seed": 3})
+    net = Network(scenario.parts("test"), run_network_agent, seed=3, faults={"loss": 0.1, "seed": 3})
     while net.agents["a3"].round < first + 1:
         net.advance(0.01)
     assert net.agents["a3"].round < len(kinds)

@@ -5,15 +5,15 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from vicinal.interface.learning.dynamics import OWN, Cournot, Exponential, Fictitious, KPeriod, Learning
-from vicinal.node.protocol._user_code import locate
-from vicinal.node.protocol.imports import resolve
+from vicinal.node.protocol._user_code import format_user_error_location
+from vicinal.node.protocol.imports import import_object
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
 __all__ = ["OWN", "Cournot", "Exponential", "Fictitious", "KPeriod", "Learning", "build"]
 
-_METHODS = ("update", "spread", "state", "restore")
+_REQUIRED_METHODS = ("update", "spread", "state", "restore")
 
 
 def build(rule: str | Mapping[str, Any]) -> Learning:
@@ -38,22 +38,24 @@ def build(rule: str | Mapping[str, Any]) -> Learning:
         case "fictitious":
             return Fictitious()
         case str() if ":" in name:
-            return _imported(name)
+            return _import_dynamics(name)
     raise ValueError(
         f"unknown learning dynamics {name!r}; expected 'cournot', 'k-period', 'exponential', 'fictitious' "
         f"or 'module:Class'"
     )
 
 
-def _imported(name: str) -> Learning:
-    made = resolve(name)
+def _import_dynamics(name: str) -> Learning:
+    made = import_object(name)
     try:
         learning: Learning = made()
     except Exception as error:  # a user's constructor can raise any exception
         raise ValueError(
-            f"{name!r}: making one raised {type(error).__name__}: {error}{locate(error)}"
+            f"{name!r}: making one raised {type(error).__name__}: {error}{format_user_error_location(error)}"
         ) from error
-    missing = [method for method in _METHODS if not callable(getattr(learning, method, None))]
+    missing = [method for method in _REQUIRED_METHODS if not callable(getattr(learning, method, None))]
     if missing:
-        raise ValueError(f"{name!r}: has no method {', '.join(missing)}; expected {', '.join(_METHODS)}")
+        raise ValueError(
+            f"{name!r}: has no method {', '.join(missing)}; expected {', '.join(_REQUIRED_METHODS)}"
+        )
     return learning

@@ -25,8 +25,8 @@ from vicinal.interface.contract import OWN
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
+    from vicinal.node.protocol.agent_config import AgentId
     from vicinal.node.protocol.numbers import Matrix
-    from vicinal.node.protocol.part import AgentId
 
 
 __all__ = ["OWN", "Cournot", "Exponential", "Fictitious", "KPeriod", "Learning"]

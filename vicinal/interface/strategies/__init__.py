@@ -16,12 +16,12 @@ from vicinal.interface.strategies.bundled import (
     Shift,
 )
 from vicinal.interface.strategies.strategy import Lie, Strategy, StrategyContext
-from vicinal.node.protocol.imports import resolve
+from vicinal.node.protocol.imports import import_object
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-__all__ = ["STRATEGIES", "Lie", "Strategy", "StrategyContext", "build", "kind_of"]
+__all__ = ["STRATEGIES", "Lie", "Strategy", "StrategyContext", "build", "strategy_class"]
 
 STRATEGIES: Mapping[str, type[Strategy]] = {
     "scale": Scale,
@@ -34,7 +34,7 @@ STRATEGIES: Mapping[str, type[Strategy]] = {
 }
 
 
-def kind_of(name: str) -> type[Strategy]:
+def strategy_class(name: str) -> type[Strategy]:
     """Return the strategy class for a key of ``STRATEGIES`` or a ``module:Class`` path.
 
     Raises:
@@ -44,7 +44,7 @@ def kind_of(name: str) -> type[Strategy]:
         return STRATEGIES[name]
     if ":" not in name:
         raise ValueError(f"unknown strategy {name!r}; expected {', '.join(STRATEGIES)} or module:Class")
-    kind: Any = resolve(name)
+    kind: Any = import_object(name)
     if not (isinstance(kind, type) and issubclass(kind, Strategy)):
         raise ValueError(f"{name!r}: expected a class derived from vicinal.mechanisms.strategies.Strategy")
     return kind
@@ -56,6 +56,6 @@ def build(spec: Mapping[str, Any]) -> Strategy:
     Args:
         spec: ``name``, ``size`` and ``seed``.
     Raises:
-        ValueError: as ``kind_of``, and for a size out of range.
+        ValueError: as ``strategy_class``, and for a size out of range.
     """
-    return kind_of(spec["name"])(spec["size"], spec["seed"])
+    return strategy_class(spec["name"])(spec["size"], spec["seed"])

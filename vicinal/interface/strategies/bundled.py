@@ -8,7 +8,13 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from vicinal.interface.strategies.strategy import Lie, Strategy, StrategyContext, positive, share
+from vicinal.interface.strategies.strategy import (
+    Lie,
+    Strategy,
+    StrategyContext,
+    require_fraction_size,
+    require_positive_size,
+)
 
 if TYPE_CHECKING:
     from vicinal.node.protocol.numbers import Matrix, Vector
@@ -21,7 +27,7 @@ class Scale(Strategy):
     sizes = (0.4, 0.55, 0.7, 0.8, 0.9, 1.0, 1.1, 1.25, 1.5, 2.0)
 
     def __init__(self, size: float, seed: int = 0) -> None:
-        super().__init__(positive(size), seed)
+        super().__init__(require_positive_size(size), seed)
 
     def lie(self, public: bool) -> Lie:
         """Report the agent's true utility multiplied by ``size``."""
@@ -82,7 +88,7 @@ class FreeRide(Strategy):
     sizes = (0.0, 0.05, 0.1, 0.2, 0.35, 0.5, 0.75, 1.0)
 
     def __init__(self, size: float, seed: int = 0) -> None:
-        super().__init__(share(size), seed)
+        super().__init__(require_fraction_size(size), seed)
 
     def lie(self, public: bool) -> Lie:
         """Understate the agent's utility for a public good by the fraction ``size``. For other goods, report
@@ -109,7 +115,7 @@ class PriceTake(Strategy):
     sizes = (0.0, 0.25, 0.5, 0.75, 1.0)
 
     def __init__(self, size: float, seed: int = 0) -> None:
-        super().__init__(share(size), seed)
+        super().__init__(require_fraction_size(size), seed)
 
     def ask(self, wanted: Vector, seen: StrategyContext) -> Vector:
         """Interpolate between the honest request and the agent's demand if it took the price as fixed."""

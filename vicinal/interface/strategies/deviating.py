@@ -6,9 +6,9 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from vicinal.interface import registry
-from vicinal.interface._members_share import start_protocol
+from vicinal.interface._members_share import start_with_capacity_share
 from vicinal.interface.strategies import build
-from vicinal.node.protocol.imports import resolve
+from vicinal.node.protocol.imports import import_object
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from vicinal.node.protocol import AgentConfig, Protocol
 
 # The strategy is stored under this key of the private input, so that other agents do not see it.
-KEY = "strategy"
+STRATEGY_KEY = "strategy"
 
 
 def with_strategy(part: AgentConfig, spec: Mapping[str, object]) -> AgentConfig:
@@ -27,23 +27,23 @@ def with_strategy(part: AgentConfig, spec: Mapping[str, object]) -> AgentConfig:
         spec: the argument of ``build``. Its key ``life`` names the deviating protocol as ``module:function``,
             and is optional for the mechanisms that the registry lists.
     """
-    return replace(part, utility={**part.private, KEY: dict(spec)})
+    return replace(part, utility={**part.private, STRATEGY_KEY: dict(spec)})
 
 
 def protocol_of(part: AgentConfig, resume: object = None) -> Protocol:
     """Start an agent's protocol, with the strategy in its configuration if there is one.
 
     Raises:
-        ValueError: as ``vicinal.interface.strategies.build`` and ``deviating``.
+        ValueError: as ``vicinal.interface.strategies.build`` and ``start_deviating_protocol``.
     """
-    if KEY not in part.private:
+    if STRATEGY_KEY not in part.private:
         return registry.protocol_of(part, resume)
     own = dict(part.private)
-    spec = own.pop(KEY)
-    return deviating(replace(part, utility=own), build(spec), resume, life=spec.get("life"))
+    spec = own.pop(STRATEGY_KEY)
+    return start_deviating_protocol(replace(part, utility=own), build(spec), resume, life=spec.get("life"))
 
 
-def deviating(
+def start_deviating_protocol(
     part: AgentConfig, strategy: Strategy, resume: object = None, *, life: str | None = None
 ) -> Protocol:
     """Start the protocol of a deviating agent.
@@ -53,5 +53,5 @@ def deviating(
     """
     if part.free:
         raise ValueError("strategies run only in rounds, not in asynchronous mode")
-    factory = resolve(life or registry.lying(part.rules))
-    return start_protocol(lambda own, state: factory(own, state, strategy), part, resume)
+    factory = import_object(life or registry.deviating_protocol_path(part.rules))
+    return start_with_capacity_share(lambda own, state: factory(own, state, strategy), part, resume)

@@ -20,8 +20,8 @@ from typing import TYPE_CHECKING, Any, ClassVar
 import numpy as np
 
 if TYPE_CHECKING:
+    from vicinal.node.protocol.agent_config import AgentId
     from vicinal.node.protocol.numbers import Matrix, Vector
-    from vicinal.node.protocol.part import AgentId
 
 
 @dataclass(frozen=True, slots=True)
@@ -121,21 +121,21 @@ class Strategy:
         return np.random.default_rng([self.seed, name, seen.round])
 
 
-def positive(size: float) -> float:
+def require_positive_size(size: float) -> float:
     """Return a strategy's ``size`` parameter, or raise ``ValueError`` if it is not positive."""
     if not size > 0.0:
         raise ValueError(f"size {size:g}: expected a number > 0")
     return size
 
 
-def share(size: float) -> float:
+def require_fraction_size(size: float) -> float:
     """Return a strategy's ``size`` parameter, or raise ``ValueError`` if it is outside [0, 1]."""
     if not 0.0 <= size <= 1.0:
         raise ValueError(f"size {size:g}: expected a number from 0 to 1")
     return size
 
 
-def checked(given: object, instead_of: Matrix, method: str) -> Matrix:
+def validate_strategy_output(given: object, instead_of: Matrix, method: str) -> Matrix:
     """Return a strategy's output as an array, or raise ``ValueError`` if it is misshapen or not finite."""
     array = np.asarray(given, dtype=np.float64)
     if array.shape != instead_of.shape or not np.isfinite(array).all():

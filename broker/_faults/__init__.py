@@ -1,0 +1,1 @@
+"""Message loss, delay and disconnection, in virtual time and on real connections."""

@@ -1,0 +1,130 @@
+"""Delivery models that inject link faults into the virtual network.
+
+``FaultyLinks`` drops, duplicates, delays, reorders and blocks messages. It is stateless and depends only on
+its arguments (random generator, src, dst, topic, now), so a seed reproduces a run.
+"""
+
+from __future__ import annotations
+
+import math
+from dataclasses import dataclass, field, replace
+from typing import TYPE_CHECKING
+
+from vicinal.broker.virtual import DEFAULT_DELAY
+
+if TYPE_CHECKING:
+    import random
+    from collections.abc import Collection, Iterable, Mapping, Sequence
+
+    Link = tuple[str, str]
+
+# The longest extra delay of a reordered message, in seconds. This is long enough for retransmissions and
+# later messages to overtake it.
+REORDER_DELAY = 0.5
+
+
+@dataclass(frozen=True, slots=True)
+class LinkFaultRates:
+    """The fault probabilities for each delivery on a link.
+
+    Attributes:
+        loss: the probability that the message is dropped.
+        duplicate: the probability that it arrives twice, with independent delays.
+        reorder: the probability that it is held back by up to ``REORDER_DELAY`` seconds.
+        delay: the (low, high) range of extra delay, in seconds.
+    """
+
+    loss: float = 0.0
+    duplicate: float = 0.0
+    reorder: float = 0.0
+    delay: tuple[float, float] = (0.0, 0.0)
+
+    def with_overrides(self, **others: float | tuple[float, float] | None) -> LinkFaultRates:
+        """Return a copy with the given fault rates replaced. A rate passed as None keeps its
+        current value.
+        """
+        return replace(self, **{key: value for key, value in others.items() if value is not None})  # type: ignore[arg-type]
+
+
+@dataclass(frozen=True, slots=True)
+class LinkOutage:
+    """A link cut or network partition that lasts for a time interval.
+
+    Attributes:
+        start, end: the barrier applies while start <= now < end, in virtual seconds.
+        links: the directed (src, dst) links that are cut.
+        side: client -> group number; messages between groups are blocked. Unlisted clients form group -1.
+            Empty if there is no partition.
+    """
+
+    start: float
+    end: float
+    links: Collection[Link] = frozenset()
+    side: Mapping[str, int] = field(default_factory=dict)
+
+    def blocks_link(self, src: str, dst: str) -> bool:
+        """Return whether messages from ``src`` to ``dst`` are blocked."""
+        return (src, dst) in self.links or (
+            bool(self.side) and self.side.get(src, -1) != self.side.get(dst, -1)
+        )
+
+
+class FaultyLinks:
+    """A delivery model with random link faults and scheduled cuts and partitions.
+
+    Args:
+        rates: the default fault rates of all links.
+        by_link: (src, dst) -> the rates of that link.
+        slow: client -> the factor on the delay of its outgoing messages.
+        barriers: the cuts and partitions.
+        until: the time at which random faults end. Slow clients and barriers are not affected.
+        base: the (low, high) delay of the healthy network, in seconds.
+    Attributes:
+        slowest: the longest possible delay after the random faults have ended, in seconds.
+    """
+
+    def __init__(
+        self,
+        rates: LinkFaultRates,
+        by_link: Mapping[Link, LinkFaultRates] | None = None,
+        slow: Mapping[str, float] | None = None,
+        barriers: Iterable[LinkOutage] = (),
+        until: float = math.inf,
+        base: tuple[float, float] = DEFAULT_DELAY,
+    ) -> None:
+        self._rates, self._by_link, self._slow = rates, dict(by_link or {}), dict(slow or {})
+        self._barriers = tuple(barriers)
+        self._until, self._base = until, base
+        # The time from the start of the first link cut or partition to the end of the last one. Most messages
+        # are sent outside this span, so they need not be checked against each cut and partition.
+        self._standing = (
+            min((b.start for b in self._barriers), default=math.inf),
+            max((b.end for b in self._barriers), default=-math.inf),
+        )
+        self.slowest = base[1] * max(self._slow.values(), default=1.0)
+
+    def __call__(self, rng: random.Random, src: str, dst: str, topic: str, now: float) -> Sequence[float]:
+        """Return the delay of each delivered copy. An empty result means that the message is lost."""
+        low, high = self._base
+        if (
+            self._standing[0] <= now < self._standing[1]
+            and src != dst  # the echo of an agent's own message crosses no link
+            and any(b.start <= now < b.end and b.blocks_link(src, dst) for b in self._barriers)
+        ):
+            return ()
+        slower = self._slow.get(src, 1.0)
+        if now >= self._until:
+            return (slower * rng.uniform(low, high),)
+        rates = self._by_link.get((src, dst), self._rates) if self._by_link else self._rates
+        if rates.loss and rng.random() < rates.loss:
+            return ()
+        copies = 2 if rates.duplicate and rng.random() < rates.duplicate else 1
+        delays = []
+        for _ in range(copies):
+            delay = rng.uniform(low, high)
+            if rates.delay[1]:
+                delay += rng.uniform(*rates.delay)
+            if rates.reorder and rng.random() < rates.reorder:
+                delay += rng.uniform(0.0, REORDER_DELAY)
+            delays.append(slower * delay)
+        return delays

@@ -1,0 +1,1 @@
+"""Queries of the operating system: memory, processors and platform differences."""

@@ -1,0 +1,151 @@
+"""Find out how much more memory this process and its children may use."""
+
+from __future__ import annotations
+
+import contextlib
+import errno
+import gc
+import math
+import os
+import re
+from pathlib import Path
+from typing import NamedTuple
+
+from vicinal.broker._system.processors import CGROUP
+
+# The environment variable with which a user can override all detected memory limits.
+MEMORY_LIMIT_VARIABLE = "VICINAL_MEMORY"
+PROC = Path("/proc")
+_UNITS = ("bytes", "KiB", "MiB", "GiB", "TiB", "PiB")
+_SIZE_PATTERN = re.compile(r"(\d{1,9}(?:\.\d+)?) ?([mgt])i?b?")
+
+
+class MemoryLimit(NamedTuple):
+    """A limit on memory.
+
+    Attributes:
+        available: the bytes that remain.
+        source: the name of the limit, for error messages.
+        per_process: whether the limit applies to each process rather than to their sum.
+    """
+
+    available: int
+    source: str
+    per_process: bool = False
+
+
+def find_memory_limits() -> list[MemoryLimit]:
+    """Return the memory limits that can be detected on this system. On Windows, none can be detected.
+
+    Swap space and reclaimable caches count as available.
+
+    Raises:
+        ValueError: if the variable ``MEMORY_LIMIT_VARIABLE`` is invalid.
+    """
+    if text := os.environ.get(MEMORY_LIMIT_VARIABLE, "").strip():
+        if text.lower() == "unlimited":
+            return []
+        if (size := parse_size(text)) is None:
+            raise ValueError(
+                f'{MEMORY_LIMIT_VARIABLE}={text}: expected a size such as 512M or 8G, or "unlimited"'
+            )
+        return [MemoryLimit(size, f"{MEMORY_LIMIT_VARIABLE}={text}")]
+    machine = _read_size_table(PROC / "meminfo")
+    swap = machine.get("SwapFree", 0)
+    return [*_find_process_limits(), *_find_cgroup_limits(swap), *_find_machine_limit(machine)]
+
+
+def is_out_of_memory(error: BaseException | None) -> bool:
+    """Return whether an exception, or one that led to it, means that memory or address space ran out."""
+    while error is not None:
+        if (
+            isinstance(error, MemoryError)
+            or (isinstance(error, OSError) and error.errno == errno.ENOMEM)
+            or (isinstance(error, ImportError) and "failed to map segment" in str(error))
+        ):
+            return True
+        error = error.__context__ or error.__cause__
+    return False
+
+
+def release_frames(error: BaseException | None) -> None:
+    """Clear the tracebacks of an exception and of its chained exceptions, to free the data that they
+    reference.
+    """
+    while error is not None:
+        error.__traceback__, error = None, error.__context__ or error.__cause__
+    gc.collect()
+
+
+def parse_size(text: str) -> int | None:
+    """Convert a size such as ``512M`` or ``1.5GiB`` to bytes. Return None if the text is not a size."""
+    match = _SIZE_PATTERN.fullmatch(text.lower())
+    return None if match is None else math.ceil(float(match[1]) * 1024 ** (2 + "mgt".index(match[2])))
+
+
+def format_size(size: int) -> str:
+    """Format a number of bytes in binary units, such as ``2.5 GiB``."""
+    if size >= 1024 ** len(_UNITS):
+        return f"over 1,000 {_UNITS[-1]}"
+    power = max(0, size.bit_length() - 1) // 10
+    value = size / 1024**power
+    return f"{value:,.{1 if power and value < 10 else 0}f} {_UNITS[power]}"
+
+
+def _find_process_limits() -> list[MemoryLimit]:
+    try:
+        import resource
+    except ImportError:  # Windows
+        return []
+    limits = []
+    for name, used, flag in (("RLIMIT_AS", "VmSize", "-v"), ("RLIMIT_DATA", "VmData", "-d")):
+        limit = resource.getrlimit(getattr(resource, name))[0]
+        if limit != resource.RLIM_INFINITY:
+            left = max(0, limit - _read_size_table(PROC / "self/status").get(used, 0))
+            limits.append(MemoryLimit(left, f"ulimit {flag} is {format_size(limit)}", per_process=True))
+    return limits
+
+
+def _find_cgroup_limits(swap: int) -> list[MemoryLimit]:
+    """Return the memory limits of this process's cgroup and its ancestors. Supports cgroup v1 and v2."""
+    limits = []
+    for line in _read_system_file(PROC / "self/cgroup").splitlines():
+        _, controllers, path = line.split(":", 2)
+        if controllers and "memory" not in controllers.split(","):
+            continue
+        root, name = (CGROUP / "memory", "limit_in_bytes") if controllers else (CGROUP, "max")
+        # Try every ancestor up to the root. In a container, `path` may be the cgroup's path on the host,
+        # while the cgroup itself is mounted at the root.
+        own = Path(path.lstrip("/"))
+        for group in (root / relative for relative in (own, *own.parents)):
+            if not (limit := _read_system_file(group / f"memory.{name}")).isdigit():
+                continue
+            used = _read_size_table(group / "memory.stat").get("total_rss" if controllers else "anon", 0)
+            cap = _read_system_file(group / "memory.swap.max")
+            left = max(0, int(limit) - used) + (min(swap, int(cap)) if cap.isdigit() else swap)
+            limits.append(MemoryLimit(left, f"the control group's limit is {format_size(int(limit))}"))
+    return limits
+
+
+def _find_machine_limit(machine: dict[str, int]) -> list[MemoryLimit]:
+    if "MemAvailable" in machine:
+        return [MemoryLimit(machine["MemAvailable"] + machine.get("SwapFree", 0), "free memory and swap")]
+    with contextlib.suppress(AttributeError, ValueError, OSError):
+        if (physical := os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")) > 0:
+            # Allow twice the physical memory, because macOS compresses memory and adds swap space on demand.
+            return [MemoryLimit(2 * physical, "twice the physical memory")]
+    return []
+
+
+def _read_size_table(path: Path) -> dict[str, int]:
+    """Parse a file with lines such as ``VmSize: 12 kB`` or ``anon 4096`` into a dict from name to bytes."""
+    rows = re.findall(r"^(\w+):?\s+(\d+)( kB)?$", _read_system_file(path), re.MULTILINE)
+    return {name: int(number) * (1024 if unit else 1) for name, number, unit in rows}
+
+
+def _read_system_file(path: Path) -> str:
+    """Return a system file's text, or an empty string if this system has no such file."""
+    try:
+        return path.read_text("utf-8", "replace").strip()
+    except OSError:
+        return ""

@@ -1,0 +1,72 @@
+"""Choose the directory for the embedded broker's files: in memory if possible, otherwise on disk.
+
+The broker retains a few hundred bytes per agent. They must survive a broker crash but not the run, so memory
+is enough, and a full disk then cannot stop the run.
+"""
+
+from __future__ import annotations
+
+import os
+import shutil
+import tempfile
+from pathlib import Path
+
+from vicinal.broker._system.portability import NEEDS_POSIX, is_posix
+from vicinal.broker.transport import BrokerError
+
+# The preferred folder for the broker's files: Linux's in-memory file system, which is limited to half of the
+# RAM. macOS has no equivalent.
+RAM_DIRECTORY = Path("/dev/shm")
+# The free space, in bytes, that a folder needs to hold the broker's files. The log takes up to 8 MB. The
+# retained messages of 1,023 agents take 0.4 MB, but their files peaked at 4.6 MB because nats-server removes
+# old messages only a few MB at a time (docs/checks/broker_store.py).
+MIN_FREE_BYTES = 16_000_000
+
+
+def create_private_directory(avoid: Path | None = None) -> Path:
+    """Create a private directory (mode 0700) in the first candidate folder that has enough free space.
+
+    Args:
+        avoid: a folder that failed before, which is tried last.
+    Raises:
+        BrokerError: on Windows, or if no folder is usable. The text gives the reason for each folder.
+    """
+    if not is_posix():
+        raise BrokerError(f"starting a broker {NEEDS_POSIX}")
+    wrong = []
+    for place in sorted(_candidate_folders(), key=lambda place: place == avoid):
+        try:
+            return _try_create_directory(place)
+        except OSError as error:
+            wrong.append(f"{place}: {error.strerror or error}")
+    raise BrokerError(
+        f"cannot store the broker's files: {'; '.join(wrong)}; "
+        "expected a folder for temporary files (TMPDIR) that can be written, "
+        f"with {MIN_FREE_BYTES / 1e6:g} MB free"
+    )
+
+
+def _candidate_folders() -> list[Path]:
+    places = [RAM_DIRECTORY] if RAM_DIRECTORY.is_dir() else []
+    try:
+        return [*places, Path(tempfile.gettempdir())]
+    except OSError as error:  # gettempdir found no writable folder
+        if places:
+            return places
+        raise BrokerError(f"cannot store the broker's files: {error.strerror or error} (TMPDIR)") from None
+
+
+def _try_create_directory(place: Path) -> Path:
+    directory = Path(tempfile.mkdtemp(prefix="vicinal-broker-", dir=place))
+    try:
+        # Write a test file, because file system statistics do not prove that writing works.
+        probe = directory / "probe"
+        probe.write_bytes(bytes(4096))
+        probe.unlink()
+        room = os.statvfs(directory)
+        if (free := room.f_bavail * room.f_frsize) < MIN_FREE_BYTES:
+            raise OSError(f"{free / 1e6:.1f} MB free")
+    except OSError:
+        shutil.rmtree(directory, ignore_errors=True)
+        raise
+    return directory

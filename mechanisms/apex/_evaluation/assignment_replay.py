@@ -1,0 +1,326 @@
+"""Replay an allocation or matching from all bids and preferences, to verify the agents' results."""
+
+from __future__ import annotations
+
+import math
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from vicinal.mechanisms.apex._evaluation.competitive_equilibrium import distance_from_equilibrium, vcg_prices
+from vicinal.mechanisms.apex._protocol.assignment_menu import AssignmentMenu
+from vicinal.mechanisms.apex._protocol.assignment_protocol import (
+    build_market,
+    derive_bidding_parameters,
+    matching_sides,
+    normalised_preferences,
+    regulariser_settings,
+    select_certificate_rounds,
+    serialise_public_parameters,
+)
+from vicinal.mechanisms.apex._protocol.fixed_point import UNIT, extend_running_hash, start_running_hash
+from vicinal.mechanisms.apex._protocol.market import WEIGHT_SCALE, solve_round
+from vicinal.mechanisms.apex._protocol.optimal_assignment import solve_assignment
+from vicinal.mechanisms.apex._protocol.regularised import (
+    RegularisedMenu,
+    sample_regularised_outcome,
+    solve_regularised_round,
+)
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+    from vicinal.mechanisms.apex._protocol.schema import ApexInput, ApexRules
+    from vicinal.mechanisms.apex._protocol.strategies import ApexStrategy
+    from vicinal.mechanisms.apex._protocol.voting_lottery import GainCertificate
+    from vicinal.node.protocol.numbers import Matrix, Vector
+
+
+class AssignmentReplay:
+    """A replay of a finished allocation or matching.
+
+    Args:
+        rules: the public rules.
+        own: each agent's private input.
+        bids: each agent's bids, in units of 1 / UNIT tokens.
+    """
+
+    def __init__(
+        self,
+        rules: ApexRules,
+        own: Mapping[str, ApexInput],
+        bids: Mapping[str, Sequence[int]],
+    ) -> None:
+        self.agents = sorted(own)
+        first = own[self.agents[0]]
+        self._wishes = tuple(normalised_preferences(i, own[i]) for i in self.agents)
+        self.two_sided = matching_sides(first) is not None
+        self.terms = derive_bidding_parameters(rules, two_sided=self.two_sided)
+        self.market = build_market(rules, first, self._wishes)
+        self._mark = extend_running_hash(
+            start_running_hash(serialise_public_parameters(rules, first)), 0, self._wishes
+        )
+        self._bids = np.array([bids[i] for i in self.agents], np.int64)
+        self._kept = select_certificate_rounds(rules, self.market.size)
+        self.certified, self.beta = len(self._kept), 0.0
+        self._said = self._bids.T.tolist()
+        self._replay_rounds(rules)
+
+    def _replay_rounds(self, rules: ApexRules) -> None:
+        market = self.market
+        keeping, count = set(self._kept), len(self.agents)
+        self._utilities = np.empty((self.terms.rounds, count))
+        # Sum each agent's lotteries separately for each half of the run, so that the second half alone can be
+        # compared with an equilibrium.
+        self._chances = np.zeros((2, count, market.size))
+        true = np.array([self.utilities(agent) for agent in self.agents])
+        lotteries = np.empty_like(true)
+        self._charges = np.empty((self.terms.rounds, count))
+        self._prices = np.empty((len(self._kept), count, market.size), np.float64)
+        kept = 0
+        for t, said in enumerate(self._said):
+            found = solve_round(market, tuple(said))
+            for k, agent in enumerate(self.agents):
+                lotteries[k], self._charges[t, k] = market.lottery_and_charge(found, agent)
+                if t in keeping:
+                    self._prices[kept, k] = market.prices(found, agent) / WEIGHT_SCALE
+            self._utilities[t] = (lotteries * true).sum(axis=1)
+            self._chances[int(t >= self.terms.rounds // 2)] += lotteries
+            kept += t in keeping
+
+    @property
+    def budget(self) -> float:
+        """An agent's budget for the whole run, in tokens."""
+        return self.terms.budget * self.terms.rounds
+
+    def expected_hash(self) -> str:
+        """Return the hash of the rules, the preferences and all bids. Every agent must report this hash."""
+        mark = self._mark
+        for t, said in enumerate(self._said):
+            mark = extend_running_hash(mark, t, tuple(said))
+        return mark.hex()
+
+    def utilities(self, agent: str) -> Vector:
+        """Return an agent's utility for each partner or item, scaled to [0, 1]. An item appears once per unit
+        of its capacity.
+        """
+        return self.market.utilities(agent) / UNIT
+
+    def mean_lottery(self, agent: str) -> Vector:
+        """Return an agent's mean chance of each item or partner."""
+        chances = self._chances[:, self.agents.index(agent)].sum(axis=0)
+        return self.market.lottery_in_outcome_order(agent, chances) / self.terms.rounds
+
+    def mean_utility(self, agent: str) -> float:
+        """Return an agent's mean utility per round."""
+        return float(self._utilities[:, self.agents.index(agent)].mean())
+
+    def sample_outcome(self, agent: str, number: float) -> int:
+        """Sample an agent's item or partner, given a uniform random number in [0, 1)."""
+        return self.market.to_outcome_index(agent, self.market.draw_matrix_index(self._said, number, agent))
+
+    def identical_groups(self) -> list[list[str]]:
+        """Return the groups of identical agents."""
+        return [[self.agents[k] for k in group] for group in self.market.identical_groups()]
+
+    def total_charge(self, agent: str) -> float:
+        """Return the sum of an agent's charges."""
+        return math.fsum(self._charges[:, self.agents.index(agent)])
+
+    def deviation_menu(self, agent: str) -> AssignmentMenu:
+        """Return the prices that an agent faced, for computing what it could have gained by deviating. Long
+        runs keep the prices of only a sample of the rounds.
+        """
+        return AssignmentMenu(self._prices[:, self.agents.index(agent)])
+
+    def realised_utility_and_budget(self, agent: str) -> tuple[float, float]:
+        """Return an agent's total utility and token budget, as the baseline for its gain from deviating.
+
+        Both cover only the rounds sampled to bound that gain.
+        """
+        k = self.agents.index(agent)
+        utility = float(self._utilities[self._kept, k].sum())
+        return utility, max(self.terms.budget * len(self._kept), math.fsum(self._charges[self._kept, k]))
+
+    def bound_deviation_gain(self, agent: str) -> GainCertificate:
+        """Return the bounds on an agent's gain from deviating."""
+        return self.deviation_menu(agent).bound_deviation_gain(
+            self.utilities(agent), *self.realised_utility_and_budget(agent), self.terms.cap
+        )
+
+    def best_misreport_gain(self, agent: str, tries: int, seed: int) -> float:
+        """Try ``tries`` false reports of an agent's utilities, and return its largest gain per round. With
+        each report the agent makes the highest bid that it can afford.
+        """
+        menu, true, (had, budget) = (
+            self.deviation_menu(agent),
+            self.utilities(agent),
+            self.realised_utility_and_budget(agent),
+        )
+        rng, only = np.random.default_rng([seed, self.agents.index(agent)]), np.eye(len(true))
+        rows = [*only, *(1.0 - only)][: tries // 2]
+        while len(rows) < tries:
+            rows.append(true + rng.normal(size=len(true)) * rng.choice((0.001, 0.01, 0.1, 0.5)))
+        best = -math.inf
+        for row in rows:
+            places, cost = menu.best_choices_and_cost(row, menu.budget_shadow_price(row, budget))
+            if cost <= budget:
+                best = max(best, float(true[places].sum()) - had)
+        return best / len(self._kept)
+
+    def deviation_payoff(self, agent: str, strategy: ApexStrategy) -> float:
+        """Return an agent's true utility per round if it misreports according to ``strategy``.
+
+        The agent makes the best affordable bids for the utilities that it reports.
+        """
+        _, budget = self.realised_utility_and_budget(agent)
+        row = np.array(strategy.report(tuple(self.market.utilities(agent).tolist()))) / UNIT
+        return self.deviation_menu(agent).utility_of_report(
+            row, strategy.price(1.0, 1), self.utilities(agent), budget
+        )
+
+    def optimal_welfare(self) -> float:
+        """Return the largest possible sum of utilities."""
+        weights = self.market.own + self.market.theirs
+        column = solve_assignment(weights, self.market.allowed).column
+        return float(weights[np.arange(len(column)), column].sum()) / UNIT
+
+    def compare_with_equilibrium(self) -> dict[str, float]:
+        """Compare the second half of the run with a competitive equilibrium with equal incomes.
+
+        The result is empty for a matching and with forbidden pairs, where prices are personal.
+
+        Returns:
+            delta, price_scale: the largest utility shortfall of an agent, and the price factor used.
+            support: the gap between the lottery and the optimal assignment for the mean bids, in tokens per
+                agent. It is 0 if only optimal assignments occurred.
+        """
+        if self.two_sided or self.market.allowed is not None:
+            return {}
+        n, half = self.market.size, self.terms.rounds // 2
+        bids = np.zeros(n)
+        bids[: len(self.agents)] = self._bids[:, half:].mean(axis=1) / UNIT
+        utilities, chances, there = self.market.own / UNIT, self.mean_probabilities(half), len(self.agents)
+        weights = bids[:, None] * utilities
+        found = distance_from_equilibrium(
+            utilities[:there], chances[:there], vcg_prices(weights) / self.terms.budget
+        )
+        units = np.round(weights * WEIGHT_SCALE).astype(np.int64)
+        best = int(units[np.arange(n), solve_assignment(units).column].sum()) / WEIGHT_SCALE
+        missed = (best - float((weights * chances).sum())) / n
+        return {"delta": found.delta, "price_scale": found.scale, "support": self.terms.unit * missed}
+
+    def mean_probabilities(self, begin: int) -> Matrix:
+        """Return each agent's probability of each item or partner, averaged from round ``begin`` on.
+
+        Dummy agents pad the matrix to a square, and share each column's unassigned probability equally.
+        """
+        n = self.market.size
+        found = np.zeros((n, n))
+        if begin == self.terms.rounds // 2:
+            found[: len(self.agents)] = self._chances[1]
+        else:
+            for said in self._said[begin:]:
+                settled = solve_round(self.market, tuple(said))
+                found[: len(self.agents)] += [
+                    self.market.lottery_and_charge(settled, i)[0] for i in self.agents
+                ]
+        found /= self.terms.rounds - begin
+        if len(self.agents) < n:
+            found[len(self.agents) :] = (1.0 - found.sum(axis=0)) / (n - len(self.agents))
+        return found
+
+
+class RegularisedReplay(AssignmentReplay):
+    """A replay of a run with a regulariser, in which every round gives a lottery."""
+
+    def _replay_rounds(self, rules: ApexRules) -> None:
+        regulariser = regulariser_settings(rules)
+        assert regulariser is not None
+        self._kind, self.beta = regulariser
+        count = len(self.agents)
+        self._lotteries = np.empty((self.terms.rounds, count, self.market.size))
+        self._charges = np.empty((self.terms.rounds, count))
+        for t, said in enumerate(self._said):
+            found = solve_regularised_round(self.market, tuple(said), self._kind, self.beta)
+            for k, agent in enumerate(self.agents):
+                self._lotteries[t, k] = found.lottery(self.market, agent)
+                self._charges[t, k] = found.charges[agent]
+
+    def mean_lottery(self, agent: str) -> Vector:
+        """Return an agent's mean lottery over all rounds."""
+        return self.market.lottery_in_outcome_order(
+            agent, self._lotteries[:, self.agents.index(agent)].mean(axis=0)
+        )
+
+    def mean_utility(self, agent: str) -> float:
+        """Return an agent's mean utility per round."""
+        return float((self._lotteries[:, self.agents.index(agent)] @ self.utilities(agent)).mean())
+
+    def sample_outcome(self, agent: str, number: float) -> int:
+        """Sample an agent's item or partner, given a uniform random number in [0, 1)."""
+        return sample_regularised_outcome(self.market, self._said, number, agent, (self._kind, self.beta))
+
+    def deviation_menu(self, agent: str) -> RegularisedMenu:  # type: ignore[override]  # both have certificates
+        """Return the lotteries that an agent could have obtained by bidding differently.
+
+        They cover only the rounds sampled to bound its gain from deviating.
+        """
+        said = self._bids[:, self._kept].T.tolist()
+        return RegularisedMenu(self.market, agent, said, self._kind, self.beta)
+
+    def realised_utility_and_budget(self, agent: str) -> tuple[float, float]:
+        """Return an agent's total utility and token budget, as the baseline for its gain from deviating.
+
+        Both cover only the rounds sampled to bound that gain.
+        """
+        k = self.agents.index(agent)
+        utility = float((self._lotteries[self._kept, k] @ self.utilities(agent)).sum())
+        return utility, max(self.terms.budget * len(self._kept), math.fsum(self._charges[self._kept, k]))
+
+    def deviation_payoff(self, agent: str, strategy: ApexStrategy) -> float:
+        """Return an agent's true utility per round if it misreports according to ``strategy``.
+
+        The agent makes the best affordable constant bid for the utilities that it reports.
+        """
+        menu, (_, budget) = self.deviation_menu(agent), self.realised_utility_and_budget(agent)
+        row = np.array(strategy.report(tuple(self.market.utilities(agent).tolist()))) / UNIT
+        bid = strategy.price(menu.largest_affordable_bid(row, budget), 1)
+        return menu.utility_of_report(row, bid, self.utilities(agent), budget)
+
+    def best_misreport_gain(self, agent: str, tries: int, seed: int) -> float:
+        """Try ``tries`` false reports of an agent's utilities, and return its largest gain per round. With
+        each report the agent makes the highest bid that it can afford.
+        """
+        menu, true, (had, budget) = (
+            self.deviation_menu(agent),
+            self.utilities(agent),
+            self.realised_utility_and_budget(agent),
+        )
+        rng, best = np.random.default_rng([seed, self.agents.index(agent)]), -math.inf
+        for _ in range(tries):
+            row = np.clip(true + rng.normal(size=len(true)) * rng.choice((0.01, 0.1, 0.5)), 0.0, 1.0)
+            lottery, _ = menu.lotteries_and_charges(row, menu.largest_affordable_bid(row, budget))
+            best = max(best, float((lottery @ true).sum()) - had)
+        return best / len(self._kept)
+
+    def mean_probabilities(self, begin: int) -> Matrix:
+        """Return each agent's probability of each item or partner, averaged from round ``begin`` on.
+
+        Dummy agents pad the matrix to a square, and share each column's unassigned probability equally.
+        """
+        n, count = self.market.size, len(self.agents)
+        found = np.zeros((n, n))
+        found[:count] = self._lotteries[begin:].mean(axis=0)
+        if count < n:
+            found[count:] = (1.0 - found.sum(axis=0)) / (n - count)
+        return found
+
+
+def replay_assignment(
+    rules: ApexRules, own: Mapping[str, ApexInput], bids: Mapping[str, Sequence[int]]
+) -> AssignmentReplay:
+    """Replay a finished allocation or matching from its bids. Use the regulariser if the rules specify
+    one.
+    """
+    return (RegularisedReplay if regulariser_settings(rules) else AssignmentReplay)(rules, own, bids)

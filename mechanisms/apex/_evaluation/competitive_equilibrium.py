@@ -1,0 +1,82 @@
+"""Measure the distance of a random assignment from a competitive equilibrium with equal incomes.
+
+In that equilibrium (Hylland and Zeckhauser), every agent has an income of 1 and buys probabilities of items
+at common prices.
+"""
+
+from __future__ import annotations
+
+import math
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from vicinal.mechanisms.apex._protocol.optimal_assignment import solve_assignment, vcg_prices_for_rows
+
+if TYPE_CHECKING:
+    from vicinal.node.protocol.numbers import Matrix, Vector
+
+# The search for equilibrium prices multiplies all item prices by factors from 1 down towards 0, in steps of
+# this size.
+PRICE_SCALE_STEP = 0.005
+
+
+def vcg_prices(weights: Matrix) -> Vector:
+    """Return the lowest item prices at which every agent demands its item in the optimal assignment."""
+    # Use the finest integer scale at which sums are still exact in float64.
+    scale = math.ldexp(1.0, 51 - (len(weights) + 1).bit_length()) / (float(weights.max()) or 1.0)
+    found = solve_assignment(np.round(weights * scale).astype(np.int64))
+    # An item's price is the loss that its owner causes the other agents.
+    own = vcg_prices_for_rows(found.loss, np.zeros_like(found.loss))
+    column = found.column
+    prices = np.empty(len(column))
+    prices[column] = own[np.arange(len(column)), column] / scale
+    return prices
+
+
+def best_affordable_utilities(utilities: Matrix, prices: Vector, income: float = 1.0) -> Vector:
+    """Return, for each agent, the expected utility of the best lottery over items that it can afford.
+
+    The best purchase is either one item, or a mixture of two that costs exactly the income.
+    """
+    cheap = prices <= income
+    if not cheap.any():
+        return np.full(len(utilities), -np.inf)
+    below, above = np.flatnonzero(cheap), np.flatnonzero(~cheap)
+    best: Vector = utilities[:, below].max(axis=1)
+    for k in above:
+        part = (income - prices[below]) / (prices[k] - prices[below])
+        mixed = utilities[:, below] + part * (utilities[:, k, None] - utilities[:, below])
+        best = np.maximum(best, mixed.max(axis=1))
+    return best
+
+
+@dataclass(frozen=True, slots=True)
+class EquilibriumDistance:
+    """The distance of a random assignment from a competitive equilibrium.
+
+    Attributes:
+        delta: the largest gap between an agent's best affordable utility and its actual one (0 to 1).
+        scale: the factor applied to the prices.
+    """
+
+    delta: float
+    scale: float
+
+
+def distance_from_equilibrium(utilities: Matrix, chances: Matrix, prices: Vector) -> EquilibriumDistance:
+    """Return how far the random assignment ``chances`` is from a competitive equilibrium.
+
+    The distance is the most that an agent could gain by buying another lottery. The prices are scaled by a
+    factor of at most 1, chosen to minimise the distance while every agent can afford its own lottery.
+    """
+    had, cost = (utilities * chances).sum(axis=1), float((chances @ prices).max())
+    found = EquilibriumDistance(np.inf, np.nan)
+    for k in range(round(1 / PRICE_SCALE_STEP), 0, -1):
+        scale = k * PRICE_SCALE_STEP
+        if scale * cost <= 1.0:
+            delta = float((best_affordable_utilities(utilities, scale * prices) - had).max())
+            if delta < found.delta:
+                found = EquilibriumDistance(delta, scale)
+    return found

@@ -1,0 +1,133 @@
+"""Compute from a run's record how each agent's possible gain from deviating changes over time, for plots."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from vicinal.mechanisms.apex._protocol.assignment_menu import AssignmentMenu
+from vicinal.mechanisms.apex._protocol.assignment_protocol import (
+    build_market,
+    normalised_preferences,
+    regulariser_settings,
+)
+from vicinal.mechanisms.apex._protocol.batch_certificates import ConstantBidMenus
+from vicinal.mechanisms.apex._protocol.fixed_point import UNIT, normalise_scores
+from vicinal.mechanisms.apex._protocol.market import WEIGHT_SCALE, solve_round
+from vicinal.mechanisms.apex._protocol.regularised import RegularisedMenu
+from vicinal.mechanisms.apex._protocol.schema import typed_inputs, typed_rules
+from vicinal.mechanisms.apex._protocol.token_scaling import tokens_per_unit
+from vicinal.mechanisms.apex._protocol.voting import derive_voting_parameters
+from vicinal.mechanisms.apex._protocol.voting_lottery import VotingMenu
+
+if TYPE_CHECKING:
+    from numpy.typing import NDArray
+
+    from vicinal.interface.game import Game
+    from vicinal.runner._judge.components import Component
+    from vicinal.runner._record.parquet import Record
+
+# A floor that keeps the logarithm finite for probabilities that underflowed to 0.
+MIN_PROBABILITY = 1e-300
+# The maximum number of rounds replayed for a plot. Replaying them takes a few seconds for 100 agents.
+MAX_REPLAYED_ROUNDS = 2000
+# The maximum number of rounds replayed to plot a run that uses a regulariser. Such rounds are slow, because
+# each solves an assignment problem for every agent and bid.
+MAX_REGULARISED_ROUNDS = 60
+
+
+def voting_gain_history(
+    record: Record, game: Game, part: Component | None
+) -> tuple[NDArray[np.int64], NDArray[np.float64], tuple[str, ...]] | None:
+    """Return a bound on each voter's gain from deviating, for the run up to each recorded round.
+
+    All rounds use the token price that is best for the whole run; by weak duality any price gives a bound. An
+    agent's own record suffices, because the lottery determines the sum of bids.
+    """
+    rounds, chances, agents = record.goods("chance")
+    _, bids, _ = record.series("bid")
+    if not rounds.size:
+        return None
+    terms, beta = derive_voting_parameters(
+        typed_rules(game.rules), part.size if part is not None else len(game.private)
+    )
+    found: NDArray[np.float64] = np.full((rounds.size, len(agents)), np.nan)
+    weights = _rounds_per_sample(record, rounds)
+    for k, agent in enumerate(agents):
+        known = ~np.isnan(chances[:, k]).any(axis=1) & ~np.isnan(bids[:, k])
+        true = np.array(normalise_scores(typed_inputs(game.private)[agent]["scores"])) / UNIT
+        if not known.any() or not true.any():
+            continue
+        lottery, bid = chances[known, k], bids[known, k] / terms.unit
+        totals = beta * np.log(np.maximum(lottery, MIN_PROBABILITY)) * float(UNIT) ** 2
+        menu = VotingMenu(totals, np.multiply.outer(bid, true) * float(UNIT) ** 2, beta)
+        search = ConstantBidMenus(totals, bid[None] * UNIT, true[None] * UNIT, true[None], beta)
+        price = 1.0 / search.find_affordable_bids(terms.budget * known.sum(), bid[-1:])[0].item()
+        best, costs = menu.lotteries_and_charges(true, 1.0 / price)
+        gains = best @ true - price * costs - lottery @ true
+        found[known, k] = _running_mean(gains, weights[known]) + price * terms.budget
+    return rounds, found, agents
+
+
+def assignment_gain_history(
+    record: Record, game: Game, part: Component | None
+) -> tuple[NDArray[np.int64], NDArray[np.float64], tuple[str, ...]] | None:
+    """Return how the bound on each agent's gain from deviating changes from round to round in an
+    allocation or matching.
+
+    The prices come from a replay, so the result is None unless all agents' bids were recorded.
+    """
+    rules = typed_rules(game.rules)
+    rounds, bids, agents = record.series("bid")
+    utilities, charges = record.series("utility")[1], record.series("charge")[1]
+    own = {i: typed_inputs(game.private)[i] for i in (part.agents if part is not None else game.private)}
+    known = ~np.isnan(bids).any(axis=1) if rounds.size else np.zeros(0, bool)
+    if tuple(agents) != tuple(sorted(own)) or not known.any():
+        return None
+    market = build_market(rules, own[agents[0]], tuple(normalised_preferences(i, own[i]) for i in agents))
+    unit = tokens_per_unit(rules)
+    bids, charges, income = bids / unit, charges / unit, rules["budget"] / unit
+    at = np.flatnonzero(known)
+    # Sample the rounds at random instead of evenly, because assignments may be periodic.
+    smooth = regulariser_settings(rules)
+    most = MAX_REPLAYED_ROUNDS if smooth is None else MAX_REGULARISED_ROUNDS
+    at = np.sort(np.random.default_rng(0).choice(at, min(most, at.size), replace=False))
+    units = np.round(bids[at] * UNIT).astype(np.int64).tolist()
+    settled = [solve_round(market, tuple(said)) for said in units] if smooth is None else []
+    found: NDArray[np.float64] = np.full((at.size, len(agents)), np.nan)
+    weights = _rounds_per_sample(record, rounds)[at]
+    for k, agent in enumerate(agents):
+        true = market.utilities(agent) / UNIT
+        if smooth is not None:
+            menu = RegularisedMenu(market, agent, units, *smooth)
+            bid = menu.largest_affordable_bid(true, max(income * at.size, float(charges[at, k].sum())))
+            lottery, costs = menu.lotteries_and_charges(true, bid)
+            gains = lottery @ true - costs / bid - utilities[at, k]
+            found[:, k] = _running_mean(gains, weights) + income / bid
+            continue
+        prices = np.array([market.prices(one, agent) for one in settled]) / WEIGHT_SCALE
+        budget = max(income * at.size, float(charges[at, k].sum()))
+        price = AssignmentMenu(prices).budget_shadow_price(true, budget)
+        gains = (true - price * prices).max(axis=1) - utilities[at, k]
+        found[:, k] = _running_mean(gains, weights) + price * budget / at.size
+    return rounds[at], found, agents
+
+
+def _rounds_per_sample(record: Record, rounds: NDArray[np.int64]) -> NDArray[np.float64]:
+    """Estimate how many bidding rounds each recorded round represents. This is 1 unless the record keeps
+    only a sample of the rounds.
+    """
+    weights = np.ones(rounds.size)
+    complete = 0 if record.thinned_from is None else int(np.searchsorted(rounds, record.thinned_from))
+    if complete > 2:
+        # Consecutive bidding rounds are several message rounds apart. Measure that spacing in the second half
+        # of the fully recorded rounds, because it is larger during the warm-up.
+        weights[complete:] = (
+            np.diff(rounds[complete - 1 :]) / np.diff(rounds[complete // 2 : complete]).mean()
+        )
+    return weights
+
+
+def _running_mean(values: NDArray[np.float64], weights: NDArray[np.float64]) -> NDArray[np.float64]:
+    return np.asarray(np.cumsum(weights * values) / np.cumsum(weights))

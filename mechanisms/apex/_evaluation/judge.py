@@ -1,0 +1,357 @@
+"""Evaluate an APEX run by comparing the agents' results with a replay of their bids."""
+
+from __future__ import annotations
+
+import math
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any, Protocol
+
+import numpy as np
+
+from vicinal.interface.checks import DEVIATION, FEASIBILITY, Check, measured, shown, unchecked
+from vicinal.interface.errors import format_name_list
+from vicinal.mechanisms.apex._evaluation.result_fields import find_differing_fields, find_invalid_bids
+from vicinal.mechanisms.apex._protocol import assignment_protocol, voting
+from vicinal.mechanisms.apex._protocol.pipelined_aggregation import ALARM_ALTERED, ALARM_FALSE
+from vicinal.mechanisms.apex._protocol.schema import typed_inputs, typed_results, typed_rules
+from vicinal.mechanisms.apex._protocol.token_scaling import uses_current_revision
+from vicinal.mechanisms.apex._scenario import forbidden_pairs
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator, Mapping, Sequence
+
+    from vicinal.interface.game import FinishedRun
+    from vicinal.mechanisms.apex._protocol.bidding import BiddingParameters
+    from vicinal.mechanisms.apex._protocol.schema import ApexInput, ApexResultData, ApexRules
+    from vicinal.mechanisms.apex._protocol.strategies import ApexStrategy
+    from vicinal.mechanisms.apex._protocol.voting_lottery import GainCertificate
+    from vicinal.node.protocol.numbers import Vector
+    from vicinal.runner._judge.result import Result
+
+    # A function (rules, private inputs, agent -> bids) that replays a run.
+    ReplayFactory = Callable[[ApexRules, Mapping[str, ApexInput], Mapping[str, Sequence[int]]], "BidReplay"]
+
+AGREEMENT_CHECK, BUDGET_CHECK, REPORTS_CHECK = "agreement", "budget", "reports"
+# The tolerance for comparing the agents' results with the replay. It allows for the rounding of exponentials
+# and of sums over thousands of rounds.
+REPLAY_TOLERANCE = 1e-8
+# The relative overspending that is accepted as rounding error.
+OVERSPENDING_TOLERANCE = 1e-9
+# A thorough check tries about TRIES misreports in total, and at least LEAST for each agent that it examines.
+TOTAL_MISREPORTS, MIN_MISREPORTS_PER_AGENT = 300, 12
+_CERTIFICATE, _EQUAL_TREATMENT = "certificate", "equal-treatment"
+# The tolerance for comparing the lotteries of identical agents. It allows for the regularised solver's error.
+_EQUAL_LOTTERY_TOLERANCE = 1e-6
+# By default, a run fails its check if an agent could gain more than _GAIN_FACTOR * sqrt(lag / rounds) by
+# deviating. `lag` is the number of rounds until an agent learns its charge. Regret bounds in online learning
+# have the same form.
+_GAIN_FACTOR = 2.5
+# The default limit on an agent's gain from deviating never exceeds _WEAKEST_LIMIT. Runs shorter than
+# _FEWEST_ROUNDS get no default limit, because their bids have had little time to converge.
+_MAX_GAIN_LIMIT, _MIN_ROUNDS_FOR_LIMIT = 0.25, 100
+
+
+class BidReplay(Protocol):
+    """The interface for recomputing a finished run in one place from all agents' bids and utilities."""
+
+    agents: list[str]
+    terms: BiddingParameters
+    beta: float
+    certified: int
+
+    def sample_outcome(self, agent: str, number: float) -> int:
+        """Sample an agent's final outcome, given a uniform random number in [0, 1)."""
+
+    def mean_utility(self, agent: str) -> float:
+        """Return an agent's mean utility per round."""
+
+    def identical_groups(self) -> list[list[str]]:
+        """Return the groups of identical agents. All agents in a group must get the same lottery."""
+
+    def expected_hash(self) -> str:
+        """Return the hash of the rules and of every round's aggregated bids. Every agent must report it."""
+
+    def mean_lottery(self, agent: str) -> Vector:
+        """Return an agent's mean lottery over outcomes."""
+
+    def total_charge(self, agent: str) -> float:
+        """Return the sum of an agent's charges."""
+
+    def bound_deviation_gain(self, agent: str) -> GainCertificate:
+        """Return the bounds on an agent's gain from deviating."""
+
+    def best_misreport_gain(self, agent: str, tries: int, seed: int) -> float:
+        """Try ``tries`` false reports of an agent's utilities, and return its largest gain per round."""
+
+    def deviation_payoff(self, agent: str, strategy: ApexStrategy) -> float:
+        """Return the utility per round that an agent would have had with this strategy."""
+
+    def optimal_welfare(self) -> float:
+        """Return the largest possible sum of utilities."""
+
+
+def evaluate_run(run: FinishedRun, again: ReplayFactory) -> dict[str, object]:
+    """Compare the agents' results with values recomputed from their bids, and return the run's statistics.
+
+    Args:
+        again: a function (rules, private inputs, agent -> bids) that replays the run.
+
+    Returns:
+        allocation, drawn: each agent's lottery, and the outcome sampled from it.
+        utilities, spent, regrets, bounds: each agent's reported values. Its favourite has utility 1.
+        regret, bound: the maxima of ``regrets`` and ``bounds``. ``bound_deviation_gain`` equals ``bound``.
+        utility, least_utility: the mean and the minimum of ``utilities``.
+        welfare, optimal_welfare: the actual and the largest possible sum of utilities.
+        overspent: the largest overspending, as a fraction of the budget.
+        off_simplex: the largest error in a lottery's sign or sum.
+        alarm: the first inconsistency that the agents found between their sums, or None.
+        differing: the agents whose hash of all sums does not match the reported bids.
+        mistaken: the largest difference between a result and the replay. This and ``differing`` are None if
+            an agent did not report its bids.
+        mistake: the agent and field with that difference, if it exceeds rounding.
+        drawn_names: agent -> the name of its alternative, item or partner; None for no partner.
+        forbidden_chance: the largest chance of a forbidden pair; absent if no pair is forbidden.
+        max_gain: the limit of ``bound``, which follows from the rules alone; None if there is none.
+        inequality, unequal: the largest difference between the lotteries of two identical agents, and their
+            ids; None if equal treatment is not checked.
+        delta, price_scale, support: for items, ``AssignmentReplay.compare_with_equilibrium`` of the largest
+            component.
+        gain, excess: the largest gain per round among ``tried`` misreports, and the largest excess of a gain
+            over its agent's certificate. Both are None if no search was made.
+    """
+    results, rules = typed_results(run.results), typed_rules(run.game.rules)
+    terms = _bidding_parameters(run, run.finished_components[0].size)
+    budget = rules["budget"] * terms.rounds
+    utilities = {i: float(r["utility"]) for i, r in results.items()}
+    lotteries = {i: list(r["allocation"]) for i, r in results.items()}
+    alarms = sorted(tuple(r["alarm"]) for r in results.values() if r["alarm"] is not None)
+    found: dict[str, Any] = {
+        "allocation": lotteries,
+        "drawn": {i: r["drawn"] for i, r in results.items()},
+        "utilities": utilities,
+        "spent": {i: r["spent"] for i, r in results.items()},
+        "regrets": {i: r["regret"] for i, r in results.items()},
+        "bounds": {i: r["bound"] for i, r in results.items()},
+        "regret": max(r["regret"] for r in results.values()),
+        **dict.fromkeys(("bound", "certificate"), max(r["bound"] for r in results.values())),
+        "utility": math.fsum(utilities.values()) / len(utilities),
+        "least_utility": min(utilities.values()),
+        "welfare": math.fsum(utilities.values()),
+        "overspent": max(r["spent"] / budget - 1.0 for r in results.values()),
+        "off_simplex": max(max(abs(math.fsum(x) - 1.0), -min(x)) for x in lotteries.values()),
+        "alarm": list(alarms[0]) if alarms else None,
+        **dict.fromkeys(("optimal_welfare", "differing", "mistaken", "gain", "excess", "delta")),
+        **dict.fromkeys(("mistake", "inequality", "unequal")),
+        "drawn_names": _name_drawn_outcomes(run),
+        "max_gain": _max_accepted_gain(rules, terms),
+        "tried": 0,
+        **forbidden_pairs.measure_forbidden_probability(run),
+    }
+    if any(part.unheard for part in run.finished_components):
+        return found
+    for part in run.finished_components:
+        if mistake := find_invalid_bids(
+            {i: results[i] for i in part.agents}, _bidding_parameters(run, part.size)
+        ):
+            return found | {"differing": list(part.agents), "mistaken": 1.0, "mistake": mistake}
+    played = [
+        again(
+            rules,
+            {i: typed_inputs(run.game.private)[i] for i in part.agents},
+            {i: results[i]["bids"] for i in part.agents},
+        )
+        for part in run.finished_components
+    ]
+    found["optimal_welfare"] = math.fsum(one.optimal_welfare() for one in played)
+    found["differing"] = [i for one in played for i in _find_disagreeing_agents(one, results)]
+    errors = (error for one in played for error in find_differing_fields(one, results, rules, run.thorough))
+    found["mistaken"], mistake = max(errors, key=lambda error: error[0], default=(0.0, None))
+    found["mistake"] = mistake if found["mistaken"] > REPLAY_TOLERANCE else None
+    # Do not check equal treatment under a custom bidding rule. Such a rule may be random, and identical
+    # agents with different bids need not get the same lottery.
+    if uses_current_revision(rules) and ":" not in rules["rule"]:
+        found["inequality"], found["unequal"] = max(_measure_unequal_treatment(played), default=(None, None))
+    if hasattr(played[0], "compare_with_equilibrium"):
+        found |= played[0].compare_with_equilibrium()
+    if run.thorough and not (found["mistake"] or found["differing"] or alarms):
+        found |= _search_profitable_misreports(played)
+    return found
+
+
+def _find_disagreeing_agents(again: BidReplay, results: Mapping[str, ApexResultData]) -> list[str]:
+    mark = again.expected_hash()
+    return [i for i in again.agents if results[i]["mark"] != mark]
+
+
+def _bidding_parameters(run: FinishedRun, agents: int) -> BiddingParameters:
+    rules = typed_rules(run.game.rules)
+    if rules["life"].endswith(":voting"):
+        return voting.derive_voting_parameters(rules, agents)[0]
+    return assignment_protocol.derive_bidding_parameters(
+        rules, two_sided="sides" in next(iter(typed_inputs(run.game.private).values()))
+    )
+
+
+def _max_accepted_gain(rules: ApexRules, terms: BiddingParameters) -> float | None:
+    """Return the largest gain per round from deviating that the ``bound_deviation_gain`` check accepts, or
+    None if the rules set no meaningful limit.
+    """
+    if "max_gain" in rules:
+        return float(rules["max_gain"])
+    limit = _GAIN_FACTOR * math.sqrt(terms.lag / terms.rounds)
+    return (
+        min(limit, _MAX_GAIN_LIMIT)
+        if uses_current_revision(rules) and terms.rounds >= _MIN_ROUNDS_FOR_LIMIT
+        else None
+    )
+
+
+def _name_drawn_outcomes(run: FinishedRun) -> dict[str, str | None]:
+    found = {}
+    for part in run.finished_components:
+        for agent in part.reported:
+            own = typed_inputs(run.game.private)[agent]
+            names = own["sides"][agent in own["sides"][0]] if "sides" in own else own.get("names", ())
+            if "sides" in own and not uses_current_revision(typed_rules(run.game.rules)):
+                # Results identify a partner by its index in a list of candidates. In results from version
+                # 0.1, that list holds only the agents in the same connected component of the network.
+                names = [i for i in names if i in part.agents]
+            found[agent] = dict(enumerate(names)).get(typed_results(run.results)[agent]["drawn"])
+    return found
+
+
+def _measure_unequal_treatment(played: Sequence[BidReplay]) -> Iterator[tuple[float, list[str]]]:
+    """Measure how unequally identical agents were treated.
+
+    For each group of identical agents, yield the largest difference between two agents' probabilities of the
+    same outcome, and the ids of these two agents.
+    """
+    for one in played:
+        for group in one.identical_groups():
+            lotteries = np.array([one.mean_lottery(agent) for agent in group])
+            chances = lotteries[:, np.ptp(lotteries, axis=0).argmax()]
+            order = np.argsort(chances, kind="stable")
+            yield float(np.ptp(chances)), [group[order[0]], group[order[-1]]]
+
+
+def _check_certificates(found: Result, group: str) -> Check:
+    limit = found.numbers.get("max_gain")
+    if limit is None:
+        why = (
+            f"no default limit below {_MIN_ROUNDS_FOR_LIMIT} rounds or with defaults = 1; "
+            "set mechanism.max_gain"
+        )
+        return replace(unchecked(_CERTIFICATE, why, found.bound), group=group)
+    flaw = None
+    if found.bound > limit:
+        flaw = (
+            f"agent {max(found.bounds, key=found.bounds.get)} might have gained {found.bound:.2g} per "
+            f"round, more than {limit:.2g}; raise mechanism.rounds, and leave cap, eta and rule at their "
+            "defaults"
+        )
+    text = "the bound, compared with a limit fixed before the run"
+    return measured(_CERTIFICATE, found.bound, limit, text, flaw, group=group)
+
+
+def _search_profitable_misreports(played: Sequence[BidReplay]) -> dict[str, object]:
+    """Search for profitable misreports of utilities. The search is limited to about ``TOTAL_MISREPORTS``
+    attempts, so in a large group it examines only an evenly spaced subset of the agents.
+    """
+    every = [(one, i) for one in played for i in one.agents]
+    looked = every[:: max(1, -(-len(every) * MIN_MISREPORTS_PER_AGENT // TOTAL_MISREPORTS))]
+    tries = -(-TOTAL_MISREPORTS // len(looked))
+    gains = [(one.best_misreport_gain(i, tries, 0), one.bound_deviation_gain(i).bound) for one, i in looked]
+    return {
+        "gain": max(gain for gain, _ in gains),
+        "excess": max(gain - bound for gain, bound in gains),
+        "tried": tries * len(looked),
+    }
+
+
+def list_checks(found: Result) -> Iterator[Check]:
+    """Yield the checks of an APEX run: agents agree on the bids, stay within budget, and cannot gain more by
+    deviating than the bounds that they report.
+    """
+    group = "outcome"
+    text = f"the optimum is {found.optimal_welfare:.6g}" if found.optimal_welfare is not None else ""
+    yield shown(
+        "welfare", found.welfare, f"sum of utilities, where each agent's favourite is 1; {text}", group=group
+    )
+    yield shown("least utility", found.least_utility, f"mean {found.utility:.6g}", group=group)
+    if found.delta is not None:
+        text = (
+            f"largest utility shortfall at market prices scaled by {found.price_scale:.3g}, in the second "
+            "half of the run"
+        )
+        yield shown("delta", found.delta, text, group=group)
+        text = "gap to the optimal assignment for the mean bids, in tokens per agent"
+        yield shown("support", found.support, text, group=group)
+    group = "certificate: possible gain per round, where an agent's favourite is 1"
+    yield shown("regret", found.regret, "largest gain from other bids on the true preferences", group=group)
+    yield shown(
+        "bound", found.bound, "largest gain from any deviation, with the other bids fixed", group=group
+    )
+    current = "max_gain" in found.numbers  # results stored by version 0.1 keep their original checks
+    if current:
+        yield _check_certificates(found, group)
+    if found.excess is not None:
+        text = (
+            f"largest excess over the certificate among {found.tried} misreports (the best gains "
+            f"{found.gain:.2g}); only rounding is allowed"
+        )
+        yield measured(DEVIATION, found.excess, REPLAY_TOLERANCE, text, group=group)
+    group = "guarantees"
+    text = "largest overspending, as a fraction of the budget"
+    yield measured(BUDGET_CHECK, max(0.0, found.overspent), OVERSPENDING_TOLERANCE, text, group=group)
+    yield measured(
+        FEASIBILITY,
+        found.off_simplex,
+        REPLAY_TOLERANCE,
+        "largest error in a lottery's sign or sum",
+        group=group,
+    )
+    if "forbidden_chance" in found.numbers:
+        yield measured(
+            "forbidden", found.forbidden_chance, 0.0, "largest chance of a forbidden pair", group=group
+        )
+    if found.numbers.get("inequality") is not None:
+        text = "largest difference between the chances of identical agents"
+        unequal = (
+            f"agents {format_name_list(found.unequal)} differ"
+            if found.inequality > _EQUAL_LOTTERY_TOLERANCE
+            else None
+        )
+        yield measured(
+            _EQUAL_TREATMENT, found.inequality, _EQUAL_LOTTERY_TOLERANCE, text, unequal, group=group
+        )
+    flaw = None if found.alarm is None else describe_alarm(found.alarm)
+    if found.differing is None:
+        why = "some agents did not report, so their bids are unknown"
+        yield (
+            unchecked(AGREEMENT_CHECK, why)
+            if flaw is None
+            else measured(AGREEMENT_CHECK, 1.0, 0.0, why, flaw, group=group)
+        )
+        return
+    if flaw is None and found.differing:
+        flaw = f"the mark of {format_name_list(found.differing)} is not the hash of the reported bids"
+    text = "number of agents whose hash of all sums does not match the reported bids"
+    yield measured(AGREEMENT_CHECK, float(len(found.differing)), 0.0, text, flaw, group=group)
+    compared = "any reported field" if current else "lotteries, spending and certificates"
+    text = f"largest difference of {compared} from a replay of the bids; only rounding is allowed"
+    yield measured(
+        REPORTS_CHECK, found.mistaken, REPLAY_TOLERANCE, text, found.numbers.get("mistake"), group=group
+    )
+
+
+def describe_alarm(alarm: Sequence[int | str]) -> str:
+    """Return a sentence that says which two agents disagree about the sum of bids, and in which round."""
+    round_, kind, one, other = alarm
+    if kind == ALARM_FALSE:
+        return (
+            f"agent {one} altered the sum of round {round_}: the sum it sent to {other} differs from its "
+            "own copy"
+        )
+    if kind == ALARM_ALTERED:
+        return f"agents {one} and {other} disagree on what one sent the other in round {round_}"
+    return f"agents {one} and {other} hold different sums since round {round_}"

@@ -1,0 +1,169 @@
+"""Replay a vote from all bids and utilities, to verify the agents' results."""
+
+from __future__ import annotations
+
+import json
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from vicinal.mechanisms.apex._protocol.agent import sample_lottery
+from vicinal.mechanisms.apex._protocol.batch_certificates import certify_voters
+from vicinal.mechanisms.apex._protocol.fixed_point import (
+    UNIT,
+    extend_running_hash,
+    normalise_scores,
+    start_running_hash,
+)
+from vicinal.mechanisms.apex._protocol.token_scaling import rescale_token_amounts, uses_current_revision
+from vicinal.mechanisms.apex._protocol.voting import derive_voting_parameters
+from vicinal.mechanisms.apex._protocol.voting_lottery import GainCertificate, VotingMenu
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+    from vicinal.mechanisms.apex._protocol.schema import ApexInput, ApexRules
+    from vicinal.mechanisms.apex._protocol.strategies import ApexStrategy
+    from vicinal.node.protocol.numbers import Matrix, Vector
+
+
+class VotingReplay:
+    """A replay of a finished vote.
+
+    Args:
+        rules: the public rules.
+        own: each agent's private input.
+        bids: each agent's bid in every round, in units of 1 / UNIT tokens.
+    """
+
+    def __init__(
+        self,
+        rules: ApexRules,
+        own: Mapping[str, ApexInput],
+        bids: Mapping[str, Sequence[int]],
+    ) -> None:
+        self.agents = sorted(own)
+        self._index = {agent: k for k, agent in enumerate(self.agents)}
+        self.terms, self.beta = derive_voting_parameters(rules, len(own))
+        self._rules, self.certified = rescale_token_amounts(rules), self.terms.rounds
+        self._rows = np.array([normalise_scores(own[i]["scores"]) for i in self.agents], np.int64)
+        self._bids = np.array([bids[i] for i in self.agents], np.int64)
+        # This product is exact, because all values are integers below 2^63.
+        totals = self._bids.T @ self._rows
+        self._totals = totals
+        exponents = totals / float(UNIT) ** 2 / self.beta
+        weights = np.exp(exponents - exponents.max(axis=1, keepdims=True))
+        self.lotteries: Matrix = weights / weights.sum(axis=1, keepdims=True)
+        self._mean: Vector = self.lotteries.mean(axis=0)
+
+    @property
+    def budget(self) -> float:
+        """An agent's budget for the whole run, in tokens."""
+        return self.terms.budget * self.terms.rounds
+
+    def mean_lottery(self, agent: str) -> Vector:
+        """Return the mean lottery, which is the same for all voters."""
+        return self._mean.copy()
+
+    def sample_outcome(self, agent: str, number: float) -> int:
+        """Sample the winning alternative, given a uniform random number in [0, 1)."""
+        return sample_lottery(self.mean_lottery(agent).tolist(), number)
+
+    def mean_utility(self, agent: str) -> float:
+        """Return an agent's mean utility per round."""
+        return self.realised_utility(agent) / self.terms.rounds
+
+    def identical_groups(self) -> list[list[str]]:
+        """Return an empty list. All voters share one lottery, so equal treatment needs no check."""
+        return []
+
+    def deviation_payoff(self, agent: str, strategy: ApexStrategy) -> float:
+        """Return a voter's true utility per round if it misreports according to ``strategy``.
+
+        The voter makes the best affordable constant bid for the utilities that it reports.
+        """
+        menu, true = self.deviation_menu(agent), self.utilities(agent)
+        row = np.array(strategy.report(tuple(self._rows[self._index[agent]].tolist()))) / UNIT
+        bid = strategy.price(menu.largest_affordable_bid(row, self.budget), 1)
+        return menu.utility_of_report(row, bid, true, self.budget)
+
+    def optimal_welfare(self) -> float:
+        """Return the largest sum of utilities of any alternative."""
+        return float(self._rows.sum(axis=0).max()) / UNIT
+
+    def expected_hash(self) -> str:
+        """Return the hash of the rules and of every round's sum of bids. Every agent must report it."""
+        mark = start_running_hash(json.dumps(self._rules, sort_keys=True))
+        for t, total in enumerate(self._totals.tolist()):
+            mark = extend_running_hash(mark, t, tuple(total))
+        return mark.hex()
+
+    def utilities(self, agent: str) -> Vector:
+        """Return an agent's utility for each alternative, scaled to lie between 0 and 1."""
+        found: Vector = self._rows[self._index[agent]] / UNIT
+        return found
+
+    def deviation_menu(self, agent: str) -> VotingMenu:
+        """Return the lotteries that an agent could have obtained by bidding differently, while the other
+        agents keep their bids.
+        """
+        k = self._index[agent]
+        return VotingMenu(
+            self._totals.astype(float),
+            np.multiply.outer(self._bids[k], self._rows[k]).astype(float),
+            self.beta,
+        )
+
+    def total_charge(self, agent: str) -> float:
+        """Return the sum of an agent's charges."""
+        k = self._index[agent]
+        return float(
+            self.deviation_menu(agent)
+            .lotteries_and_charges(self.utilities(agent), self._bids[k] / UNIT)[1]
+            .sum()
+        )
+
+    def realised_utility(self, agent: str) -> float:
+        """Return an agent's total utility over all rounds."""
+        return float((self.lotteries @ self.utilities(agent)).sum())
+
+    def bound_deviation_gain(self, agent: str) -> GainCertificate:
+        """Return the bounds on an agent's gain from deviating."""
+        k, totals = [self._index[agent]], self._totals.astype(float)
+        bids, rows, revised = (
+            self._bids[k].astype(float),
+            self._rows[k].astype(float),
+            uses_current_revision(self._rules),
+        )
+        return next(
+            certify_voters(
+                totals,
+                bids,
+                rows,
+                rows,
+                [self.realised_utility(agent)],
+                self.terms,
+                self.beta,
+                revised=revised,
+            )
+        )
+
+    def best_misreport_gain(self, agent: str, tries: int, seed: int) -> float:
+        """Try ``tries`` false reports of a voter's utilities, and return its largest gain per round. With
+        each report the voter makes the highest bid that it can afford.
+
+        The first reports make each alternative the only good one, or the only bad one. The rest add noise of
+        various sizes to the true utilities.
+        """
+        menu, true, had = self.deviation_menu(agent), self.utilities(agent), self.realised_utility(agent)
+        rng, only = np.random.default_rng([seed, self._index[agent]]), np.eye(len(true))
+        rows = [*only, *(1.0 - only)]
+        while len(rows) < tries:
+            rows.append(true + rng.normal(size=len(true)) * rng.choice((0.01, 0.1, 0.5, 2.0)))
+        best = -np.inf
+        for row in rows[:tries]:
+            if (span := float(np.ptp(row))) > 0.0:
+                row = (row - row.min()) / span
+                lottery, _ = menu.lotteries_and_charges(row, menu.largest_affordable_bid(row, self.budget))
+                best = max(best, float((lottery @ true).sum()) - had)
+        return best / self.terms.rounds

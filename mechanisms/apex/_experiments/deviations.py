@@ -1,0 +1,50 @@
+"""Define how an agent can deviate in APEX, and compute its payoff from doing so."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from vicinal.interface.deviations import DeviationModel
+from vicinal.mechanisms.apex._protocol.schema import typed_results
+from vicinal.mechanisms.apex._protocol.strategies import STRATEGIES, ApexStrategy
+from vicinal.node.protocol.imports import import_object
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+    from vicinal.interface.deviations import Payoff
+    from vicinal.interface.game import Game, Results
+
+
+class ApexDeviations(DeviationModel):
+    """Deviations in APEX: misreported preferences and altered bids.
+
+    Args:
+        life: the deviator's protocol, as ``module:function``.
+        again: the class that replays a run, as ``module:Class``.
+    """
+
+    def __init__(self, life: str, again: str) -> None:
+        self.protocol, self._again = life, again  # type: ignore[misc]  # set per instance
+
+    @property
+    def strategies(self) -> Mapping[str, type[ApexStrategy]]:
+        """The APEX strategies, by name."""
+        return STRATEGIES
+
+    def unilateral_payoffs(self, game: Game, results: Results, agents: Sequence[str]) -> Mapping[str, Payoff]:
+        """Return for each agent a function that gives its utility per round under a deviation strategy.
+
+        The agent reports the strategy's preferences and makes the best affordable bids, while the others
+        repeat their bids.
+        """
+        own = {i: game.private[i] for i in results}
+        bids = {i: r["bids"] for i, r in typed_results(results).items()}
+        again = import_object(self._again)(game.rules, own, bids)
+
+        def payoff_function(agent: str) -> Payoff:
+            return lambda strategy, round_: again.deviation_payoff(
+                agent, strategy if isinstance(strategy, ApexStrategy) else ApexStrategy(0.0)
+            )
+
+        return {agent: payoff_function(agent) for agent in agents}

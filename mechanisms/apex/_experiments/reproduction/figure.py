@@ -1,0 +1,64 @@
+"""Plot the distance from equilibrium against the number of rounds."""
+
+from __future__ import annotations
+
+import statistics
+from typing import TYPE_CHECKING, Any
+
+from vicinal.mechanisms.apex._experiments.reproduction.cases import REFERENCE_DISTANCES
+from vicinal.runner._show.figures.canvas import DASHES, FAINT, MARKERS, PALETTE, WIDTH, figure_saved_on_exit
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+_HEIGHT = 4.2  # inches
+
+
+def plot_equilibrium_distances(rows: list[dict[str, Any]], path: Path) -> None:
+    """Plot the distance from equilibrium against the number of rounds. Measurements are lines with filled
+    markers, and the reference values of a centralised prototype are open markers.
+
+    Raises:
+        PlotUnavailable: without matplotlib.
+        OSError: if the file cannot be written.
+    """
+    found: dict[int, dict[int, list[float]]] = {}
+    for row in rows:
+        if row["what"] == "delta":
+            found.setdefault(row["agents"], {}).setdefault(row["rounds"], []).append(row["found"]["delta"])
+    with figure_saved_on_exit(path, (WIDTH, _HEIGHT)) as figure:
+        axes = figure.subplots()
+        for k, (agents, runs) in enumerate(sorted(found.items())):
+            look: dict[str, Any] = {
+                "color": PALETTE[k % len(PALETTE)],
+                "marker": MARKERS[k % len(MARKERS)],
+                "markersize": 6,
+            }
+            x = sorted(runs)
+            y = [statistics.median(runs[rounds]) for rounds in x]
+            axes.plot(
+                x, y, linestyle=DASHES[k % len(DASHES)], linewidth=1.4, label=f"{agents} agents", **look
+            )
+            theirs = [(rounds, delta) for (n, rounds), delta in REFERENCE_DISTANCES.items() if n == agents]
+            # Shift the markers sideways so that those for the same number of rounds do not overlap.
+            shift = 1.0 + 0.02 * (k - 2)
+            axes.plot(
+                [r * shift for r, _ in theirs],
+                [d for _, d in theirs],
+                linestyle="",
+                fillstyle="none",
+                **look,
+            )
+        axes.plot([], [], "o", color="black", fillstyle="none", markersize=6, label="prototype")
+        axes.set_xscale("log")
+        axes.set_yscale("log")
+        axes.set_xticks([300, 1000, 3000], ["300", "1,000", "3,000"])
+        axes.set_xticks([], minor=True)
+        axes.set_yticks([0.001, 0.002, 0.005, 0.01, 0.02], ["0.001", "0.002", "0.005", "0.01", "0.02"])
+        axes.set_yticks([], minor=True)
+        axes.grid(axis="y", color=FAINT, linewidth=0.6)
+        axes.set_axisbelow(True)
+        axes.set_xlabel("rounds")
+        axes.set_ylabel("largest utility shortfall (favourite = 1)")
+        axes.set_title("Items: distance from a competitive equilibrium with equal incomes")
+        axes.legend(frameon=False, loc="upper right")

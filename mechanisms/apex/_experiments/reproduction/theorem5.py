@@ -1,0 +1,160 @@
+"""Find an exact equilibrium, as in Theorem 5 of the APEX paper, near the end point of a run.
+
+The theorem states that equilibrium bids, prices and a lottery exist for every utility matrix. A run suggests
+the lottery's support. Given the support, there are as many equations as unknowns, and Newton's method solves
+them.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from vicinal.mechanisms.apex._evaluation.competitive_equilibrium import best_affordable_utilities, vcg_prices
+from vicinal.mechanisms.apex._protocol.optimal_assignment import solve_assignment
+
+if TYPE_CHECKING:
+    from numpy.typing import NDArray
+
+    from vicinal.node.protocol.numbers import Matrix, Vector
+
+    SupportMask = NDArray[np.bool_]
+
+# A run's probabilities are used to guess which items each agent gets in equilibrium. These are the thresholds
+# to try for that guess. A probability below the threshold counts as 0, since it may stem from early rounds
+# before the bids converged.
+SUPPORT_THRESHOLDS = (0.002, 0.005, 0.01, 0.02, 0.04, 0.08)
+MAX_NEWTON_STEPS = 60
+
+
+@dataclass(frozen=True, slots=True)
+class Theorem5Equilibrium:
+    """Bids, item prices and a random assignment that are in equilibrium, as in Theorem 5 of the APEX paper.
+
+    Attributes:
+        bids: (n,) each agent's bid.
+        chances: (n, n) the probability that agent i gets item j.
+        prices: (n,) each item's price.
+    """
+
+    bids: Vector
+    chances: Matrix
+    prices: Vector
+
+
+def equilibrium_residuals(utilities: Matrix, found: Theorem5Equilibrium) -> dict[str, float]:
+    """Return how far ``found`` violates each equilibrium condition of Theorem 5 of the APEX paper."""
+    bids, chances, prices = found.bids, found.chances, found.prices
+    weights = bids[:, None] * utilities
+    column = solve_assignment(np.round(weights * 2**40).astype(np.int64)).column
+    best = float(weights[np.arange(len(column)), column].sum())
+    paid, had = chances @ prices, (utilities * chances).sum(axis=1)
+    idle = np.where(had >= utilities.max(axis=1) - 1e-9, 0.0, np.abs(1.0 - paid))
+    sums = np.concatenate([chances.sum(axis=0), chances.sum(axis=1)])
+    return {
+        "bistochastic": max(float(np.abs(sums - 1.0).max()), float(-chances.min())),
+        "VCG prices": float(np.abs(prices - vcg_prices(weights)).max()),
+        "optimal assignments only": best - float((weights * chances).sum()),
+        "everybody pays 1 or has favourites": max(float(idle.max()), float((paid - 1.0).max())),
+        "nothing better for 1": float(
+            (best_affordable_utilities(utilities, prices * (1.0 - 1e-12)) - had).max()
+        ),
+    }
+
+
+def refine_to_equilibrium(
+    utilities: Matrix, bids: Vector, chances: Matrix, tolerance: float = 1e-8
+) -> Theorem5Equilibrium | None:
+    """Refine a run's outcome to an exact equilibrium by Newton's method. Try several guesses of which (agent,
+    item) pairs have positive probability, and return None if all fail.
+
+    Args:
+        bids, chances: the run's mean bids and mean assignment matrix.
+    """
+    prices = vcg_prices(bids[:, None] * utilities)
+    for rare in SUPPORT_THRESHOLDS:
+        found = _solve_by_newton(utilities, bids, chances, prices, chances > rare)
+        if found is not None and max(equilibrium_residuals(utilities, found).values()) <= tolerance:
+            return found
+    return None
+
+
+def _solve_by_newton(
+    utilities: Matrix, bids: Vector, chances: Matrix, prices: Vector, taken: SupportMask
+) -> Theorem5Equilibrium | None:
+    n, (row, column) = len(bids), np.nonzero(taken)
+    # Mark the agents that must spend their whole income of 1. The only exceptions are agents that get nothing
+    # but their favourite items, because they may spend less than 1 even with a higher bid.
+    paying = (taken & (utilities < utilities.max(axis=1, keepdims=True) - 1e-9)).any(axis=1)
+    places = len(row)
+    at = np.arange(places)
+    worth = bids[:, None] * utilities - prices
+    surplus = worth.max(axis=1)
+    tied = _price_uniqueness_equations(taken, surplus[:, None] - worth, prices)
+    z = np.concatenate([bids, surplus, prices, chances[row, column]])
+    for _ in range(MAX_NEWTON_STEPS):
+        lam, a, c, x = z[:n], z[n : 2 * n], z[2 * n : 3 * n], z[3 * n :]
+        size = places + 3 * n + len(tied)
+        off, slope = np.zeros(size), np.zeros((size, len(z)))
+        # In equilibrium, every item j that agent i may get yields that agent the same surplus: surplus_i =
+        # bid_i * utility_ij - price_j.
+        off[:places] = a[row] + c[column] - lam[row] * utilities[row, column]
+        slope[at, row], slope[at, n + row], slope[at, 2 * n + column] = -utilities[row, column], 1.0, 1.0
+        for i in range(n):
+            mine, theirs = 3 * n + np.flatnonzero(row == i), 3 * n + np.flatnonzero(column == i)
+            off[places + i], slope[places + i, mine] = z[mine].sum() - 1.0, 1.0
+            off[places + n + i], slope[places + n + i, theirs] = z[theirs].sum() - 1.0, 1.0
+            k = places + 2 * n + i
+            if paying[i]:
+                off[k] = float(c[column[row == i]] @ x[row == i]) - 1.0
+                slope[k, mine] = c[column[row == i]]
+                slope[k, 2 * n + column[row == i]] = x[row == i]
+            else:
+                off[k], slope[k, i] = lam[i] - bids[i], 1.0
+        for k, (i, j) in enumerate(tied, places + 3 * n):
+            off[k], slope[k, 2 * n + j] = c[j], 1.0
+            if i < n:
+                off[k] += a[i] - lam[i] * utilities[i, j]
+                slope[k, i], slope[k, n + i] = -utilities[i, j], 1.0
+        step = np.linalg.lstsq(slope, off, rcond=None)[0]
+        z = z - step * min(1.0, 1.0 / max(1e-300, float(np.abs(step).max())))
+        if not np.isfinite(z).all():
+            return None
+        if np.abs(step).max() < 1e-14:
+            break
+    found = np.zeros((n, n))
+    found[row, column] = z[3 * n :]
+    return Theorem5Equilibrium(z[:n], found, z[2 * n : 3 * n]) if (z[:n] > 0).all() else None
+
+
+def _price_uniqueness_equations(taken: SupportMask, missing: Matrix, prices: Vector) -> list[tuple[int, int]]:
+    """Return extra equations that make the equilibrium item prices unique.
+
+    ``taken`` is the support: the (agent, item) pairs with positive probability. Its equations alone may leave
+    some prices undetermined.
+
+    Together with the support, they connect every item to one with price 0.
+
+    Returns:
+        Pairs (i, j): agent i would take item j at any lower price. A pair (n, j) means that item j is free.
+    """
+    n = len(taken)
+    # A union-find structure. Its nodes are the agents, one node that stands for price 0, and the items.
+    piece = list(range(2 * n + 1))
+
+    def find_root(k: int) -> int:
+        while piece[k] != k:
+            k = piece[k]
+        return k
+
+    for i, j in zip(*np.nonzero(taken), strict=True):
+        piece[find_root(int(i))] = find_root(n + 1 + int(j))
+    found = []
+    for place in np.argsort(np.vstack([missing, prices]), axis=None, kind="stable").tolist():
+        i, j = divmod(place, n)
+        if find_root(i) != find_root(n + 1 + j):
+            piece[find_root(i)] = find_root(n + 1 + j)
+            found.append((i, j))
+    return found

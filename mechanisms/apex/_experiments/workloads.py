@@ -1,0 +1,102 @@
+"""Random APEX instances for ``vicinal simulate``, and the checks on their results."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from vicinal.interface.game import Workload
+from vicinal.mechanisms.apex._protocol.schema import typed_rules
+from vicinal.runner._judge.simulated_run import find_failed_checks
+
+if TYPE_CHECKING:
+    import random
+    from collections.abc import Callable, Iterator, Mapping
+
+    import networkx as nx
+
+    from vicinal.interface.game import PrivateInput, Rules
+    from vicinal.mechanisms.apex._protocol.agent import ApexResult
+    from vicinal.node.protocol.agent_config import AgentConfig, AgentId
+    from vicinal.runner._judge.simulated_run import MeasurementRounds
+
+
+def _sample_vote(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, PrivateInput]]:
+    wide, alternatives = len(graph) > 31, rng.randint(2, 5)
+    rules: Rules = {
+        "mechanism": "apex-voting",
+        "life": "vicinal.mechanisms.apex._protocol.voting:voting",
+        "rounds": rng.randint(1, 20) if wide else rng.randint(1, 30),
+        "budget": rng.choice((1.0, 0.5)),
+        "cap": 50.0,
+        "rule": rng.choice(("add", "mult", "rem", "dual", "root")),
+        "lag": 50 if wide else rng.choice((1, 1, 2, 5, 20)),
+        "draw": rng.randrange(10),
+        "stopping": {"tolerance": 1e-6},
+        "revision": 2,
+    }
+    scores = {i: [rng.random() for _ in range(alternatives)] for i in sorted(graph)}
+    return rules, {i: {"family": "scores", "scores": row} for i, row in scores.items()}
+
+
+def _assignment_sampler(
+    name: str,
+) -> Callable[[nx.DiGraph, random.Random], tuple[Rules, dict[str, PrivateInput]]]:
+    def sample_instance(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, PrivateInput]]:
+        agents, wide = sorted(graph), len(graph) > 10
+        rules: Rules = {
+            "mechanism": name,
+            "life": "vicinal.mechanisms.apex._protocol.assignment_protocol:placing",
+            "rounds": rng.randint(1, 6) if wide else rng.randint(1, 30),
+            "budget": 1.0,
+            "cap": 50.0,
+            "rule": rng.choice(("add", "mult", "rem", "pace")),
+            "lag": 50 if len(graph) > 31 else rng.choice((1, 2, 20)),
+            "draw": rng.randrange(10),
+            "stopping": {"tolerance": 1e-6},
+            "revision": 2,
+        }
+        # Scores are integers from 0 to 4, so that many assignments tie.
+        if name == "apex-allocation":
+            return rules, {
+                i: {"family": "scores", "scores": _sample_integer_scores(rng, len(agents))} for i in agents
+            }
+        one = rng.sample(agents, rng.randint(1, len(agents) - 1))
+        sides = [sorted(one), [i for i in agents if i not in one]]
+        own = {
+            i: {
+                "family": "scores",
+                "scores": _sample_integer_scores(rng, len(sides[i in one])),
+                "sides": sides,
+            }
+            for i in agents
+        }
+        return rules, own
+
+    return sample_instance
+
+
+def _sample_integer_scores(rng: random.Random, count: int) -> list[float]:
+    return [float(rng.randint(0, 4)) for _ in range(count)]
+
+
+def check_simulated_results(
+    parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, ApexResult], records: MeasurementRounds
+) -> Iterator[str]:
+    """Check the results of a simulated run. Yield an error message if the agents miscounted the group, if
+    their outcomes differ, or if another check fails.
+    """
+    first = next(iter(results.values()))
+    if first.agents != len(parts):
+        yield f"N = {first.agents}, expected {len(parts)}"
+    shared = typed_rules(next(iter(parts.values())).rules)["mechanism"] == "apex-voting"
+    for name in ("mark", "beta", "play_rounds", *(("drawn", "allocation") if shared else ())):
+        if len(said := {getattr(result, name) for result in results.values()}) > 1:
+            yield f"agents differ in {name}: {sorted(said)}"
+    if first.alarm is not None:
+        yield f"an alarm although all agents were honest: {first.alarm}"
+    yield from find_failed_checks(parts, results, records)
+
+
+VOTING_WORKLOAD = Workload(_sample_vote, check_simulated_results)
+ALLOCATION_WORKLOAD = Workload(_assignment_sampler("apex-allocation"), check_simulated_results)
+MATCHING_WORKLOAD = Workload(_assignment_sampler("apex-matching"), check_simulated_results)

@@ -1,0 +1,1 @@
+"""The code of APEX that runs inside an agent."""

@@ -1,0 +1,129 @@
+"""The protocol shared by all APEX mechanisms. An agent bids for a fixed number of rounds, then computes a
+certificate: a bound on what it could have gained by deviating.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any, Protocol, TypeVar
+
+from vicinal.node.consensus.spanning_tree import ConvergecastResult, tree_sum
+from vicinal.node.protocol.errors import ComponentTooSmall
+
+if TYPE_CHECKING:
+    from collections.abc import Generator, Sequence
+
+    from vicinal.mechanisms.apex._protocol.pipelined_aggregation import AggregationSnapshot, Alarm, WaveTotals
+    from vicinal.mechanisms.apex._protocol.schema import ApexRules
+    from vicinal.node.protocol import Heard, Say
+    from vicinal.node.protocol.agent_config import AgentConfig
+
+Known = TypeVar("Known")  # the data that agents exchange before the first bid
+# The packed spanning tree, the exchanged data and the state of the bidding.
+ApexSnapshot = tuple[tuple[Any, ...], Known, "AggregationSnapshot | None"]
+
+
+@dataclass(frozen=True, slots=True)
+class ApexResult:
+    """One agent's result of an APEX run.
+
+    Attributes:
+        allocation: the agent's lottery over outcomes, averaged over all rounds.
+        drawn: the index of the outcome sampled from that lottery. Every agent can repeat the draw.
+        utility: the expected utility of the lottery, from 0 (worst outcome) to 1 (favourite).
+        spent: the tokens spent, out of ``budget``.
+        regret, bound, best: the fields of ``voting_lottery.GainCertificate``; ``best`` is its ``bid``.
+        certified: the number of rounds that the certificate covers. Long runs use a sample.
+        bids: the bid of every round, in units of 2^-20 of the budget per round (of a token with ``defaults =
+            1``).
+        beta: the weight of the regulariser, or 0 if there is none.
+        mark: the hash of the rules and of all sums.
+        alarm: the first inconsistency between the agents' sums; see ``pipelined_aggregation.Alarm``.
+        agents, diameter: the number of agents and the diameter of the spanning tree.
+        play_rounds: the number of bidding rounds, T.
+        satisfied: whether all agents hold the same sums.
+    """
+
+    allocation: tuple[float, ...]
+    drawn: int
+    utility: float
+    spent: float
+    budget: float
+    regret: float
+    bound: float
+    best: float
+    certified: int
+    bids: tuple[int, ...]
+    beta: float
+    mark: str
+    alarm: Alarm | None
+    agents: int
+    diameter: int
+    play_rounds: int
+    satisfied: bool
+    tax: float = 0.0
+
+
+class ApexSteps(Protocol[Known]):
+    """The steps of the APEX protocol that differ between mechanisms. An agent creates a new instance each
+    time it starts or restarts.
+    """
+
+    part: AgentConfig
+
+    def set_up(self, tree: ConvergecastResult) -> Generator[Say, Heard, Known]:
+        """Exchange the data needed before the first bid, and return it as plain values."""
+
+    def run_bidding(
+        self, tree: ConvergecastResult, known: Known, resume: AggregationSnapshot | None
+    ) -> Generator[Say, Heard, WaveTotals]:
+        """Run all bidding rounds, and return the aggregate of all agents' bids for each round."""
+
+    def build_result(self, tree: ConvergecastResult, known: Known, summed: WaveTotals) -> ApexResult:
+        """Compute the agent's result from ``summed``, the aggregated bids of every round."""
+
+
+def run_apex_agent(
+    decision: ApexSteps[Known], resume: ApexSnapshot[Known] | None = None
+) -> Generator[Say, Heard, ApexResult]:
+    """Run one agent's APEX protocol: build a spanning tree, then let ``decision`` set up, bid and compute the
+    result.
+
+    Raises:
+        TooFew: if the agent is alone in its component.
+    """
+    if resume is None:
+        tree = yield from tree_sum(decision.part.agent, ())
+        if tree.agents < 2:
+            raise ComponentTooSmall("no other agent is left in its component; a decision needs 2 agents")
+        known, inner = (yield from decision.set_up(tree)), None
+    else:
+        tree, known, inner = ConvergecastResult.unpack(resume[0]), resume[1], resume[2]
+    play, before = decision.run_bidding(tree, known, inner), (tree.pack(), known)
+    # Drive the bidding generator by hand instead of using `yield from`. The generator's restart snapshots
+    # lack the spanning tree and the data exchanged before bidding, and this loop must add them.
+    say = next(play)
+    while True:
+        if say.snapshot is not None:
+            say.snapshot = (*before, say.snapshot)
+        heard = yield say
+        try:
+            say = play.send(heard)
+        except StopIteration as stop:
+            return decision.build_result(tree, known, stop.value)
+
+
+def sample_lottery(lottery: Sequence[float], number: float) -> int:
+    """Sample an outcome from a lottery, given a uniform number in [0, 1)."""
+    reached = 0.0
+    for k, x in enumerate(lottery):
+        reached += x
+        if number < reached:
+            return k
+    # Rounding left the sum of the probabilities below 1, so fall back to the most likely outcome.
+    return max(range(len(lottery)), key=lottery.__getitem__)
+
+
+def count_bidding_rounds(rules: ApexRules) -> int:
+    """Return the number of bidding rounds, limited by ``stopping.max_rounds``."""
+    return int(min(rules["rounds"], rules["stopping"].get("max_rounds", rules["rounds"])))

@@ -1,0 +1,225 @@
+"""The APEX protocol for item allocation and matching. Each agent broadcasts its preferences, bids in every
+round, and then bounds what it could have gained by deviating.
+"""
+
+from __future__ import annotations
+
+import json
+import math
+import random
+from typing import TYPE_CHECKING
+
+from vicinal.mechanisms.apex._protocol.agent import ApexResult, count_bidding_rounds, run_apex_agent
+from vicinal.mechanisms.apex._protocol.assignment_bidders import (
+    AssignmentBidder,
+    PreferenceReporter,
+    RegularisedBidder,
+)
+from vicinal.mechanisms.apex._protocol.bidding import BiddingParameters, TokenBudget, create_bidder
+from vicinal.mechanisms.apex._protocol.fixed_point import UNIT, normalise_scores, shared_random_number
+from vicinal.mechanisms.apex._protocol.market import get_cached_market
+from vicinal.mechanisms.apex._protocol.pipelined_aggregation import BiddingTimetable, aggregate_rounds
+from vicinal.mechanisms.apex._protocol.regularised import CERTIFICATE_SAMPLE_ROUNDS
+from vicinal.mechanisms.apex._protocol.schema import typed_input, typed_rules
+from vicinal.mechanisms.apex._protocol.token_scaling import (
+    rescale_token_amounts,
+    tokens_per_unit,
+    uses_current_revision,
+)
+
+if TYPE_CHECKING:
+    from collections.abc import Generator
+
+    from vicinal.mechanisms.apex._protocol.agent import ApexSnapshot
+    from vicinal.mechanisms.apex._protocol.market import AgentPreferences, AssignmentMarket
+    from vicinal.mechanisms.apex._protocol.pipelined_aggregation import AggregationSnapshot, Alarm, WaveTotals
+    from vicinal.mechanisms.apex._protocol.schema import ApexInput, ApexRules
+    from vicinal.mechanisms.apex._protocol.strategies import ApexStrategy
+    from vicinal.node.consensus.spanning_tree import ConvergecastResult
+    from vicinal.node.protocol import Heard, Say
+    from vicinal.node.protocol.agent_config import AgentConfig
+
+    Exchanged = tuple[
+        tuple[AgentPreferences, ...], bytes, Alarm | None
+    ]  # all preferences, their hash, and any alarm
+
+# Agents adjust their bids in ever smaller steps. After the results of t rounds, the step size is its initial
+# value divided by (1 + t/HALF)^POWER.
+STEP_DECAY_ROUNDS, STEP_DECAY_POWER = 30.0, 0.7
+# The maximum number of prices that an agent stores to bound its gain from deviating. If a run has more, the
+# agent stores the prices of a sample of the rounds.
+MAX_STORED_PRICES = 2_000_000
+
+
+def derive_bidding_parameters(rules: ApexRules, *, two_sided: bool) -> BiddingParameters:
+    """Derive the bidding parameters from the public rules.
+
+    A matching starts with low bids. At high, equal bids no agent is pivotal, so charges would be 0 and bids
+    would only rise.
+    """
+    unit, rules = tokens_per_unit(rules), rescale_token_amounts(rules)
+    budget, cap = rules["budget"], rules["cap"]
+    start = min(rules.get("start") or (0.5 if two_sided else 2.0) * budget, cap)
+    damped = (
+        uses_current_revision(rules)
+        and "eta" not in rules
+        and rules["rule"] in ("pace", "hold", "rem", "mult")
+    )
+    return BiddingParameters(
+        count_bidding_rounds(rules),
+        budget,
+        cap,
+        start,
+        rules.get("eta"),
+        STEP_DECAY_ROUNDS,
+        STEP_DECAY_POWER,
+        rules["lag"],
+        unit,
+        damped,
+    )
+
+
+def matching_sides(own: ApexInput) -> tuple[tuple[str, ...], ...] | None:
+    """Return the ids on the two sides of a matching, which are public; None for item allocation."""
+    return tuple(map(tuple, own["sides"])) if "sides" in own else None
+
+
+def serialise_public_parameters(rules: ApexRules, own: ApexInput) -> str:
+    """Serialise the parameters that all agents must share. Agents hash this text to detect disagreement."""
+    shared = [
+        rescale_token_amounts(rules),
+        own.get("sides", own.get("capacities")),
+        *own.get("forbidden", {}).items(),
+    ]
+    return json.dumps(shared, sort_keys=True)
+
+
+def build_market(rules: ApexRules, own: ApexInput, wishes: tuple[AgentPreferences, ...]) -> AssignmentMarket:
+    """Build the assignment problem from all agents' preferences (``wishes``).
+
+    ``own`` may be any agent's input, because only its public entries are read.
+    """
+    capacities = tuple(own["capacities"]) if "capacities" in own else None
+    forbidden = tuple((i, k) for i, indices in own.get("forbidden", {}).items() for k in indices)
+    return get_cached_market(wishes, matching_sides(own), capacities, uses_current_revision(rules), forbidden)
+
+
+def normalised_preferences(agent: str, own: ApexInput) -> AgentPreferences:
+    """Return the normalised preferences that an agent broadcasts."""
+    sides, scores = matching_sides(own), list(own["scores"])
+    if sides is None:
+        return agent, 0, normalise_scores(scores)
+    # By default, staying unmatched is as good as the least liked partner.
+    return agent, int(agent in sides[1]), normalise_scores([*scores, own.get("alone", min(scores))])
+
+
+def regulariser_settings(rules: ApexRules) -> tuple[str, float] | None:
+    """Return the regulariser's kind and weight, or None if there is no regulariser."""
+    return (rules["regulariser"], rescale_token_amounts(rules)["beta"]) if "regulariser" in rules else None
+
+
+def select_certificate_rounds(rules: ApexRules, size: int) -> list[int]:
+    """Return the rounds used to bound an agent's gain from deviating. Short runs use all rounds, and long
+    runs use a sample that is the same at every agent.
+
+    The sample is random instead of evenly spaced, because assignments may be periodic.
+    """
+    rounds = count_bidding_rounds(rules)
+    most = CERTIFICATE_SAMPLE_ROUNDS if "regulariser" in rules else max(100, MAX_STORED_PRICES // size)
+    if rounds <= most:
+        return list(range(rounds))
+    return sorted(random.Random(f"{rules['draw']} {rounds}").sample(range(rounds), most))
+
+
+class AssignmentSteps:
+    """The APEX protocol steps (``agent.ApexSteps``) for items and partners."""
+
+    def __init__(self, part: AgentConfig, strategy: ApexStrategy | None = None) -> None:
+        self.part = part
+        self._rules, self._private = typed_rules(part.rules), typed_input(part.private)
+        agent, side, true = normalised_preferences(part.agent, self._private)
+        self._true = true
+        self._wish = (agent, side, true if strategy is None else strategy.report(true))
+        self._bend = () if strategy is None else (strategy.price,)
+        self._sides = matching_sides(self._private)
+
+    def set_up(self, tree: ConvergecastResult) -> Generator[Say, Heard, Exchanged]:
+        """Exchange the preferences of all agents. Return the preferences, their hash, and an alarm if
+        tampering was detected.
+        """
+        width = max(map(len, self._sides)) + 1 if self._sides is not None else len(self._true)
+        schedule, player = (
+            BiddingTimetable(1, 1, tree.depth, last=False),
+            PreferenceReporter(self._wish, width),
+        )
+        said = serialise_public_parameters(self._rules, self._private)
+        summed = yield from aggregate_rounds(
+            self.part.agent, tree, schedule, said, player, {}, kind="apex-wishes"
+        )
+        return summed.totals[0], summed.mark, summed.alarm
+
+    def run_bidding(
+        self, tree: ConvergecastResult, known: Exchanged, resume: AggregationSnapshot | None
+    ) -> Generator[Say, Heard, WaveTotals]:
+        """Run all bidding rounds."""
+        rules, (wishes, mark, alarm) = self._rules, known
+        sides = self._sides
+        terms = self._terms = derive_bidding_parameters(rules, two_sided=sides is not None)
+        self._market = build_market(rules, self._private, wishes)
+        true = self._market.utilities(self.part.agent)
+        if self._wish[2] != self._true:  # a misreporting agent evaluates outcomes by its true utilities
+            true = self._market.utilities_in_matrix_order(self.part.agent, self._true)
+        self._worth = true / UNIT
+        purse = TokenBudget(
+            terms, create_bidder(rules["rule"]), lambda bid: bid, lambda tokens: tokens, *self._bend
+        )
+        self._kept = select_certificate_rounds(rules, self._market.size)
+        seat = self.part.agent, self._market, self._worth, purse, terms.cap, self._kept
+        self._regulariser = regulariser_settings(rules)
+        self._seat = (
+            RegularisedBidder(*seat, self._regulariser) if self._regulariser else AssignmentBidder(*seat)
+        )
+        facts = {"N": float(tree.agents), "diameter": float(tree.diameter)}
+        schedule = BiddingTimetable(terms.rounds, terms.lag, tree.depth, terms.warm_up_rounds)
+        return aggregate_rounds(self.part.agent, tree, schedule, mark, self._seat, facts, resume, alarm)
+
+    def build_result(self, tree: ConvergecastResult, known: Exchanged, summed: WaveTotals) -> ApexResult:
+        """Compute the agent's mean lottery, its sampled outcome and the bounds on its gain from deviating."""
+        terms, seat, purse = self._terms, self._seat, self._seat.purse
+        had = math.fsum(purse.utilities[t] for t in self._kept)
+        spent = math.fsum(purse.charges[t] for t in self._kept)
+        # The agent's gain from deviating may be evaluated on only a sample of the rounds. In that evaluation,
+        # the agent may spend the budget of the sampled rounds, or what it actually spent in them if that is
+        # more.
+        budget = max(terms.budget * len(self._kept), spent)
+        found = seat.deviation_menu().bound_deviation_gain(self._worth, had, budget, terms.cap)
+        return ApexResult(
+            allocation=tuple(seat.mean_lottery()),
+            drawn=seat.sample_outcome(shared_random_number(summed.mark, self._rules["draw"])),
+            utility=math.fsum(purse.utilities) / terms.rounds,
+            spent=terms.unit * purse.spent,
+            budget=terms.unit * terms.budget * terms.rounds,
+            regret=found.regret,
+            bound=found.bound,
+            best=terms.unit * found.bid,
+            certified=len(self._kept),
+            bids=tuple(purse.bids),
+            beta=terms.unit * self._regulariser[1] if self._regulariser else 0.0,
+            mark=summed.mark.hex(),
+            alarm=summed.alarm,
+            agents=tree.agents,
+            diameter=tree.diameter,
+            play_rounds=terms.rounds,
+            satisfied=summed.alarm is None,
+        )
+
+
+def placing(
+    part: AgentConfig, resume: ApexSnapshot[Exchanged] | None = None, strategy: ApexStrategy | None = None
+) -> Generator[Say, Heard, ApexResult]:
+    """Return one agent's protocol for all bidding rounds of an item allocation or matching.
+
+    Raises:
+        ValueError: if the bidding rule is invalid.
+    """
+    return run_apex_agent(AssignmentSteps(part, strategy), resume)

@@ -1,0 +1,250 @@
+"""The APEX voting protocol. In every round, each voter bids and computes a lottery from the sum of all bids.
+At the end it bounds what it could have gained by deviating.
+"""
+
+from __future__ import annotations
+
+import json
+import math
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from vicinal.mechanisms.apex._protocol import voting_lottery
+from vicinal.mechanisms.apex._protocol.agent import (
+    ApexResult,
+    count_bidding_rounds,
+    run_apex_agent,
+    sample_lottery,
+)
+from vicinal.mechanisms.apex._protocol.batch_certificates import certify_voters
+from vicinal.mechanisms.apex._protocol.bidding import BiddingParameters, TokenBudget, create_bidder
+from vicinal.mechanisms.apex._protocol.fixed_point import (
+    MAX_WEIGHTED_SUM,
+    UNIT,
+    normalise_scores,
+    shared_random_number,
+)
+from vicinal.mechanisms.apex._protocol.pipelined_aggregation import BiddingTimetable, aggregate_rounds
+from vicinal.mechanisms.apex._protocol.schema import typed_input, typed_rules
+from vicinal.mechanisms.apex._protocol.token_scaling import (
+    rescale_token_amounts,
+    tokens_per_unit,
+    uses_current_revision,
+)
+from vicinal.node.protocol.block import vectorised
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Generator, Mapping, Sequence
+
+    from vicinal.mechanisms.apex._protocol.agent import ApexSnapshot
+    from vicinal.mechanisms.apex._protocol.fixed_point import FixedPointRow
+    from vicinal.mechanisms.apex._protocol.pipelined_aggregation import AggregationSnapshot, WaveTotals
+    from vicinal.mechanisms.apex._protocol.schema import ApexRules
+    from vicinal.mechanisms.apex._protocol.strategies import ApexStrategy
+    from vicinal.node.consensus.spanning_tree import ConvergecastResult
+    from vicinal.node.protocol import Heard, Say
+    from vicinal.node.protocol.agent_config import AgentConfig
+
+# Voters adjust their bids in ever smaller steps. After the results of t rounds, the step size is its initial
+# value divided by (1 + t/HALF)^POWER.
+STEP_DECAY_ROUNDS, STEP_DECAY_POWER = 50.0, 0.5
+# By default, a vote with at most WAITING voters runs one bidding round at a time. A larger vote overlaps LAG
+# rounds to hide latency, because its spanning tree is deeper and each hop is slower.
+MAX_VOTERS_WITHOUT_LAG, DEFAULT_LAG = 100, 20
+
+
+def derive_voting_parameters(rules: ApexRules, agents: int) -> tuple[BiddingParameters, float]:
+    """Return the bidding parameters for a vote of this size, and beta, the weight of the entropy regulariser
+    that smooths the lottery.
+
+    Raises:
+        ValueError: if a sum could overflow 63 bits.
+    """
+    unit, rules = tokens_per_unit(rules), rescale_token_amounts(rules)
+    budget, cap = rules["budget"], rules["cap"]
+    if uses_current_revision(rules):
+        cap = min(cap, float(MAX_WEIGHTED_SUM // (agents * UNIT * UNIT)))
+    beta = rules.get("beta") or min(25.0, max(1.0, agents / 4.0)) * budget
+    if agents * cap * UNIT * UNIT > MAX_WEIGHTED_SUM:
+        raise ValueError(f"{agents} voters with bids up to {cap:g}: their sum may pass 2^63")
+    # Choose a first bid that costs about one round's budget. A bid costs roughly bid^2 * variance / (2 beta),
+    # where the variance is that of the voter's utility and beta is the weight of the entropy regulariser.
+    start = min(rules.get("start") or 4.0 * math.sqrt(beta * budget), cap)
+    lag = rules.get("lag") or (1 if agents <= MAX_VOTERS_WITHOUT_LAG else DEFAULT_LAG)
+    return BiddingParameters(
+        count_bidding_rounds(rules),
+        budget,
+        cap,
+        start,
+        rules.get("eta"),
+        STEP_DECAY_ROUNDS,
+        STEP_DECAY_POWER,
+        lag,
+        unit,
+    ), beta
+
+
+class Voter:
+    """One voter's role in the bidding rounds of a vote. It implements ``WaveParticipant``.
+
+    Args:
+        row, true: the reported and the true utilities.
+    """
+
+    def __init__(
+        self, row: FixedPointRow, true: FixedPointRow, beta: float, purse: TokenBudget, cap: float
+    ) -> None:
+        self._row, self._true, self._beta, self.purse = row, [u / UNIT for u in true], beta, purse
+        self._most = math.ceil(cap * UNIT) * UNIT
+
+    def next_contribution(self) -> FixedPointRow:
+        """Return this voter's contribution to the next round: its reported utilities times its bid."""
+        return self._weight_utilities(self.purse.next_bid())
+
+    def _weight_utilities(self, bid: int) -> FixedPointRow:
+        return tuple([bid * u for u in self._row])
+
+    def merge_partials(self, parts: Sequence[FixedPointRow]) -> FixedPointRow:
+        """Add the bid-weighted utilities of this voter and of its subtrees, for each alternative."""
+        return tuple(map(sum, zip(*parts, strict=True)))
+
+    def finalise_total(self, part: FixedPointRow) -> FixedPointRow:
+        """Return the root's partial sum as the round's total. It already covers all voters, so it needs no
+        further processing.
+        """
+        return part
+
+    def process_total(self, total: FixedPointRow) -> Mapping[str, float]:
+        """Compute a round's lottery, and record this voter's charge."""
+        t = len(self.purse.charges)
+        lottery = voting_lottery.compute_lottery(total, self._beta)
+        cost = voting_lottery.compute_vcg_charge(
+            total, self._weight_utilities(self.purse.bids[t]), self._beta, lottery
+        )
+        self.purse.record_charge(cost, math.fsum(u * x for u, x in zip(self._true, lottery, strict=True)))
+        found = {f"chance.{k}": x for k, x in enumerate(lottery)}
+        unit = self.purse.unit
+        return {**found, "bid": unit * self.purse.bids[t] / UNIT, "charge": unit * cost}
+
+    def is_valid_partial(self, part: object, agents: int) -> bool:
+        """Return whether ``part`` is a possible sum of bids from a subtree of ``agents`` voters. It must have
+        one integer per alternative, within the range that those bids can reach.
+        """
+        if type(part) is not tuple or len(part) != len(self._row):
+            return False
+        most = agents * self._most
+        return all(type(s) is int and 0 <= s <= most for s in part)
+
+    is_valid_total = is_valid_partial
+
+
+class VotingSteps:
+    """The APEX protocol steps (``agent.ApexSteps``) for voting."""
+
+    def __init__(self, part: AgentConfig, strategy: ApexStrategy | None = None) -> None:
+        self.part = part
+        self._true = normalise_scores(typed_input(part.private)["scores"])
+        self._row = self._true if strategy is None else strategy.report(self._true)
+        self._bend = () if strategy is None else (strategy.price,)
+
+    def set_up(self, tree: ConvergecastResult) -> Generator[Say, Heard, None]:
+        """Do nothing: voters need only each round's sum of bids, so they exchange no data beforehand."""
+        return
+        yield
+
+    def run_bidding(
+        self, tree: ConvergecastResult, known: None, resume: AggregationSnapshot | None
+    ) -> Generator[Say, Heard, WaveTotals]:
+        """Run all bidding rounds."""
+        rules = typed_rules(self.part.contract)
+        self._terms, self._beta = terms, beta = derive_voting_parameters(rules, tree.agents)
+        self._purse = create_token_budget(rules["rule"], terms, beta, *self._bend)
+        voter = Voter(self._row, self._true, beta, self._purse, terms.cap)
+        facts = initial_measurements(tree, terms.unit * beta)
+        schedule = BiddingTimetable(terms.rounds, terms.lag, tree.depth, terms.warm_up_rounds)
+        said = json.dumps(rescale_token_amounts(rules), sort_keys=True)
+        return aggregate_rounds(self.part.agent, tree, schedule, said, voter, facts, resume, _packed=True)
+
+    def build_result(self, tree: ConvergecastResult, known: None, summed: WaveTotals) -> ApexResult:
+        """Compute the mean lottery, the sampled winner and the bounds on this voter's gain from deviating."""
+        rules, purse = typed_rules(self.part.rules), self._purse
+        build, had = make_result_builder(rules, tree, summed), math.fsum(purse.utilities)
+        totals: Any = np.fromiter(summed.totals, np.dtype((float, (len(self._row),))), len(summed.totals))
+        bids, reported, true = (np.array([x], float) for x in (purse.bids, self._row, self._true))
+        (found,) = certify_voters(
+            totals, bids, reported, true, [had], self._terms, self._beta, revised=uses_current_revision(rules)
+        )
+        return build(purse.bids, had, purse.spent, found)
+
+
+def create_token_budget(
+    rule: str, terms: BiddingParameters, beta: float, *bend: Callable[[float, int], float]
+) -> TokenBudget:
+    """Create a voter's token account with the named bidding rule."""
+    return TokenBudget(
+        terms,
+        create_bidder(rule),
+        lambda bid: voting_lottery.charge_upper_bound(bid, beta),
+        lambda tokens: voting_lottery.largest_safe_bid(tokens, beta),
+        *bend,
+    )
+
+
+def initial_measurements(tree: ConvergecastResult, beta: float) -> dict[str, float]:
+    """Return the constants that a voter records before its first bid."""
+    return {"N": float(tree.agents), "diameter": float(tree.diameter), "beta": beta}
+
+
+def make_result_builder(
+    rules: ApexRules, tree: ConvergecastResult, summed: WaveTotals
+) -> Callable[[Sequence[int], float, float, voting_lottery.GainCertificate], ApexResult]:
+    """Compute the outcome that all voters share. Return a function that builds one voter's result from its
+    bids, total utility, total charge and certificate.
+    """
+    terms, beta = derive_voting_parameters(rules, tree.agents)
+    lotteries = np.empty((len(summed.totals[0]), len(summed.totals)))
+    for t, total in enumerate(summed.totals):
+        lotteries[:, t] = voting_lottery.compute_lottery(total, beta)
+    mean = tuple(math.fsum(column.tolist()) / len(column) for column in lotteries)
+    winner, budget = (
+        sample_lottery(mean, shared_random_number(summed.mark, rules["draw"])),
+        terms.budget * terms.rounds,
+    )
+
+    def build(
+        bids: Sequence[int], had: float, spent: float, found: voting_lottery.GainCertificate
+    ) -> ApexResult:
+        return ApexResult(
+            allocation=mean,
+            drawn=winner,
+            utility=had / terms.rounds,
+            spent=terms.unit * spent,
+            budget=terms.unit * budget,
+            regret=found.regret,
+            bound=found.bound,
+            best=terms.unit * found.bid,
+            certified=terms.rounds,
+            bids=tuple(bids),
+            beta=terms.unit * beta,
+            mark=summed.mark.hex(),
+            alarm=summed.alarm,
+            agents=tree.agents,
+            diameter=tree.diameter,
+            play_rounds=terms.rounds,
+            satisfied=summed.alarm is None,
+        )
+
+    return build
+
+
+@vectorised("vicinal.mechanisms.apex._protocol.vectorised_voting")
+def voting(
+    part: AgentConfig, resume: ApexSnapshot[None] | None = None, strategy: ApexStrategy | None = None
+) -> Generator[Say, Heard, ApexResult]:
+    """Return one voter's protocol for all bidding rounds of a vote.
+
+    Raises:
+        ValueError: if the bidding rule is invalid or a sum could overflow.
+    """
+    return run_apex_agent(VotingSteps(part, strategy), resume)

@@ -1,0 +1,369 @@
+"""The APEX environments: alternatives, items or partners, and the agents' scores for them."""
+
+from __future__ import annotations
+
+from statistics import mode
+from typing import TYPE_CHECKING, Any, ClassVar
+
+import numpy as np
+
+from vicinal.interface.environment import Environment
+from vicinal.interface.errors import Invalid, Problem, format_for_error, format_name_list, invalid
+from vicinal.interface.mechanism import lazy_method
+from vicinal.interface.suggestions import did_you_mean
+from vicinal.mechanisms.apex._protocol.fixed_point import UNIT, normalise_scores
+from vicinal.mechanisms.apex._protocol.schema import typed_input, typed_inputs, typed_rules
+from vicinal.mechanisms.apex._scenario import forbidden_pairs, preference_files, sections
+from vicinal.topologies._sections.value_types import Uniform
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+    from pathlib import Path
+
+    import networkx as nx
+
+    from vicinal.interface.game import Amounts, Game, PrivateInput
+    from vicinal.interface.legend import Legend
+    from vicinal.interface.section import Section
+    from vicinal.topologies.model import Scenario
+
+# The limit on the total capacity of all items. Every round solves an assignment problem of that size, in
+# cubic time.
+_MAX_ITEM_COPIES = 1024
+
+
+class Alternatives(Environment):
+    """An environment in which the group chooses one alternative for all agents."""
+
+    kind = "alternatives"
+    standing_adapter_path = "vicinal.mechanisms.apex._standing:ScoresAdapter"
+    match_names = lazy_method("vicinal.mechanisms.apex._scenario.named_scores:order_scores_by_alternative")
+    agent_table = "environment.scores"
+    section: ClassVar[type[Section]] = sections.AlternativesEnvironment
+    mechanism = "apex-voting"
+    estimate_problem_size = lazy_method("vicinal.mechanisms.apex._scenario.footprint:measure_problem_size")
+
+    def build(self, spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, PrivateInput]:
+        """Return each agent's scores: sampled, given in the scenario, or read from a file."""
+        environment, agents = spec.environment, tuple(graph)
+        if environment.file is not None:
+            names, rows = _read_scores(spec, graph, folder)
+        else:
+            names = environment.alternatives
+            rows = given_or_sampled_scores(environment.scores, agents, len(names), spec.seed)
+        return {i: {"family": "scores", "scores": row, "names": list(names)} for i, row in rows.items()}
+
+    def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, object]:
+        """Return the environment section with every agent's scores listed explicitly."""
+        names = next(iter(typed_inputs(own).values()))["names"]
+        scores = {i: o["scores"] for i, o in typed_inputs(own).items()}
+        return {"environment": {"kind": self.kind, "alternatives": names, "scores": scores}}
+
+    def optimum(self, game: Game) -> Amounts:
+        """Return for every agent the lottery that always picks the alternative with the largest sum of
+        utilities. Ties go to the alternative listed first.
+        """
+        rows = [normalise_scores(own["scores"]) for own in typed_inputs(game.private).values()]
+        chosen = np.eye(len(rows[0]))[np.sum(rows, axis=0).argmax()].tolist()
+        return dict.fromkeys(game.private, chosen)
+
+    def value(self, own: PrivateInput, amounts: Sequence[float]) -> float:
+        """Return the agent's expected utility of a lottery. Its favourite alternative has utility 1."""
+        return float(np.dot(normalise_scores(typed_input(own)["scores"]), amounts)) / UNIT
+
+    def describe_private_input(self, own: PrivateInput) -> tuple[str, Mapping[str, object]]:
+        """Return a heading and the agent's scores, for display."""
+        return "[environment.scores]  private; each agent's score for each alternative", {
+            "scores": typed_input(own)["scores"]
+        }
+
+    def legend(self, game: Game) -> Legend:
+        """Return a legend with the names of the alternatives."""
+        return _build_names_legend("alternative", game)
+
+
+def _read_scores(
+    spec: Scenario, graph: nx.DiGraph, folder: Path
+) -> tuple[tuple[str, ...], dict[str, list[float]]]:
+    """Return the column names and each agent's scores from ``environment.file``. Store the voters' names and
+    any notices about the file in the graph's attributes.
+    """
+    environment, agents, labels = spec.environment, tuple(graph), graph.graph.get("labels", {})
+    path = folder / environment.file
+    found = preference_files.read_preference_file(
+        path,
+        environment.columns,
+        decimal=environment.decimal,
+        encoding=environment.encoding,
+        sheet=environment.sheet,
+    )
+    notes = list(found.notes)
+    voters = preference_files.match_voters_by_name(found, path.name, agents, labels)
+    if voters is None:
+        count = len(found.table) or sum(many for many, _ in found.orders)
+        voters = preference_files.assign_voters_in_order(
+            found, path.name, agents, environment.ranks, spec.seed
+        )
+        if count > len(agents):
+            if not (spec.defaults == 1 if environment.sample is None else environment.sample):
+                expected = f"topology.agents = {count}, or environment.sample = true to draw {len(agents)}"
+                raise invalid(
+                    preference_files.FILE_KEY,
+                    f"{path.name}: {count} voters for {len(agents)} agents",
+                    expected,
+                )
+            notes.append(f"a sample of {len(agents)} of {count} voters takes part (seed {spec.seed})")
+        if names := {i: name for i, (name, _) in voters.items() if name}:
+            column = format_for_error(found.voter_column or 1)
+            notes.append(
+                f"column {column} names the voters; they are {format_name_list(agents)} in the order of rows"
+            )
+            graph.graph["labels"] = labels or names
+    graph.graph["notes"] = (*graph.graph.get("notes", ()), *(f"{path.name}: {note}" for note in notes))
+    return found.names, {i: scores for i, (_, scores) in voters.items()}
+
+
+def _resolve_capacities(
+    given: int | list[int] | dict[str, int] | None, items: Sequence[str], agents: int
+) -> list[int]:
+    """Return how many agents each item can take, and check that there is room for all agents."""
+    key = "environment.capacities"
+    if isinstance(given, dict):
+        if unknown := [name for name in given if name not in items]:
+            expected = f"one of {format_name_list(items)}{did_you_mean(unknown[0], items)}"
+            raise invalid(key, f"no item {format_for_error(unknown[0])}", expected)
+        given = [given.get(name, 1) for name in items]
+    counts = given if isinstance(given, list) else [given or 1] * len(items)
+    if len(counts) != len(items):
+        raise invalid(
+            key, f"got {len(counts)} numbers", f"{len(items)}, one for each of {format_name_list(items)}"
+        )
+    places = sum(min(count, agents) for count in counts)
+    got = f"{len(items)} items have {places} places for {agents} agents"
+    if places < agents:
+        example = f"capacities = {-(-agents // len(items))}"
+        raise invalid(key, got, f"a place for every agent: set {example}, or add an item for getting nothing")
+    if places > _MAX_ITEM_COPIES:
+        raise invalid(key, got, f"at most {_MAX_ITEM_COPIES} places")
+    return counts
+
+
+def given_or_sampled_scores(
+    scores: Uniform | Mapping[str, Sequence[float]],
+    agents: Sequence[str],
+    width: int,
+    seed: int,
+    common: float = 0.0,
+) -> dict[str, list[float]]:
+    """Return ``width`` scores for each agent, either given or sampled.
+
+    Samples come from ``numpy.random.default_rng(seed)``, in ascending order of agents.
+
+    Args:
+        common: the weight of a random term shared by all agents, which is sampled first.
+
+    Raises:
+        Invalid: for unknown agents, agents without scores, and rows of the wrong length.
+    """
+    if isinstance(scores, Uniform):
+        rng, (low, high) = np.random.default_rng(seed), scores.uniform
+        alike = common * rng.uniform(low, high, width) if common else 0.0
+        drawn = alike + (1.0 - common) * rng.uniform(low, high, (len(agents), width))
+        return dict(zip(agents, drawn.tolist(), strict=True))
+    key = "environment.scores"
+    problems = [
+        Problem(
+            f"{key}.{i}",
+            "no such agent in the topology",
+            f"one of {format_name_list(agents)}{did_you_mean(i, agents)}",
+        )
+        for i in sorted(set(scores) - set(agents))
+    ]
+    if missing := [i for i in agents if i not in scores]:
+        problems.append(
+            Problem(key, f"no scores for {format_name_list(missing)}", "a list of scores for every agent")
+        )
+    problems += [
+        Problem(
+            f"{key}.{i}", f"got {len(row)} numbers", f"{width}, one for each alternative, item or partner"
+        )
+        for i, row in scores.items()
+        if len(row) != width
+    ]
+    if problems:
+        raise Invalid(*problems)
+    return {i: list(scores[i]) for i in agents}
+
+
+class Items(Environment):
+    """An environment in which every agent gets one item."""
+
+    kind = "items"
+    standing_adapter_path = "vicinal.mechanisms.apex._standing:ScoresAdapter"
+    match_names = lazy_method("vicinal.mechanisms.apex._scenario.named_scores:order_scores_by_item")
+    shared_capacity_settings = lazy_method(
+        "vicinal.mechanisms.apex._scenario.named_scores:to_capacities_setting"
+    )
+    capacity_use = lazy_method("vicinal.mechanisms.apex._evaluation.capacity_use:measure_capacity_use")
+    why_indivisible = lazy_method("vicinal.mechanisms.apex._evaluation.capacity_use:INDIVISIBLE_REASON")
+    agent_table = "environment.scores"
+    section: ClassVar[type[Section]] = sections.ItemsEnvironment
+    mechanism = "apex-allocation"
+
+    def build(self, spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, PrivateInput]:
+        """Return each agent's scores: sampled, given in the scenario, or read from a file.
+
+        Raises:
+            Invalid: if the scores are invalid, or the items have fewer places than there are agents.
+        """
+        environment, agents = spec.environment, tuple(graph)
+        if environment.file is not None:
+            items, rows = _read_scores(spec, graph, folder)
+        else:
+            scores = environment.scores
+            if isinstance(scores, dict) and scores:
+                count = mode(map(len, scores.values()))
+            else:
+                count = len(environment.capacities if isinstance(environment.capacities, list) else agents)
+            items = environment.items or tuple(f"{k + 1}" for k in range(max(count, 2)))
+            rows = given_or_sampled_scores(scores, agents, len(items), spec.seed, environment.common)
+        capacities = _resolve_capacities(environment.capacities, items, len(agents))
+        public = {"names": list(items), **({"capacities": capacities} if max(capacities) > 1 else {})}
+        banned = forbidden_pairs.apply_forbidden_items(spec, graph, rows, items, capacities)
+        return {i: {"family": "scores", "scores": row, **public, **banned} for i, row in rows.items()}
+
+    def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, object]:
+        """Return the environment section with every agent's scores listed explicitly."""
+        first = next(iter(typed_inputs(own).values()))
+        named: dict[str, object] = {"capacities": first["capacities"]} if "capacities" in first else {}
+        named |= forbidden_pairs.to_forbidden_setting(first)
+        if spec.environment.items is not None or (spec.environment.file is not None and spec.defaults > 1):
+            named["items"] = first["names"]
+        return {
+            "environment": {
+                "kind": self.kind,
+                **named,
+                "scores": {i: o["scores"] for i, o in typed_inputs(own).items()},
+            }
+        }
+
+    def optimum(self, game: Game) -> Amounts:
+        """Return the assignment that maximises the sum of utilities."""
+        return _optimal_assignment(game)
+
+    def value(self, own: PrivateInput, amounts: Sequence[float]) -> float:
+        """Return the agent's expected utility of a lottery. Its favourite item has utility 1."""
+        row = normalise_scores(typed_input(own)["scores"])
+        return float(np.dot(row, amounts[: len(row)])) / UNIT
+
+    def describe_private_input(self, own: PrivateInput) -> tuple[str, Mapping[str, object]]:
+        """Return a heading and the agent's scores, for display."""
+        return "[environment.scores]  sent to all agents before the first bid", {
+            "scores": typed_input(own)["scores"]
+        }
+
+    def legend(self, game: Game) -> Legend:
+        """Return a legend with the names of the items."""
+        return _build_names_legend("item", game)
+
+
+class Partners(Environment):
+    """An environment in which agents on two sides are matched in pairs."""
+
+    kind = "partners"
+    standing_adapter_path = "vicinal.mechanisms.apex._standing:ScoresAdapter"
+    match_names = lazy_method("vicinal.mechanisms.apex._scenario.named_scores:order_scores_by_partner")
+    agent_table = "environment.scores"
+    section: ClassVar[type[Section]] = sections.PartnersEnvironment
+    mechanism = "apex-matching"
+
+    def build(self, spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, PrivateInput]:
+        """Return each agent's scores for its possible partners, either given in the scenario or sampled.
+
+        Raises:
+            Invalid: if the scores are invalid or a side is empty.
+        """
+        environment, agents = spec.environment, tuple(graph)
+        scores, one = environment.scores, environment.side or agents[: len(agents) // 2]
+        given = () if isinstance(scores, Uniform) else tuple(scores)
+        for key, named in (("side", one), ("alone", environment.alone), ("scores", given)):
+            if unknown := sorted(set(named) - set(agents)):
+                near = f"one of {format_name_list(agents)}{did_you_mean(unknown[0], agents)}"
+                raise Invalid(Problem(f"environment.{key}", f"no agent {unknown[0]} in the topology", near))
+        sides = [sorted(set(one)), [i for i in agents if i not in one]]
+        if not sides[1]:
+            raise Invalid(
+                Problem("environment.side", "names all agents", "at least one agent on the other side")
+            )
+        rows: dict[str, list[float]] = {}
+        for k, side in enumerate(sides):
+            theirs = scores if not given else {i: scores[i] for i in given if i in side}
+            rows |= given_or_sampled_scores(
+                theirs, side, len(sides[1 - k]), spec.seed + k, environment.common
+            )
+        banned = forbidden_pairs.apply_forbidden_partners(spec, graph, rows, sides)
+        alone = {i: {"alone": score} for i, score in environment.alone.items()}
+        return {
+            i: {"family": "scores", "scores": rows[i], "sides": sides, **alone.get(i, {}), **banned}
+            for i in agents
+        }
+
+    def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, object]:
+        """Return the environment section with every agent's scores listed explicitly."""
+        return {
+            "environment": {
+                "kind": self.kind,
+                "side": next(iter(typed_inputs(own).values()))["sides"][0],
+                "scores": {i: o["scores"] for i, o in typed_inputs(own).items()},
+                "alone": {i: o["alone"] for i, o in typed_inputs(own).items() if "alone" in o},
+                **forbidden_pairs.to_forbidden_setting(next(iter(typed_inputs(own).values()))),
+            }
+        }
+
+    def optimum(self, game: Game) -> Amounts:
+        """Return the matching that maximises the sum of utilities."""
+        return _optimal_assignment(game)
+
+    def value(self, own: PrivateInput, amounts: Sequence[float]) -> float:
+        """Return the agent's expected utility of a lottery over partners. Its best outcome has utility 1.
+
+        Entries after the last partner are probabilities of staying unmatched.
+        """
+        private = typed_input(own)
+        *row, alone = normalise_scores([*private["scores"], private.get("alone", min(private["scores"]))])
+        known = float(np.dot(row, amounts[: len(row)]))
+        return (known + alone * float(sum(amounts[len(row) :]))) / UNIT
+
+    def describe_private_input(self, own: PrivateInput) -> tuple[str, Mapping[str, object]]:
+        """Return a heading and the agent's scores, for display."""
+        shown: dict[str, Any] = {key: own[key] for key in ("scores", "alone") if key in own}
+        return (
+            "[environment.scores]  for the other side, by ascending id; broadcast before the first bid",
+            shown,
+        )
+
+
+def _build_names_legend(each: str, game: Game) -> Legend:
+    from vicinal.interface.legend import Legend
+
+    return Legend(names={each: next(iter(typed_inputs(game.private).values()))["names"]})
+
+
+def _optimal_assignment(game: Game) -> Amounts:
+    from vicinal.mechanisms.apex._protocol.assignment_protocol import build_market, normalised_preferences
+    from vicinal.mechanisms.apex._protocol.optimal_assignment import solve_assignment
+
+    private = typed_inputs(game.private)
+    agents = sorted(game.private)
+    market = build_market(
+        typed_rules(game.rules),
+        private[agents[0]],
+        tuple(normalised_preferences(i, private[i]) for i in agents),
+    )
+    column, ones = solve_assignment(market.own + market.theirs, market.allowed).column, np.eye(market.size)
+    row = np.argsort(column)
+    seats = {i: market.seats[i] for i in agents}
+    return {
+        i: market.lottery_in_outcome_order(i, ones[(column if side == 0 else row)[k]]).tolist()
+        for i, (side, k) in seats.items()
+    }

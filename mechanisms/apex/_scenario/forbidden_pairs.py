@@ -1,0 +1,136 @@
+"""Validate ``environment.forbidden``: the pairs that an assignment or matching must not contain.
+
+The pairs are public. Each agent's input lists them as agent -> indices of items, or as agent of the first
+side -> indices of its partners.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from vicinal.interface.errors import format_for_error, format_name_list, invalid
+from vicinal.interface.suggestions import did_you_mean
+from vicinal.mechanisms.apex._protocol.optimal_assignment import solve_assignment
+from vicinal.mechanisms.apex._protocol.schema import typed_inputs, typed_results
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping, Sequence
+
+    import networkx as nx
+
+    from vicinal.interface.game import FinishedRun
+    from vicinal.mechanisms.apex._protocol.schema import ApexInput
+    from vicinal.topologies.model import Scenario
+
+_FORBIDDEN_KEY = "environment.forbidden"
+
+
+def apply_forbidden_items(
+    spec: Scenario,
+    graph: nx.DiGraph,
+    rows: dict[str, list[float]],
+    items: Sequence[str],
+    capacities: Sequence[int],
+) -> dict[str, dict[str, list[int]]]:
+    """Apply the scenario's list of items that each agent must not get.
+
+    Return that list as the ``forbidden`` entry of the agents' inputs. In ``rows``, which holds each agent's
+    scores, give forbidden items the agent's lowest score.
+
+    Raises:
+        Invalid: for unknown names, or if some agents have too few permitted places.
+    """
+    banned: dict[str, set[int]] = {i: set() for i in rows}
+    for agent, item in _read_forbidden_pairs(spec, graph, {name: name for name in items}, "item"):
+        banned[agent].add(items.index(item))
+    if not any(banned.values()):
+        return {}
+    places = np.repeat(np.arange(len(items)), np.minimum(capacities, len(rows)))
+    permitted = np.zeros((len(places), len(places)), np.int64)
+    permitted[: len(rows)] = [~np.isin(places, list(banned[i])) for i in rows]
+    # Check that every agent is sure to get a permitted item. If removing an agent does not shrink the maximum
+    # matching of agents to permitted items, then some maximum matching leaves that agent without an item.
+    losses, labels = solve_assignment(permitted).loss.min(axis=1), graph.graph.get("labels", {})
+    if short := [labels.get(i, i) for k, i in enumerate(rows) if losses[k] == 0]:
+        expected = "fewer forbidden pairs, larger capacities, or an item for getting nothing"
+        raise invalid(_FORBIDDEN_KEY, f"leaves too few places for {format_name_list(short)}", expected)
+    _lower_forbidden_scores(rows, banned)
+    return {"forbidden": {i: sorted(banned[i]) for i in sorted(rows) if banned[i]}}
+
+
+def apply_forbidden_partners(
+    spec: Scenario, graph: nx.DiGraph, rows: dict[str, list[float]], sides: Sequence[Sequence[str]]
+) -> dict[str, dict[str, list[int]]]:
+    """Apply the scenario's list of pairs of agents that must not be matched.
+
+    Return that list as the ``forbidden`` entry of the agents' inputs. In ``rows``, which holds each agent's
+    scores, give forbidden partners the agent's lowest score.
+    """
+    banned: dict[str, set[int]] = {i: set() for i in rows}
+    for one, other in _read_forbidden_pairs(spec, graph, _index_agent_names(graph), "agent"):
+        if (one in sides[0]) == (other in sides[0]):
+            raise invalid(
+                _FORBIDDEN_KEY, f"{one} and {other} are on the same side", "agents on different sides"
+            )
+        banned[one].add(sides[other in sides[1]].index(other))
+        banned[other].add(sides[one in sides[1]].index(one))
+    _lower_forbidden_scores(rows, banned)
+    pairs = {i: sorted(banned[i]) for i in sides[0] if banned[i]}
+    return {"forbidden": pairs} if pairs else {}
+
+
+def to_forbidden_setting(own: ApexInput) -> dict[str, dict[str, list[str]]]:
+    """Convert the forbidden pairs in an agent's input back to the format of the scenario setting
+    ``environment.forbidden``.
+    """
+    if "forbidden" not in own:
+        return {}
+    names = own["sides"][1] if "sides" in own else own["names"]
+    return {"forbidden": {i: [names[k] for k in indices] for i, indices in own["forbidden"].items()}}
+
+
+def measure_forbidden_probability(run: FinishedRun) -> dict[str, float]:
+    """Measure how far the results violate the forbidden pairs: return the largest probability that an agent
+    gets a forbidden item or partner. Return an empty dict if nothing is forbidden.
+    """
+    own = next(iter(typed_inputs(run.game.private).values()))
+    pairs = [(i, k) for i, indices in own.get("forbidden", {}).items() for k in indices]
+    if "sides" in own:
+        pairs += [(own["sides"][1][k], own["sides"][0].index(i)) for i, k in pairs]
+    results = typed_results(run.results)
+    chances = [x for i, k in pairs if i in results for x in results[i]["allocation"][k : k + 1]]
+    return {"forbidden_chance": max(chances, default=0.0)} if pairs else {}
+
+
+def _index_agent_names(graph: nx.DiGraph) -> dict[str, str]:
+    return {label: i for i, label in graph.graph.get("labels", {}).items()} | {i: i for i in graph}
+
+
+def _read_forbidden_pairs(
+    spec: Scenario, graph: nx.DiGraph, targets: Mapping[str, str], kind: str
+) -> Iterator[tuple[str, str]]:
+    given, agents = spec.environment.forbidden or {}, _index_agent_names(graph)
+    if given and (spec.defaults == 1 or getattr(spec.mechanism, "regulariser", None)):
+        raise invalid(_FORBIDDEN_KEY, "given with mechanism.regulariser or defaults = 1", "neither of them")
+    for agent, names in given.items():
+        for name in names:
+            yield _look_up_name(agent, agents, "agent"), _look_up_name(name, targets, kind)
+
+
+def _look_up_name(name: str, known: Mapping[str, str], kind: str) -> str:
+    if name not in known:
+        raise invalid(
+            _FORBIDDEN_KEY,
+            f"no {kind} {format_for_error(name)}",
+            f"one of {format_name_list(list(known))}{did_you_mean(name, known)}",
+        )
+    return known[name]
+
+
+def _lower_forbidden_scores(rows: dict[str, list[float]], banned: Mapping[str, set[int]]) -> None:
+    """Give forbidden choices the agent's lowest score, so that its favourite is a permitted one."""
+    for agent, row in rows.items():
+        lowest = min(row)
+        rows[agent] = [lowest if k in banned[agent] else score for k, score in enumerate(row)]

@@ -1,0 +1,45 @@
+"""Match scores that are given by name to alternatives, items and partners."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+    from vicinal.topologies._tables.named_values import NamedValues
+
+
+def order_scores_by_alternative(section: dict[str, Any], table: NamedValues) -> dict[str, list[Any]]:
+    """Return each agent's scores as a list in the order of ``environment.alternatives``."""
+    return table.rows_in_scenario_order(section, "alternatives")
+
+
+def order_scores_by_item(section: dict[str, Any], table: NamedValues) -> dict[str, list[Any]]:
+    """Return each agent's scores as a list in the order of ``environment.items``."""
+    return table.rows_in_scenario_order(section, "items")
+
+
+def to_capacities_setting(capacities: Mapping[str, float], agents: Sequence[str]) -> dict[str, object]:
+    """Convert the items' capacities to the scenario setting ``environment.capacities``.
+
+    The setting is a dict by item name. If the items have only the placeholder names ``good-0``, ``good-1``,
+    ..., it is a list or a single number.
+    """
+    counts = list(capacities.values())
+    if list(capacities) != [f"good-{k}" for k in range(len(counts))]:
+        return {"capacities": dict(capacities)}
+    return {"capacities": counts[0] if len(counts) == 1 else counts}
+
+
+def order_scores_by_partner(section: dict[str, Any], table: NamedValues) -> dict[str, list[Any]]:
+    """Return each agent's scores for its possible partners, as a list in ascending order of their ids."""
+    agents = sorted(table.ids.values() or table.places)
+    first = set(agents[: len(agents) // 2])
+    if isinstance(section.get("side"), list):
+        section["side"] = [table.ids.get(str(name), str(name)) for name in section["side"]]
+        first = set(section["side"])
+    scores = table.with_agent_id_columns()
+    return {
+        i: scores.ordered_row(i, [j for j in agents if (j in first) != (i in first)]) for i in scores.rows
+    }

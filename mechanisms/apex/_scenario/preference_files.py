@@ -1,0 +1,341 @@
+"""Read preferences from PrefLib files (rankings and categories) and from CSV tables of scores.
+
+Rankings are ordinal, so ``environment.ranks`` specifies how to convert them to scores.
+"""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from vicinal.interface.errors import Invalid, Problem, format_for_error, format_name_list, invalid
+from vicinal.interface.suggestions import did_you_mean
+from vicinal.mechanisms.apex._scenario.score_table import parse_score_table
+from vicinal.topologies._files.graph_data import UnreadableFile
+from vicinal.topologies._files.table_loading import index_by_normalised_name, load_table_text, normalise_name
+from vicinal.topologies._files.text_decoding import TextDecodingError
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+    from pathlib import Path
+
+FILE_KEY = "environment.file"
+# File suffix -> (whether rankings are complete, whether ties are allowed).
+RANKING_FORMATS = {".soc": (True, False), ".soi": (False, False), ".toc": (True, True), ".toi": (False, True)}
+CATEGORY_SUFFIX, CSV_SUFFIX = ".cat", ".csv"
+SUFFIXES = (*RANKING_FORMATS, CATEGORY_SUFFIX, CSV_SUFFIX, ".tsv", ".xlsx")
+_MAX_VOTERS = 10_000_000
+_MAX_ALTERNATIVES = 1_000_000
+
+_HEADER = re.compile(r"#\s*([A-Z ]+?)\s*(\d{1,18})?\s*:\s*(.*)")
+_COUNT = re.compile(r"\d{1,18}")
+_RANK_GROUP = re.compile(r"\s*(?:\{([\d,\s]*)\}|(\d+))\s*(?:,|$)")
+
+# A ranking, best first. Each rank is a tuple of tied alternatives, numbered from 0.
+RankOrder = tuple[tuple[int, ...], ...]
+
+
+@dataclass(frozen=True, slots=True)
+class PreferenceFile:
+    """The contents of a preference file.
+
+    Attributes:
+        names: the names of the alternatives.
+        orders: (number of voters, ranking) pairs; empty for a CSV table.
+        categories: the number of categories; 0 for rankings.
+        table: (id or "", scores) for each voter; empty for a PrefLib file.
+        voter_column: the header of the column that names the voters.
+        notes: notices about data that the reader ignored or filled in.
+    """
+
+    names: tuple[str, ...]
+    orders: tuple[tuple[int, RankOrder], ...] = ()
+    categories: int = 0
+    table: tuple[tuple[str, tuple[float, ...]], ...] = ()
+    voter_column: str = ""
+    notes: tuple[str, ...] = ()
+
+
+def ranking_to_scores(
+    order: RankOrder, count: int, ranks: str | Sequence[float], categories: int = 0
+) -> list[float]:
+    """Convert a ranking of ``count`` alternatives to scores.
+
+    Tied alternatives get the mean score of their ranks. Unranked alternatives tie for the last ranks.
+
+    Args:
+        ranks: ``linear`` (1 down to 0 in equal steps), ``harmonic`` (1, 1/2, 1/3, ...), or one score per
+            rank.
+        categories: the number of categories, each holding any number of alternatives; 0 for a ranking.
+    """
+    places = categories or count
+    if ranks == "linear":
+        scores = [1.0 - k / max(1, places - 1) for k in range(places)]
+    elif ranks == "harmonic":
+        scores = [1.0 / (k + 1) for k in range(places)]
+    else:
+        scores = [float(score) for score in ranks]
+    found, taken = [0.0] * count, 0
+    ranked = {alternative for place in order for alternative in place}
+    rest = tuple(k for k in range(count) if k not in ranked)
+    if categories:
+        for place, score in zip((*order, rest), (*scores, scores[-1]), strict=False):
+            for alternative in place:
+                found[alternative] = score
+        return found
+    for place in (*order, rest):
+        shared = scores[taken : taken + len(place)]
+        for alternative in place:
+            found[alternative] = sum(shared) / len(shared)
+        taken += len(place)
+    return found
+
+
+def read_preference_file(
+    path: Path,
+    columns: Sequence[str] | None = None,
+    *,
+    decimal: str | None = None,
+    encoding: str | None = None,
+    sheet: str | None = None,
+) -> PreferenceFile:
+    """Read a preference file in the format given by its suffix.
+
+    The optional arguments are the keys of ``[environment]`` with the same names.
+
+    Raises:
+        Invalid: with the file, the line, and the found and expected content.
+    """
+    if path.suffix.lower() not in SUFFIXES:
+        raise Invalid(
+            Problem(
+                FILE_KEY,
+                f"got {format_for_error(path.name)}",
+                f"a file that ends in {format_name_list(SUFFIXES)}",
+            )
+        )
+    notes: list[str] = []
+    text = read_text(path, notes, encoding, sheet)
+    if path.suffix.lower() in (CSV_SUFFIX, ".tsv", ".xlsx"):
+        table = parse_score_table(path.name, text, columns, decimal)
+        return PreferenceFile(
+            table.names, table=table.rows, voter_column=table.voter_column, notes=(*notes, *table.notes)
+        )
+    for key, value in (("columns", columns), ("decimal", decimal)):
+        if value is not None:
+            raise invalid(
+                f"environment.{key}", f"given for {path.name}", "it only with a .csv file or a workbook"
+            )
+    found = _parse_preflib(path, text)
+    return replace(found, notes=(*notes, *found.notes))
+
+
+def read_text(path: Path, notes: list[str], encoding: str | None, sheet: str | None) -> str:
+    """Return the text of a preference file, or raise ``Invalid`` if it is unreadable."""
+    try:
+        return load_table_text(path, notes, encoding, sheet)
+    except (TextDecodingError, UnicodeError) as error:
+        expected = 'a text file in UTF-8, or environment.encoding, such as "cp1252"'
+        raise invalid(FILE_KEY, f"{path} cannot be read: {error}", expected) from None
+    except (OSError, UnreadableFile) as error:
+        raise invalid(
+            FILE_KEY, f"{path} cannot be read: {error}", "a text file in UTF-8, or a workbook"
+        ) from None
+    except LookupError:
+        raise invalid(
+            "environment.encoding", f"got {format_for_error(encoding)}", "a known encoding"
+        ) from None
+
+
+def read_agent_scores(
+    path: Path, agents: Sequence[str], ranks: str | Sequence[float], seed: int
+) -> tuple[tuple[str, ...], dict[str, list[float]]]:
+    """Return the names of the alternatives and each agent's scores.
+
+    Voters are assigned to agents in file order, unless the table names the agents. If there are more voters
+    than agents, ``numpy.random.default_rng(seed)`` selects a sample, which keeps that order.
+
+    Raises:
+        Invalid: if the file is malformed, has fewer voters than agents, or does not match ``ranks``.
+    """
+    found = read_preference_file(path)
+    voters = match_voters_by_name(found, path.name, agents, {}) or assign_voters_in_order(
+        found, path.name, agents, ranks, seed
+    )
+    return found.names, {i: scores for i, (_, scores) in voters.items()}
+
+
+def match_voters_by_name(
+    found: PreferenceFile, where: str, agents: Sequence[str], labels: Mapping[str, str]
+) -> dict[str, tuple[str, list[float]]] | None:
+    """Match the voters named in a file to agents by id or label, and return agent -> (voter name, scores).
+    Return None if the file does not name the agents.
+    """
+    known = {label: i for i, label in labels.items()} | {i: i for i in agents}
+    folded = {normalise_name(name) for name in known}
+    names = [name for name, _ in found.table]
+    if found.voter_column.casefold() != "agent" and not any(normalise_name(name) in folded for name in names):
+        return None
+    similar = index_by_normalised_name(known.items())
+    known = {name: similar[normalise_name(name)] for name in names if normalise_name(name) in similar} | known
+    if strange := sorted(set(names) - set(known)):
+        near = f"one of {format_name_list(agents)}{did_you_mean(strange[0], known)}"
+        raise Invalid(Problem(FILE_KEY, f"{where}: no agent {strange[0]} in the topology", near))
+    named = {known[name]: (name, list(scores)) for name, scores in found.table}
+    if missing := [i for i in agents if i not in named]:
+        raise Invalid(
+            Problem(FILE_KEY, f"{where}: no row for {format_name_list(missing)}", "a row for every agent")
+        )
+    if twice := [name for name in names if named[known[name]][0] != name]:
+        raise Invalid(Problem(FILE_KEY, f"{where}: two rows for {twice[0]}", "one row for every agent"))
+    return {i: named[i] for i in agents}
+
+
+def assign_voters_in_order(
+    found: PreferenceFile, where: str, agents: Sequence[str], ranks: str | Sequence[float], seed: int
+) -> dict[str, tuple[str, list[float]]]:
+    """Assign a file's voters to agents in file order, and return agent -> (voter name, scores). If there are
+    more voters than agents, use a random sample of the voters.
+    """
+    width = len(found.names)
+    places = found.categories or width
+    if not isinstance(ranks, str) and len(ranks) != places:
+        raise Invalid(
+            Problem("environment.ranks", f"got {len(ranks)} numbers", f"{places}, one for each rank")
+        )
+    if found.table:
+        every = [list(row) for _, row in found.table]
+    else:
+        scored = [
+            (count, ranking_to_scores(order, width, ranks, found.categories)) for count, order in found.orders
+        ]
+        every = [row for count, row in scored for _ in range(count)]
+    if len(every) < len(agents):
+        raise Invalid(
+            Problem(
+                FILE_KEY, f"{where}: {len(every)} voters for {len(agents)} agents", "a voter for every agent"
+            )
+        )
+    chosen = range(len(every))
+    if len(every) > len(agents):
+        rng = np.random.default_rng(seed)
+        chosen = np.sort(rng.choice(len(every), len(agents), replace=False)).tolist()
+    return {
+        i: (found.table[k][0] if found.table else "", list(every[k]))
+        for i, k in zip(agents, chosen, strict=True)
+    }
+
+
+def _convert_old_preflib(path: Path, lines: list[str]) -> list[str]:
+    """Convert lines in PrefLib's old format, which has no ``#`` headers, to its current format. Return the
+    lines of any other file unchanged.
+    """
+    if not lines or not re.fullmatch(r"\s*\d{1,9}\s*", lines[0]):
+        return lines
+    count = int(lines[0])
+    shift = int(len(lines) > 1 and lines[1].startswith("0,"))  # some files number the alternatives from 0
+    converted = [f"# NUMBER ALTERNATIVES: {count}"]
+    for k, line in enumerate(lines[1:], 1):
+        first, _, rest = line.partition(",")
+        if k <= count:
+            if first.strip() != str(k - shift):
+                raise _line_error(path, k + 1, line, f"{k - shift}, a comma and the name of that alternative")
+            converted.append(f"# ALTERNATIVE NAME {k}: {rest}")
+        elif k == count + 1:
+            converted.append(f"# NUMBER VOTERS: {first}")
+        else:
+            ranking = re.sub(r"\d{1,9}", lambda number: str(int(number[0]) + shift), rest)
+            converted.append(f"{first}: {ranking}" if rest else line)
+    return converted
+
+
+def _parse_preflib(path: Path, text: str) -> PreferenceFile:
+    names: dict[int, str] = {}
+    said: dict[str, int] = {}
+    orders: list[tuple[int, RankOrder]] = []
+    for number, line in enumerate(_convert_old_preflib(path, text.splitlines()), 1):
+        if not line.strip():
+            continue
+        if line.startswith("#"):
+            header = _HEADER.match(line)
+            if header is None:
+                continue
+            key, place, value = header.groups()
+            if key == "ALTERNATIVE NAME" and place:
+                names[int(place)] = value.strip()
+            elif key in ("NUMBER ALTERNATIVES", "NUMBER VOTERS", "NUMBER CATEGORIES"):
+                if not _COUNT.fullmatch(value.strip()):
+                    raise _line_error(path, number, f"{key}: {value.strip()}", "a whole number")
+                said[key] = int(value)
+            continue
+        count = said.get("NUMBER ALTERNATIVES")
+        if count is None or count < 2:
+            raise _line_error(
+                path, number, line, "'# NUMBER ALTERNATIVES: ' and at least 2 before the first voter"
+            )
+        orders.append(_parse_ranking_line(path, number, line, count, said.get("NUMBER CATEGORIES", 0)))
+    if not orders:
+        raise Invalid(Problem(FILE_KEY, f"{path.name}: no voters", "lines like '3: 2,1,4'"))
+    voters, told = sum(count for count, _ in orders), said.get("NUMBER VOTERS")
+    if told is not None and told != voters:
+        raise Invalid(
+            Problem(FILE_KEY, f"{path.name}: {voters} voters, but NUMBER VOTERS: {told}", "a complete file")
+        )
+    count = said["NUMBER ALTERNATIVES"]
+    if voters > _MAX_VOTERS or count > _MAX_ALTERNATIVES:
+        got = f"{path.name}: {voters} voters and {count} alternatives"
+        raise Invalid(Problem(FILE_KEY, got, f"at most {_MAX_VOTERS} and {_MAX_ALTERNATIVES}"))
+    unique = tuple(names.get(k, f"{k}") or f"{k}" for k in range(1, count + 1))
+    if len(set(unique)) < count:
+        unique = tuple(f"{k} {name}" for k, name in enumerate(unique, 1))
+    return PreferenceFile(
+        unique,
+        tuple(orders),
+        said.get("NUMBER CATEGORIES", 0) if path.suffix.lower() == CATEGORY_SUFFIX else 0,
+    )
+
+
+def _parse_ranking_line(
+    path: Path, number: int, line: str, count: int, categories: int
+) -> tuple[int, RankOrder]:
+    many, colon, rest = line.partition(":")
+    if not colon or not _COUNT.fullmatch(many.strip()) or int(many) < 1:
+        raise _line_error(path, number, line, "a number of voters, a colon, and their ranking, best first")
+    places: list[tuple[int, ...]] = []
+    at = 0
+    while at < len(rest.rstrip()):
+        found = _RANK_GROUP.match(rest, at)
+        if found is None:
+            raise _line_error(path, number, line, "numbers of alternatives, with ties in braces")
+        inside = found[1] if found[1] is not None else found[2]
+        parts = [part.strip() for part in inside.split(",") if part.strip()]
+        if not all(map(_COUNT.fullmatch, parts)):
+            raise _line_error(path, number, line, f"alternatives from 1 to {count}, separated by commas")
+        places.append(tuple(int(part) - 1 for part in parts))
+        at = found.end()
+    every = [alternative for place in places for alternative in place]
+    if any(not 0 <= alternative < count for alternative in every):
+        raise _line_error(path, number, line, f"alternatives from 1 to {count}")
+    if len(set(every)) < len(every):
+        raise _line_error(path, number, line, "every alternative at most once")
+    if path.suffix.lower() == CATEGORY_SUFFIX:
+        if not categories >= 2 or len(places) != categories:
+            raise _line_error(
+                path, number, line, f"{categories or 'at least 2'} categories, as declared in the header"
+            )
+    else:
+        complete, shared = RANKING_FORMATS[path.suffix.lower()]
+        if complete and len(every) < count:
+            raise _line_error(path, number, line, f"all {count} alternatives in a {path.suffix.lower()} file")
+        if not shared and any(len(place) != 1 for place in places):
+            raise _line_error(path, number, line, f"no ties in a {path.suffix.lower()} file")
+    return int(many), tuple(places)
+
+
+def _line_error(path: Path, number: int, line: str, expected: str) -> Invalid:
+    return Invalid(
+        Problem(FILE_KEY, f"{path.name}, line {number}: got {format_for_error(line.strip())}", expected)
+    )

@@ -1,0 +1,245 @@
+"""Read a CSV table of scores, as saved by a spreadsheet or an online form."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from vicinal.interface.errors import format_for_error, format_name_list, invalid
+from vicinal.interface.suggestions import did_you_mean
+from vicinal.mechanisms.apex._scenario.form_export import (
+    GRID_HEADER,
+    can_hold_preferences,
+    find_voter_names,
+    holds_only_dates,
+    pad_rows,
+    split_header_and_rows,
+    table_error,
+)
+from vicinal.topologies._files.graph_data import format_count
+from vicinal.topologies._files.number_formats import (
+    detect_table_decimal_mark,
+    parse_number,
+    possible_decimal_marks,
+)
+from vicinal.topologies._files.table_loading import (
+    NUMBER_WITH_UNIT_PATTERN,
+    REMARK_COLUMN_PATTERN,
+    SUMMARY_LABEL_PATTERN,
+    normalise_name,
+)
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from vicinal.topologies._files.cells import Rows
+
+# Matches a rating followed by its label, such as "5 - Love it" or "1 (poor)".
+_LABELLED_RATING = re.compile(r"(-?\d+)(?: [-\u2013] | ?[:=] ?| \()[^\W\d]\D*")
+# Maps each mark in an approval table, such as "x" or "yes", to its score.
+_APPROVAL_SCORES = dict.fromkeys(("x", "yes", "y", "true", "\u2713", "\u2714"), "1") | dict.fromkeys(
+    ("no", "n", "false", "-", ""), "0"
+)
+_SELECT_COLUMNS_HINT = "environment.columns = [...] to name the columns that hold scores"
+
+
+@dataclass(frozen=True, slots=True)
+class ScoreTable:
+    """The voters and their scores, as read from a CSV table.
+
+    Attributes:
+        names: the headers of the score columns.
+        rows: each voter's name ("" if the table has none) and scores.
+        voter_column: the header of the column that names the voters.
+        notes: notices about data that was ignored or filled in.
+    """
+
+    names: tuple[str, ...]
+    rows: tuple[tuple[str, tuple[float, ...]], ...]
+    voter_column: str
+    notes: tuple[str, ...]
+
+
+def parse_score_table(
+    file: str, text: str, columns: Sequence[str] | None = None, decimal: str | None = None
+) -> ScoreTable:
+    """Parse a table with a header and one row per voter.
+
+    Args:
+        columns: the headers of the score columns; None detects them.
+        decimal: the decimal mark; None detects it.
+    Raises:
+        Invalid: naming the line or column that is malformed or ambiguous.
+    """
+    notes: list[str] = []
+    header, body, separator = _split_csv(file, text, notes)
+    scored = (
+        _detect_score_columns(file, header, body)
+        if columns is None
+        else _select_named_columns(file, header, columns)
+    )
+    names = tuple(header[k] for k in scored)
+    if len(names) < 2 or len(set(names)) < len(names):
+        got = f"{file}: got scores for {format_name_list(names) or 'nothing'}"
+        raise table_error(got, "at least 2 columns of numbers under a header of names, all different")
+    rest = [k for k in range(len(header)) if k not in scored]
+    for line, cells in body:
+        if summary := next(
+            (cells[k] for k in rest if k < scored[0] and SUMMARY_LABEL_PATTERN.fullmatch(cells[k])), None
+        ):
+            raise table_error(
+                f"{file}, line {line}: got a row {format_for_error(summary)}", "only rows of voters"
+            )
+    voters = find_voter_names(file, header, body, scored)
+    for k in rest:
+        if not any(cells[k] for _, cells in body):
+            if header[k] and can_hold_preferences(header[k], ()):
+                notes.append(f"column {format_for_error(header[k])} is empty and is not an alternative")
+        elif k not in voters.columns:
+            notes.append(f"column {format_for_error(header[k] or k + 1)} is not read as scores")
+    rows = [(line, [cells[k] for k in scored]) for line, cells in body]
+    scores = _parse_score_cells(file, names, _convert_marks_to_scores(rows, notes), notes, separator, decimal)
+    if columns is None:
+        _reject_id_columns(file, names, scores)
+    voter_column = header[voters.columns[0]] if voters.columns else ""
+    return ScoreTable(names, tuple(zip(voters.names, scores, strict=True)), voter_column, tuple(notes))
+
+
+def holds_numbers(cells: Sequence[str]) -> bool:
+    """Return whether any cell is a number, possibly with a unit or a label."""
+    return any(possible_decimal_marks(cell) or NUMBER_WITH_UNIT_PATTERN.fullmatch(cell) for cell in cells)
+
+
+def holds_approval_marks(cells: Sequence[str]) -> bool:
+    """Return whether the cells hold marks of approval, such as "x" or "Yes", and nothing else."""
+    return any(cells) and all(cell.casefold() in _APPROVAL_SCORES for cell in cells)
+
+
+def _split_csv(file: str, text: str, notes: list[str]) -> tuple[list[str], Rows, str]:
+    """Split CSV text into its header, data rows and cell separator. A row may be shorter than the header
+    only if the missing columns hold remarks.
+    """
+    header, body, separator = split_header_and_rows(file, text, notes)
+    while header and not header[-1]:
+        header.pop()
+    needed = max(
+        (k for k, name in enumerate(header, 1) if not REMARK_COLUMN_PATTERN.fullmatch(name)), default=0
+    )
+    for line, cells in body:
+        if len(cells) < needed or any(cells[len(header) :]):
+            got = f"{file}, line {line}: got {format_count(len(cells), 'cell')}"
+            raise table_error(got, f"{len(header)}, one for each of {format_name_list(header)}")
+    return header, pad_rows(header, body), separator
+
+
+def _select_named_columns(file: str, header: list[str], columns: Sequence[str]) -> list[int]:
+    for name in columns:
+        if header.count(name) != 1:
+            got = f"{file} has {header.count(name)} columns {format_for_error(name)}"
+            raise invalid(
+                "environment.columns", got, f"one of {format_name_list(header)}{did_you_mean(name, header)}"
+            )
+    return [header.index(name) for name in columns]
+
+
+def _detect_score_columns(file: str, header: list[str], body: Rows) -> list[int]:
+    """Return the indices of the score columns."""
+    columns = {k: [cells[k] for _, cells in body] for k in range(len(header))}
+    # Skip a first column without a header, because it is the row index of an exported data frame.
+    answers = {
+        k: cells
+        for k, cells in columns.items()
+        if (k or header[k]) and can_hold_preferences(header[k], cells)
+    }
+    scored = [k for k, cells in answers.items() if holds_numbers(cells)]
+    # In a table of numeric scores, a column of "Yes" is not a score. It may record consent, for example.
+    scored = scored or [k for k, cells in answers.items() if holds_approval_marks(cells)]
+    grids: dict[str, list[int]] = {}
+    for k, cells in answers.items():
+        if (k in scored or not any(cells)) and (match := GRID_HEADER.fullmatch(header[k])):
+            grids.setdefault(match[1], []).append(k)
+    grids = {question: grid for question, grid in grids.items() if len(set(grid) & set(scored)) > 1}
+    # Treat headers of the form "question [row]" as a grid question only if timestamps show that the table was
+    # exported from an online form. In other tables, a header such as "Monday [am]" is just a name.
+    if grids and any(map(holds_only_dates, columns.values())):
+        if len(grids) > 1:
+            questions = format_name_list([format_for_error(question.strip()) for question in grids])
+            raise table_error(f"{file}: got the questions {questions}", _SELECT_COLUMNS_HINT)
+        # Keep the columns of the form's grid question (headers "question [row]"). Also keep the column
+        # "alone", which holds the score for staying unmatched. The remaining columns answer unrelated
+        # questions.
+        return sorted([*grids.popitem()[1], *(k for k in scored if normalise_name(header[k]) == "alone")])
+    for k in scored:
+        if not header[k] or SUMMARY_LABEL_PATTERN.fullmatch(header[k]):
+            raise table_error(
+                f"{file}: column {format_for_error(header[k] or k + 1)} may not be an alternative",
+                _SELECT_COLUMNS_HINT,
+            )
+    return scored
+
+
+def _convert_marks_to_scores(body: Rows, notes: list[str]) -> Rows:
+    """Replace approval marks such as "x", and labelled ratings such as "1 (poor)", by their scores."""
+    if holds_approval_marks([cell for _, cells in body for cell in cells]):
+        notes.append("marks such as x or yes are read as 1, and the other cells as 0")
+        return [(line, [_APPROVAL_SCORES[cell.casefold()] for cell in cells]) for line, cells in body]
+    labelled = {
+        cell: match[1] for _, cells in body for cell in cells if (match := _LABELLED_RATING.fullmatch(cell))
+    }
+    if labelled:
+        notes.append(f"cells such as {format_for_error(min(labelled))} are read as their numbers")
+    return [(line, [labelled.get(cell, cell) for cell in cells]) for line, cells in body]
+
+
+def _parse_score_cells(
+    file: str, names: Sequence[str], body: Rows, notes: list[str], separator: str, decimal: str | None
+) -> list[tuple[float, ...]]:
+    """Convert cells to numbers. An empty cell is 0, or the lowest score in the table if that is negative."""
+    try:
+        point = decimal or detect_table_decimal_mark(
+            ((f"line {k}", cell) for k, cells in body for cell in cells), separator
+        )
+    except ValueError as error:
+        expected = 'one decimal mark, which environment.decimal = "." or "," can state'
+        raise table_error(f"{file}: {error}", expected) from None
+    values: dict[str, float] = {}
+    empty = []
+    for line, cells in body:
+        for name, cell in zip(names, cells, strict=True):
+            if not cell:
+                empty.append(f"line {line}, column {format_for_error(name)}")
+            elif cell not in values:
+                got = f"{file}, line {line}: got {format_for_error(cell)} in column {format_for_error(name)}"
+                if not possible_decimal_marks(cell):
+                    raise table_error(got, f"a number, or {_SELECT_COLUMNS_HINT}")
+                try:
+                    values[cell] = parse_number(cell, point)
+                except ValueError:
+                    raise table_error(
+                        got, f"a finite number with the decimal mark {format_for_error(point)}"
+                    ) from None
+    values[""] = min([0.0, *values.values()])
+    if empty:
+        notes.append(f"{format_count(len(empty), 'empty cell')} read as {values['']:g} (first: {empty[0]})")
+    return [tuple(values[cell] for cell in cells) for _, cells in body]
+
+
+def _reject_id_columns(file: str, names: Sequence[str], scores: Sequence[Sequence[float]]) -> None:
+    """Raise an error if a score column looks like voter ids: distinct integers that either count the rows or
+    are much larger than all other scores.
+    """
+    columns = list(zip(*scores, strict=True))
+    if len(columns) < 3 or len(scores) < 3:
+        return
+    sizes = [max(map(abs, column)) for column in columns]
+    for k, column in enumerate(columns):
+        if len(set(column)) < len(column) or not all(value.is_integer() for value in column):
+            continue
+        others = max(sizes[:k] + sizes[k + 1 :])
+        counts = k == 0 and all(value == column[0] + row for row, value in enumerate(column))
+        if (counts and (len(column) > 4 or column[0] > others)) or min(column) > 10.0 * others > 0.0:
+            raise table_error(
+                f"{file}: column {format_for_error(names[k])} may hold voters' numbers, not scores",
+                _SELECT_COLUMNS_HINT,
+            )

@@ -1,0 +1,309 @@
+"""The scenario sections of the APEX environments and mechanisms."""
+
+from __future__ import annotations
+
+from typing import Annotated, Any, ClassVar, Literal
+
+from pydantic import BaseModel, Discriminator, Field, PlainValidator, Tag, model_validator
+from pydantic_core import PydanticCustomError
+
+from vicinal.interface.section import Section, absent_reads_as, explicit_setting
+from vicinal.mechanisms.apex._protocol.bidding import BIDDING_RULES
+from vicinal.topologies._sections.value_types import AgentId, Number, Uniform, conflicting_key_error, to_float
+
+MAX_ALTERNATIVES = 1024
+BIDDER_NAME_PATTERN = r"^([a-z]+|[A-Za-z_][\w.]*:[A-Za-z_]\w*)$"
+BIDDER_CHOICES_TEXT = ", ".join(f'"{name}"' for name in BIDDING_RULES) + ' or "module:Class"'
+
+
+def _scores_tag(value: object) -> str:
+    return (
+        "drawn"
+        if isinstance(value, Uniform) or (isinstance(value, dict) and [*value] == ["uniform"])
+        else "given"
+    )
+
+
+def _validate_names(value: Any) -> tuple[str, ...]:
+    if isinstance(value, int) and not isinstance(value, bool) and 2 <= value <= MAX_ALTERNATIVES:
+        return tuple(f"{k}" for k in range(1, value + 1))
+    named = isinstance(value, list | tuple) and all(isinstance(v, str) and v for v in value)
+    if not named or not 2 <= len(set(value)) == len(value) <= MAX_ALTERNATIVES:
+        raise PydanticCustomError("alternatives", "no alternatives")
+    return tuple(value)
+
+
+def _validate_row(value: object) -> tuple[float, ...]:
+    if not isinstance(value, list | tuple) or not value:
+        raise PydanticCustomError("row", "not a list of numbers")
+    return tuple(to_float(item) for item in value)
+
+
+Scores = Annotated[
+    Annotated[Uniform, Tag("drawn")]
+    | Annotated[dict[AgentId, Annotated[tuple[float, ...], PlainValidator(_validate_row)]], Tag("given")],
+    Discriminator(_scores_tag),
+]
+
+
+def _remove_union_tags(
+    model: type[BaseModel], rest: tuple[str | int, ...]
+) -> tuple[tuple[str | int, ...], type[BaseModel]]:
+    match rest:
+        case ("scores", "drawn", "uniform", *inner) if inner:
+            return ("scores", "uniform", *inner), Uniform
+        case ("scores", "drawn", *inner) if inner:
+            return ("scores", *inner), Uniform
+        case ("scores", "given", *inner):
+            return ("scores", *inner), model
+    return rest, model
+
+
+def _validate_ranks(value: Any) -> str | tuple[float, ...]:
+    if value in ("linear", "harmonic"):
+        return str(value)
+    return _validate_row(value)
+
+
+def _validate_capacities(value: Any) -> int | list[int] | dict[str, int]:
+    value = list(value) if isinstance(value, tuple) else value
+    counts = value.values() if isinstance(value, dict) else value if isinstance(value, list) else [value]
+    if not all(type(count) is int and count >= 1 for count in counts):
+        raise PydanticCustomError("capacities", "not whole numbers of places")
+    return value  # type: ignore[no-any-return]
+
+
+class ScoresSection(Section):
+    """The keys for scores that are sampled, given, or read from a file.
+
+    The environments for alternatives and for items share these keys.
+    """
+
+    scores: Scores = Field(
+        default=Uniform(uniform=(0.0, 1.0)),
+        description="{ uniform = [lo, hi] }, or for every agent id a list of numbers, "
+        "one per alternative or item",
+    )
+    file: str | None = Field(
+        default=None,
+        min_length=1,
+        description="the path of a file of preferences: .soc, .soi, .toc, .toi, .cat, .csv, .tsv or .xlsx",
+    )
+    ranks: Annotated[str | tuple[float, ...], PlainValidator(_validate_ranks)] = Field(
+        default="linear",
+        description='"linear", "harmonic" or a list of numbers, one per rank, best first',
+    )
+    columns: Annotated[tuple[str, ...], Field(strict=False, min_length=2)] | None = Field(
+        default=None, description="a list of at least 2 headers: the columns of a .csv file that hold scores"
+    )
+    decimal: Literal[".", ","] | None = Field(default=None, description='the decimal mark, "." or ","')
+    encoding: str | None = Field(default=None, min_length=1, description='an encoding such as "cp1252"')
+    sheet: str | None = Field(default=None, description="the name of a worksheet; by default the first")
+    sample: bool | None = Field(
+        default=None, description="true to draw a sample if the file has more voters than there are agents"
+    )
+
+    @classmethod
+    def located(cls, rest: tuple[str | int, ...]) -> tuple[tuple[str | int, ...], type[BaseModel]]:
+        """Return the key path of a validation error as the user wrote it. This removes the union tags that
+        pydantic inserts under ``scores``.
+        """
+        return _remove_union_tags(cls, rest)
+
+    @model_validator(mode="after")
+    def _check_single_source(self) -> ScoresSection:
+        for key in ("ranks", "columns", "decimal", "encoding", "sheet", "sample"):
+            if self.file is None and key in self.model_fields_set:
+                raise conflicting_key_error(key, getattr(self, key), "no such key without environment.file")
+        for key in ("scores", "alternatives", "items", "common"):
+            if self.file is not None and key in self.model_fields_set:
+                raise conflicting_key_error(
+                    key,
+                    getattr(self, key),
+                    "no such key beside environment.file, which provides the names and scores",
+                )
+        return self
+
+
+class AlternativesEnvironment(ScoresSection):
+    """The alternatives of a vote, and each agent's scores for them."""
+
+    kind: Literal["alternatives"] = Field(description="the name of an environment")
+    alternatives: Annotated[tuple[str, ...], PlainValidator(_validate_names)] = Field(
+        default=("1", "2", "3"),
+        description=f"the number of alternatives, 2 to {MAX_ALTERNATIVES}, or a list of distinct names",
+    )
+
+
+class ItemsEnvironment(ScoresSection):
+    """The items to allocate, one per agent, and each agent's scores for them."""
+
+    kind: Literal["items"] = Field(description="the name of an environment")
+    items: Annotated[tuple[str, ...], PlainValidator(_validate_names)] | None = Field(
+        default=None,
+        description="a list of distinct item names; by default 1, 2, ..., one for each score",
+    )
+    capacities: Annotated[int | list[int] | dict[str, int], PlainValidator(_validate_capacities)] | None = (
+        Field(
+            default=None,
+            description="how many agents an item takes: a whole number >= 1 for all items, "
+            "a list with one for each, or a table by name; by default 1",
+        )
+    )
+    forbidden: dict[str, list[str]] | None = Field(
+        default=None, description="a table: agent = a list of the items that it must not get"
+    )
+    common: float = Field(
+        default=0.0,
+        ge=0,
+        le=1,
+        description="a number from 0 to 1: the weight of the common term in random scores",
+    )
+
+
+class PartnersEnvironment(Section):
+    """The two sides of a matching, and each agent's scores for the other side."""
+
+    kind: Literal["partners"] = Field(description="the name of an environment")
+    side: Annotated[tuple[AgentId, ...], Field(strict=False, min_length=1)] | None = Field(
+        default=None,
+        description="a list of the agent ids of one side; by default the first half",
+    )
+    scores: Scores = Field(
+        default=Uniform(uniform=(0.0, 1.0)),
+        description="{ uniform = [lo, hi] }, or for every agent id a list of numbers, one for each agent of "
+        "the other side, ids ascending",
+    )
+    alone: dict[AgentId, Number] = Field(
+        default_factory=dict,
+        description="a table of each agent's score for staying unmatched; by default its lowest score",
+    )
+    forbidden: dict[str, list[str]] | None = Field(
+        default=None, description="a table: agent = a list of the partners that it must not get"
+    )
+    common: float = Field(
+        default=0.0,
+        ge=0,
+        le=1,
+        description="a number from 0 to 1: the weight of a side's common term in random scores",
+    )
+
+    @classmethod
+    def located(cls, rest: tuple[str | int, ...]) -> tuple[tuple[str | int, ...], type[BaseModel]]:
+        """Return the key path of a validation error as the user wrote it. This removes the union tags that
+        pydantic inserts under ``scores``.
+        """
+        return _remove_union_tags(cls, rest)
+
+
+class ApexSection(Section):
+    """The settings shared by all APEX mechanisms: rounds, budget and bidding rule."""
+
+    rounds: int = Field(
+        default=1000, ge=1, le=1_000_000, description="a whole number of rounds, 1 to 1000000"
+    )
+    budget: float = Field(default=1.0, gt=0, description="a number of tokens per round, > 0")
+    cap: float | None = Field(
+        default=None, gt=0, description="the highest bid, a number > 0; by default derived from the budget"
+    )
+    max_gain: float | None = Field(
+        default=None,
+        gt=0,
+        lt=1,
+        description="the largest certificate that passes, between 0 and 1; by default set by the rounds",
+    )
+    rule: str = Field(
+        pattern=BIDDER_NAME_PATTERN,
+        description=BIDDER_CHOICES_TEXT,
+    )
+    eta: float | None = Field(
+        default=None, gt=0, description="a number > 0: the step size; by default set by the rule"
+    )
+    start: float | None = Field(
+        default=None, gt=0, description="a number > 0: the first bid; by default derived from the budget"
+    )
+    lag: int = Field(
+        default=1,
+        ge=1,
+        le=10_000,
+        description="a whole number >= 1: the delay, in rounds, before a charge affects the bids",
+    )
+
+    @model_validator(mode="after")
+    def _check_bid_settings(self) -> ApexSection:
+        if self.rule not in BIDDING_RULES and ":" not in self.rule:
+            raise conflicting_key_error("rule", self.rule, f"{', '.join(BIDDING_RULES)} or module:Class")
+        cap = explicit_setting(self, "cap")
+        if self.start is not None and cap is not None and self.start > cap:
+            raise conflicting_key_error("start", self.start, f"at most mechanism.cap = {cap:g}")
+        return self
+
+
+@absent_reads_as(cap=200.0)
+class VotingSection(ApexSection):
+    """The settings of ``apex-voting``, which chooses one lottery for all agents."""
+
+    legacy_defaults: ClassVar[dict[str, float]] = {"cap": 200.0}
+
+    name: Literal["apex-voting"] = Field(description="the name of a mechanism")
+    rule: str = Field(
+        default="root",
+        pattern=BIDDER_NAME_PATTERN,
+        description=BIDDER_CHOICES_TEXT,
+    )
+    beta: float | None = Field(
+        default=None,
+        gt=0,
+        description="a number > 0, the weight of the entropy; by default a quarter of the voters, 1 to 25",
+    )
+    lag: int | None = Field(  # type: ignore[assignment]
+        default=None,
+        ge=1,
+        le=10_000,
+        description="a whole number >= 1: the delay, in rounds, before a charge affects the bids; "
+        "by default 1, or 20 with more than 100 voters",
+    )
+
+
+@absent_reads_as(cap=50.0)
+class AssignmentSection(ApexSection):
+    """The settings shared by item allocation and matching."""
+
+    legacy_defaults: ClassVar[dict[str, float]] = {"cap": 50.0}
+
+    regulariser: Literal["entropy", "log", "inv"] | None = Field(
+        default=None, description='"entropy", "log" or "inv"; by default every round has one assignment'
+    )
+    beta: float | None = Field(default=None, gt=0, description="a number > 0, the weight of the regulariser")
+
+    @model_validator(mode="after")
+    def _check_regulariser_weight(self) -> AssignmentSection:
+        if self.regulariser is None and self.beta is not None:
+            raise conflicting_key_error("beta", self.beta, "no such key without mechanism.regulariser")
+        if self.regulariser is not None and self.beta is None:
+            raise conflicting_key_error(
+                "beta", None, f"a number > 0, because mechanism.regulariser = {self.regulariser!r}"
+            )
+        return self
+
+
+class ItemAllocationSection(AssignmentSection):
+    """The settings of ``apex-allocation``, which gives every agent one item."""
+
+    name: Literal["apex-allocation"] = Field(description="the name of a mechanism")
+    rule: str = Field(
+        default="pace",
+        pattern=BIDDER_NAME_PATTERN,
+        description=BIDDER_CHOICES_TEXT,
+    )
+
+
+class MatchingSection(AssignmentSection):
+    """The settings of ``apex-matching``, which pairs agents on two sides."""
+
+    name: Literal["apex-matching"] = Field(description="the name of a mechanism")
+    rule: str = Field(
+        default="rem",
+        pattern=BIDDER_NAME_PATTERN,
+        description=BIDDER_CHOICES_TEXT,
+    )

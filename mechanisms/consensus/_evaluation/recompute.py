@@ -1,0 +1,89 @@
+"""Recompute every agent's result of a consensus run from the scenario, for ``vicinal check``."""
+
+from __future__ import annotations
+
+import math
+from typing import TYPE_CHECKING, Any
+
+import networkx as nx
+
+from vicinal.mechanisms._result_fields import ExpectedField
+from vicinal.mechanisms.consensus._protocol.schema import typed_inputs, typed_results, typed_rules
+from vicinal.node.consensus._gossip.accuracy import COORDINATES_PER_BLOCK
+from vicinal.node.consensus._gossip.array_average import needs_array_averaging
+from vicinal.node.consensus._runs.synchronous_run import EXACT_ALGORITHMS
+from vicinal.node.consensus.trimmed import drop_extreme_values
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from vicinal.interface.game import Game
+    from vicinal.mechanisms.consensus._protocol.schema import ConsensusInput, ConsensusRules
+    from vicinal.runner._judge.recorded_run import RecordedRun
+
+
+def recompute_result_fields(evidence: RecordedRun) -> Iterator[ExpectedField]:
+    """Yield the expected result fields for the scenario's graph and values.
+
+    The computed value is included only for trimmed averaging. The ``efficiency`` check covers the others.
+    """
+    game = evidence.loaded.game()
+    rules, private = typed_rules(game.rules), typed_inputs(game.private)
+    primitive = rules["primitive"]
+    tree = _build_breadth_first_tree(game.graph) if primitive == "tree" else {}
+    trimmed = _replay_trimmed_averaging(game) if primitive == "trimmed" else {}
+    size = max(abs(own["value"][0]) for own in private.values())
+    for i, result in typed_results(evidence.results).items():
+        expected = {"primitive": primitive, "exact": primitive in EXACT_ALGORITHMS}
+        expected |= tree.get(i, dict.fromkeys(("root", "parent", "height")))
+        if not evidence.free:
+            expected["rounds"] = evidence.accounts[i]["rounds"] - _count_setup_rounds(
+                rules, private[i], result["diameter"]
+            )
+        for name, value in expected.items():
+            yield ExpectedField(i, name, value)
+        if trimmed:
+            yield ExpectedField(i, "value", [trimmed[i]], size)
+
+
+def _count_setup_rounds(rules: ConsensusRules, private: ConsensusInput, diameter: int) -> int:
+    """Return the number of rounds that agents spend on setup, such as finding the graph's diameter, before
+    the consensus algorithm begins.
+    """
+    if rules["primitive"] == "diameter":
+        return 0
+    rounds = diameter + 1 if "diameter" in rules else 2 * diameter + 2
+    if needs_array_averaging(rules, private):
+        # Agents find the smallest and largest input by flooding. A long vector is split into pieces of
+        # ``COORDINATES_PER_BLOCK`` entries, which are flooded one after another.
+        return rounds + diameter * math.ceil(len(private["value"]) / COORDINATES_PER_BLOCK)
+    if rules["primitive"] == "trimmed" or rules["stopping"].get("relative"):
+        # Add the rounds of one more flood, which takes as many as the graph's diameter. In trimmed averaging,
+        # this flood finds the smallest node degree. In other algorithms it finds the range of the inputs,
+        # which a relative tolerance needs.
+        rounds += diameter
+    return rounds + 1 if rules["primitive"] == "metropolis" else rounds
+
+
+def _build_breadth_first_tree(graph: nx.DiGraph) -> dict[str, dict[str, Any]]:
+    """Return each agent's position in the breadth-first tree, with ties broken by the smallest id."""
+    root = min(graph)
+    hops = nx.single_source_shortest_path_length(graph, root)
+    places = {i: {"root": root, "parent": None, "height": 0} for i in graph}
+    for i in sorted(hops.keys() - {root}, key=hops.__getitem__, reverse=True):
+        parent = places[i]["parent"] = min(j for j in graph.successors(i) if hops[j] < hops[i])
+        places[parent]["height"] = max(places[parent]["height"], places[i]["height"] + 1)
+    return places
+
+
+def _replay_trimmed_averaging(game: Game) -> dict[str, float]:
+    """Return the estimates of trimmed averaging after its fixed number of rounds."""
+    rules = typed_rules(game.rules)
+    now = {i: float(own["value"][0]) for i, own in typed_inputs(game.private).items()}
+    for _ in range(rules["stopping"]["max_rounds"]):
+        kept = {
+            i: [x, *drop_extreme_values(x, [now[j] for j in game.graph[i]], rules["f"])]
+            for i, x in now.items()
+        }
+        now = {i: math.fsum(values) / len(values) for i, values in kept.items()}
+    return now

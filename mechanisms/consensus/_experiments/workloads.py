@@ -1,0 +1,211 @@
+"""Random consensus instances for ``vicinal simulate``, and the checks of their results."""
+
+from __future__ import annotations
+
+import itertools
+import math
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any
+
+from vicinal.interface.game import Workload
+from vicinal.mechanisms.consensus._evaluation.judge import (
+    absolute_error_bound,
+    build_reference_solution,
+    error_bounds_per_coordinate,
+)
+from vicinal.mechanisms.consensus._protocol.schema import typed_input, typed_rules
+from vicinal.node.consensus._gossip.array_average import needs_array_averaging
+from vicinal.node.consensus._runs.relative_tolerance import centre_on_input_range
+from vicinal.runner._judge.simulated_run import graph_diameter
+
+if TYPE_CHECKING:
+    import random
+    from collections.abc import Iterator, Mapping
+
+    import networkx as nx
+
+    from vicinal.interface.game import PrivateInput, Rules
+    from vicinal.mechanisms.goods._experiments.workloads import Records
+    from vicinal.node.protocol import AgentConfig, AgentId, Say
+
+# Allowance for the rounding error that estimates accumulate over a few hundred rounds.
+ESTIMATE_TOLERANCE = 1e-9
+# The tolerance for checking that ratio consensus conserves mass, relative to the size of the summed terms.
+MASS_TOLERANCE = 1e-9
+
+
+def _sample_synchronous(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, PrivateInput]]:
+    exact = ["minimum", "maximum", "diameter"]
+    if all(graph.has_edge(j, i) for i, j in graph.edges):
+        exact += ["set", "tree", "ratio", "metropolis", "flow", "trimmed"]
+    primitive = rng.choice(exact)
+    rules: Rules = {"mechanism": "consensus", "primitive": primitive}
+    if primitive in ("ratio", "metropolis", "flow", "trimmed"):
+        rules["stopping"] = {
+            "rule": rng.choice(("windows", "counters")),
+            "tolerance": rng.choice((1e-3, 1e-6)) if len(graph) <= 10 else 1e-1,
+            "max_rounds": 400 if len(graph) <= 10 else 120,
+        }
+    if primitive == "metropolis":
+        rules["rho"] = rng.choice((None, 0.9, 0.99))
+    if primitive == "trimmed":
+        rules["f"] = 1 if min(d for _, d in graph.out_degree) >= 3 else 0
+        rules["stopping"]["max_rounds"] = 40
+    width = rng.randint(1, 3) if primitive in ("minimum", "maximum", "set", "tree") else 1
+    return rules, {
+        i: {"family": "value", "value": [rng.uniform(-1.0, 1.0) for _ in range(width)]} for i in sorted(graph)
+    }
+
+
+def _sample_asynchronous(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, PrivateInput]]:
+    stopping = {
+        "rule": rng.choice(("windows", "counters")),
+        "tolerance": rng.choice((1e-3, 1e-6)) if len(graph) <= 10 else 1e-2,
+    }
+    rules = {
+        "mechanism": "consensus",
+        "primitive": rng.choice(("ratio", "flow", "set")),
+        "stopping": stopping,
+    }
+    return rules, {i: {"family": "value", "value": [rng.uniform(-1.0, 1.0)]} for i in sorted(graph)}
+
+
+def check_synchronous_results(
+    parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, Any], records: Records
+) -> Iterator[str]:
+    """Yield a violation if an exact result is wrong, or an average is outside the tolerance."""
+    rules = typed_rules(next(iter(parts.values())).rules)
+    primitive = rules["primitive"]
+    columns = list(zip(*(typed_input(parts[i].private)["value"] for i in parts), strict=True))
+    found = {i: results[i].value for i in parts}
+    exact: tuple[float, ...] | None = None
+    match primitive:
+        case "minimum":
+            exact = tuple(map(min, columns))
+        case "maximum":
+            exact = tuple(map(max, columns))
+        case "set" | "tree":
+            exact = tuple(map(math.fsum, columns))
+        case "diameter":
+            exact = (float(graph_diameter(parts)),)
+    if exact is not None:
+        wrong = [i for i in parts if found[i] != exact]
+        if wrong:
+            yield f"{primitive}: {wrong[0]} has {found[wrong[0]]}, expected {exact} at every agent"
+        return
+    yield from check_converged_estimates(parts, results)
+
+
+def check_asynchronous_results(
+    parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, Any], records: Records
+) -> Iterator[str]:
+    """Yield a message for each error in an asynchronous consensus run: wrong values, a wrong graph size or
+    diameter, or agents that stopped in different rounds.
+    """
+    yield from check_synchronous_results(parts, results, records)
+    first = next(iter(results.values()))
+    cut = {frozenset(edge) for edge in getattr(first, "bypassed", ())}
+    used = {i: tuple(j for j in part.hears if {i, j} not in cut) for i, part in parts.items()}
+    if cut:
+        parts = {i: replace(part, hears=used[i], heard_by=used[i]) for i, part in parts.items()}
+    if (first.agents, first.diameter) != (len(parts), graph_diameter(parts)):
+        yield (
+            f"N = {first.agents} and D = {first.diameter}, expected {len(parts)} and {graph_diameter(parts)}"
+        )
+    if len({result.stopped for result in results.values()}) != 1:
+        yield f"the agents stopped in rounds {sorted({r.stopped for r in results.values()})} of their rule"
+
+
+def check_converged_estimates(
+    parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, Any]
+) -> Iterator[str]:
+    """Yield a violation if agents report convergence but their estimates are outside the tolerance."""
+    rules = typed_rules(next(iter(parts.values())).rules)
+    primitive = rules["primitive"]
+    values = [typed_input(parts[i].private)["value"][0] for i in parts]
+    found = {i: results[i].value for i in parts}
+    if len({results[i].satisfied for i in parts}) != 1:
+        yield f"{primitive}: only some agents had converged when they stopped"
+    if not all(results[i].satisfied for i in parts):
+        return  # The run hit max_rounds before converging, so there is no accuracy to check.
+    estimates = [value[0] for value in found.values() if value]
+    if len(estimates) != len(parts):
+        yield f"{primitive}: converged without an estimate"
+    elif needs_array_averaging(rules, next(iter(parts.values())).private):
+        truth = build_reference_solution({i: typed_input(part.private) for i, part in parts.items()}, parts)
+        limits = error_bounds_per_coordinate(rules, truth)
+        for i, value in found.items():
+            if any(abs(x - due) > most for x, due, most in zip(value, truth.mean, limits, strict=True)):
+                yield (
+                    f"{primitive}: converged, but {i} is {truth.max_error(primitive, value):.3g} off the mean"
+                )
+    elif primitive == "trimmed":
+        if min(estimates) < min(values) or max(estimates) > max(values):
+            yield f"trimmed: an estimate outside [{min(values)}, {max(values)}]"
+    else:
+        mean, limit = math.fsum(values) / len(values), absolute_error_bound(rules, min(values), max(values))
+        rounding = ESTIMATE_TOLERANCE * 0.5 * (max(values) - min(values))
+        # Allow a larger error for Chebyshev acceleration and flow updating, which do not converge
+        # monotonically. Their estimates may drift apart between passing the convergence test and stopping.
+        slack = (
+            1.0 if primitive == "ratio" or (rules.get("rho") is None and primitive == "metropolis") else 4.0
+        )
+        off = max(abs(estimate - mean) for estimate in estimates)
+        if off > slack * limit + rounding:
+            yield f"{primitive}: converged, but {off:.3g} off the mean; tolerance {limit:g}"
+        apart = max((abs(a - b) for a, b in itertools.pairwise(sorted(estimates))), default=0.0)
+        if apart > slack * limit + rounding:
+            yield f"{primitive}: converged, but two estimates are {apart:.3g} apart; tolerance {limit:g}"
+
+
+def check_mass_conservation(part: AgentConfig, say: Say) -> str | None:
+    """Return an error message if an agent in ratio consensus has lost or gained mass, and otherwise None.
+
+    Its numerator y, plus all that it sent, minus all that it received, must equal its input x. The same sum
+    for its denominator z must equal 1.
+    """
+    if typed_rules(part.rules)["primitive"] != "ratio" or say.snapshot is None:
+        return None
+    y, z, _, _, _, _, links = say.snapshot[0][2]
+    (x,) = centre_on_input_range(part, say.snapshot[0][0][2:]).utility["value"]
+    size = abs(x) + sum(abs(s) + abs(r) for _, s, _, r, _ in links)
+    if abs(y + sum(s - r for _, s, _, r, _ in links) - x) > MASS_TOLERANCE * size:
+        return f"y and its links do not add up to {x}"
+    size = 1.0 + sum(abs(t) + abs(r) for _, _, t, _, r in links)
+    if abs(z + sum(t - r for _, _, t, _, r in links) - 1.0) > MASS_TOLERANCE * size:
+        return "z and its links do not add up to 1"
+    return None
+
+
+def _unwrap_message(part: AgentConfig, say: Say) -> Say | None:
+    """Extract the consensus message from its wrapper. Agents add the wrapper when they are allowed to
+    bypass unresponsive edges.
+
+    Return None unless the message belongs to a scalar protocol that runs on the whole graph.
+    """
+    if needs_array_averaging(part.rules, part.private):
+        return None
+    if "bypass" not in part.rules:
+        return say
+    _, (view, _), _, _, body = say.body
+    return None if view or body is None else replace(say, body=body)
+
+
+WORKLOADS: Mapping[str, Workload] = {
+    # No agent may leave during trimmed averaging, because a smaller graph may not be robust.
+    "rounds": Workload(
+        _sample_synchronous,
+        check_synchronous_results,
+        directed=True,
+        may_lose=lambda rules: rules["primitive"] != "trimmed",
+    ),
+    "free": Workload(
+        _sample_asynchronous,
+        check_asynchronous_results,
+        tick=0.02,
+        extra=0,
+        windows=lambda rules: rules["primitive"] != "set" and rules["stopping"]["rule"] == "windows",
+        invariant=check_mass_conservation,
+        unwrap=_unwrap_message,
+    ),
+}

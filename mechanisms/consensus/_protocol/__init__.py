@@ -1,0 +1,1 @@
+"""The code of consensus that runs inside an agent."""

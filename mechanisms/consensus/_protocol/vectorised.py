@@ -1,0 +1,192 @@
+"""A vectorised implementation of consensus, in which one Python generator runs many agents at once.
+
+Measurements and results are bit-identical to those of ``consensus``. Discovery uses
+``discover_size_and_diameter``, and averages use arrays. The exact primitives, which take few rounds, and
+trimmed averaging run each agent's own protocol.
+"""
+
+from __future__ import annotations
+
+import math
+from functools import partial
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from vicinal.mechanisms.consensus._protocol.schema import typed_input, typed_rules
+from vicinal.node.consensus import windows
+from vicinal.node.consensus._gossip.accuracy import COORDINATES_PER_BLOCK
+from vicinal.node.consensus._gossip.array_average import needs_array_averaging
+from vicinal.node.consensus._runs import synchronous_run
+from vicinal.node.consensus._runs.relative_tolerance import (
+    InputRange,
+    agree_on_input_range,
+    centre_on_input_range,
+    undo_centring,
+)
+from vicinal.node.consensus._stall_detection import StallDetectorState
+from vicinal.node.consensus._vectorised.averaging import (
+    VectorisedAveraging,
+    VectorisedFlowUpdating,
+    VectorisedMetropolis,
+    VectorisedRatioConsensus,
+)
+from vicinal.node.consensus._vectorised.size_discovery import discover_size_and_diameter
+from vicinal.node.consensus._vectorised.stall_detection import StallMonitoredRule
+from vicinal.node.consensus._vectorised.stopping_rules import VectorisedCounters, VectorisedWindows
+from vicinal.node.consensus.average import AverageResult, round_measurements, validate_input
+from vicinal.node.consensus.counters import is_counter_message
+from vicinal.node.consensus.diameter import confirm_diameter
+from vicinal.node.protocol import Say
+from vicinal.node.protocol.block import BlockMessages, MemberMessages, step_protocols_in_turn
+from vicinal.node.protocol.protocol import pair_validator
+from vicinal.node.protocol.segments import IncomingEdges
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Mapping
+
+    from vicinal.node.protocol import AgentConfig, AgentId
+    from vicinal.node.protocol.block import Block
+    from vicinal.node.protocol.numbers import Vector
+
+VECTORISED_ALGORITHMS = ("ratio", "metropolis", "flow")
+
+
+def fits(part: AgentConfig) -> bool:
+    """Return whether the agent can run in the vectorised implementation of consensus.
+
+    An agent without neighbours cannot. The ``diameter`` algorithm is excluded because it records measurements
+    during graph discovery. Averages with vectors, weights or other options of ``_gossip`` are also excluded.
+    """
+    if needs_array_averaging(part.rules, part.private):
+        return False
+    return bool(typed_rules(part.rules)["primitive"] != "diameter" and part.in_neighbours)
+
+
+def longest(part: AgentConfig, agents: int) -> int:
+    """Estimate the size of the agent's largest message; see ``registry.max_message_bytes``."""
+    rules, private = typed_rules(part.rules), typed_input(part.private)
+    if needs_array_averaging(part.rules, part.private):
+        array = 8 * min(COORDINATES_PER_BLOCK, len(private["value"])) + 64
+        return 600 + agents * (len(part.agent) + 2) + array * (3 + 2 * len(part.out_neighbours))
+    entry = len(part.agent) + 16 + 16 * len(private["value"])
+    if rules["primitive"] in ("set", "diameter") or "diameter" in rules:
+        return 600 + agents * entry
+    exact = 600 * len(private["value"]) if rules["primitive"] == "tree" else 130
+    return exact + max(agents // 8, (1 + len(part.in_neighbours)) * entry)
+
+
+def longest_shared(parts: Mapping[AgentId, AgentConfig]) -> int:
+    """Return the bytes per round that a process needs to list its agents while they are counted."""
+    return sum(len(i) + 2 for i in parts)
+
+
+def block(parts: Mapping[AgentId, AgentConfig]) -> Block:
+    """Run a group of agents in one generator, with the same results as the per-agent ``consensus`` protocol.
+
+    Args:
+        parts: the configuration of each agent. ``fits`` must accept all of them.
+    Raises:
+        Misaligned: if the agents stop in different rounds.
+        ValueError, DiameterTooSmall, NotRobust: in the same cases as ``consensus``.
+    """
+    parts = dict(sorted(parts.items()))
+    first = next(iter(parts.values()))
+    hears = {i: part.in_neighbours for i, part in parts.items()}
+    edges = IncomingEdges(hears)
+    if "diameter" in first.contract:
+        diameter = int(typed_rules(first.rules)["diameter"])
+        counted = yield from step_protocols_in_turn({i: confirm_diameter(i, diameter) for i in parts}, hears)
+        agents = counted[first.agent]
+    else:
+        agents, diameter = yield from discover_size_and_diameter(edges)
+    if typed_rules(first.rules)["primitive"] in VECTORISED_ALGORITHMS:
+        bounds: InputRange = ()
+        if typed_rules(first.rules)["stopping"].get("relative"):
+            found = yield from step_protocols_in_turn(
+                {i: agree_on_input_range(part, diameter) for i, part in parts.items()}, hears
+            )
+            bounds = found[first.agent]
+        centred = {i: centre_on_input_range(part, bounds) for i, part in parts.items()}
+        return (yield from _run_averaging(centred, edges, agents, diameter, bounds))
+    protocols = {i: synchronous_run.run_after_discovery(part, agents, diameter) for i, part in parts.items()}
+    return (yield from step_protocols_in_turn(protocols, hears))
+
+
+def _run_averaging(
+    parts: Mapping[AgentId, AgentConfig], edges: IncomingEdges, agents: int, diameter: int, bounds: InputRange
+) -> Block:
+    """Run an averaging algorithm and its stopping rule on arrays, and return each agent's result."""
+    first = next(iter(parts.values()))
+    rules = typed_rules(first.rules)
+    primitive, stopping, rule = (
+        rules["primitive"],
+        rules["stopping"],
+        synchronous_run.stopping_rule_name(first),
+    )
+    x = np.array([validate_input(synchronous_run.algorithm_and_input(part)[1][0]) for part in parts.values()])
+    main: VectorisedAveraging
+    if primitive == "metropolis":
+        main = VectorisedMetropolis(edges, x, rules.get("rho"))
+    else:
+        main = (
+            VectorisedRatioConsensus(edges, x) if primitive == "ratio" else VectorisedFlowUpdating(edges, x)
+        )
+    tolerance = float(stopping["tolerance"])
+    progress = StallDetectorState(diameter, proved=True)
+    side = StallMonitoredRule(
+        edges,
+        VectorisedWindows(edges, diameter, tolerance)
+        if rule == "windows"
+        else VectorisedCounters(edges, diameter),
+        windows.is_range_message if rule == "windows" else is_counter_message,
+        progress,
+        lambda k: () if math.isnan(main.estimate[k]) else (float(main.estimate[k]),),
+        enabled="detect_stall" in stopping,
+    )
+    accepts = pair_validator(main.accepts, side.accepts)
+    any_pair, facts, round_ = (
+        pair_validator(None, None),
+        synchronous_run.graph_size_measurements(agents, diameter),
+        0,
+    )
+
+    def build_message(k: int) -> Say:
+        estimate = float(main.estimate[k])
+        known = None if math.isnan(estimate) else undo_centring(estimate, bounds)
+        return Say(
+            (main.message_of(k), side.message_of(k)),
+            to={j: (told, None) for j, told in main.direct_messages_of(k).items()} if main.private else {},
+            kind=kind,
+            accepts=accepts,
+            accepts_told=any_pair,
+            record=round_measurements(known, float(main.residual[k]), None if round_ else facts),
+        )
+
+    def measurement_columns(estimate: Vector, residual: Callable[[], Vector]) -> dict[str, Vector]:
+        return {"estimate": undo_centring(estimate, bounds), "residual": residual()}
+
+    says = MemberMessages(edges.members, build_message)
+    while True:
+        main.prepare_messages()
+        kind = f"{main.kind}+{rule}"
+        measure = partial(measurement_columns, main.estimate, main._residual) if round_ else None
+        outside = yield BlockMessages(kind, says, parts.keys() if main.private else (), _measure=measure)
+        beside = {j: outside[j].body[1] for j in edges.outside}
+        told = {(i, j): pair[0] for j in edges.outside for i, pair in outside[j].to.items()}
+        # Ignore floating-point warnings, because np.where also evaluates the branch that it discards.
+        with np.errstate(all="ignore"):
+            if rule == "windows":
+                over = side.process_round(main.reported_estimates, beside, round_)
+            else:
+                over = side.process_round(main.residual <= tolerance / max(1, diameter), beside, round_)
+            main.process_round([outside[j].body[0] for j in edges.outside], told)
+        round_ += 1
+        if main.rounds and (over or main.rounds == stopping.get("max_rounds")):
+            ending = main.rounds, over and not progress.stalled, progress.stalled
+            return {
+                i: synchronous_run.build_agent_result(
+                    primitive, AverageResult(undo_centring(estimate, bounds), *ending), agents, diameter
+                )
+                for i, estimate in zip(parts, main.estimate.tolist(), strict=True)
+            }

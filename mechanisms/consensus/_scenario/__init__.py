@@ -1,0 +1,1 @@
+"""The scenario sections and environments of consensus."""

@@ -1,0 +1,295 @@
+"""Validation of consensus scenarios and their graphs, and generation of the private values."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, ClassVar
+
+import networkx as nx
+import numpy as np
+
+from vicinal.interface.environment import Environment
+from vicinal.interface.errors import (
+    Invalid,
+    Problem,
+    find_agent_entry_problems,
+    format_for_error,
+    format_name_list,
+    invalid,
+)
+from vicinal.interface.mechanism import lazy_method
+from vicinal.mechanisms.consensus._protocol.schema import typed_input, typed_inputs
+from vicinal.mechanisms.consensus._scenario import environment
+from vicinal.mechanisms.consensus._scenario.mixing import check_graph_sequence
+from vicinal.mechanisms.consensus._scenario.sections import ConsensusEnvironment
+from vicinal.node.consensus._analysis.robustness import find_non_robust_cut
+from vicinal.node.consensus._gossip.array_average import MIXERS
+from vicinal.node.consensus._gossip.edge_schedule import SCHEDULE_KEYS
+from vicinal.node.consensus._runs.asynchronous_average import MAX_COORDINATES
+from vicinal.node.consensus._runs.synchronous_run import ASYNCHRONOUS_ALGORITHMS
+from vicinal.node.consensus.average import MAX_INPUT_MAGNITUDE
+from vicinal.topologies._sections.utility_families import QuadraticFamily
+from vicinal.topologies._sections.value_types import Uniform
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+    from pathlib import Path
+
+    from vicinal.interface.game import PrivateInput
+    from vicinal.interface.section import Section
+    from vicinal.node.consensus._analysis.robustness import Cut
+    from vicinal.topologies.model import Scenario
+
+AVERAGING_ALGORITHMS = ("ratio", "metropolis", "flow", "trimmed")
+# These consensus algorithms need edges in both directions and give wrong results on directed graphs.
+UNDIRECTED_ALGORITHMS = ("metropolis", "flow", "tree", "set")
+# A diameter stated in the scenario is verified before the run for up to this many agents, which takes about a
+# second. On larger graphs, the agents verify it during the run.
+MAX_AGENTS_FOR_DIAMETER = 2000
+
+
+def check_section_consistency(spec: Scenario) -> None:
+    """Check that the sections of a consensus scenario are consistent.
+
+    Raises:
+        Invalid: naming the offending key.
+    """
+    environment, mechanism = spec.environment, spec.mechanism
+    if spec.utilities != QuadraticFamily():
+        given = spec.utilities.model_dump(mode="json", exclude_none=True)
+        raise invalid(
+            "utilities",
+            f"got {format_for_error(given)}",
+            "no such section; environment.values takes its place",
+        )
+    if spec.learning.dynamics != "cournot":
+        raise invalid(
+            "learning.dynamics",
+            f"got {format_for_error(spec.learning.dynamics)}",
+            'no such section, because mechanism.name = "consensus": consensus has no learning dynamics',
+        )
+    if spec.stopping.scale is not None:
+        raise invalid(
+            "stopping.scale",
+            f"got {format_for_error(spec.stopping.scale)}",
+            "no such key; set stopping.tolerance, which is absolute for consensus",
+        )
+    exact = mechanism.primitive not in AVERAGING_ALGORITHMS
+    if spec.stopping.rule not in (("counters",) if exact else ("counters", "windows")):
+        raise invalid(
+            "stopping.rule",
+            f"got {format_for_error(spec.stopping.rule)}",
+            f"no such key; {mechanism.primitive} is exact and ends after a fixed number of rounds"
+            if exact
+            else '"counters" or "windows"',
+        )
+    if spec.synchrony.mode == "free" and mechanism.primitive not in ASYNCHRONOUS_ALGORITHMS:
+        raise invalid(
+            "synchrony.mode",
+            'got "free"',
+            f'"rounds", because mechanism.primitive = {format_for_error(mechanism.primitive)}; '
+            f"asynchronous mode supports {', '.join(ASYNCHRONOUS_ALGORITHMS)}",
+        )
+    if mechanism.primitive == "trimmed" and spec.stopping.max_rounds is None:
+        raise invalid(
+            "stopping.max_rounds",
+            "missing",
+            "a whole number >= 1: trimmed averaging runs a fixed number of rounds, because "
+            "Byzantine agents could block a stopping rule",
+        )
+    if environment.weights is not None and mechanism.primitive not in MIXERS:
+        expected = f"no such key; only {', '.join(MIXERS)} take weights"
+        raise invalid("environment.weights", f"got weights for {mechanism.primitive}", expected)
+
+
+def _check_values(spec: Scenario, agent: str, values: Sequence[float]) -> None:
+    """Raise Invalid if an agent's values are too many or too large for the chosen averaging algorithm."""
+    key, count = f"environment.values.{agent}", f"got {len(values)} numbers"
+    if spec.mechanism.primitive == "trimmed" and len(values) > 1:
+        raise invalid(key, count, "one number; trimmed averages one number per agent")
+    if spec.synchrony.mode == "free" and len(values) > MAX_COORDINATES:
+        raise invalid(key, count, f'at most {MAX_COORDINATES}, or synchrony.mode = "rounds"')
+    if abs(largest := max(values, key=abs)) > MAX_INPUT_MAGNITUDE:
+        raise invalid(key, f"got {largest}", "numbers up to 2^960, because sums of larger ones can overflow")
+
+
+def check_graph_suits_algorithm(spec: Scenario, graph: nx.DiGraph, directed: bool) -> None:
+    """Check that the scenario's consensus algorithm gives correct results on this graph.
+
+    Raises:
+        Invalid: if the primitive needs an undirected graph, if the graph cannot tolerate ``f`` Byzantine
+            agents (the message shows a cut), or if the given diameter is too small.
+    """
+    mechanism = spec.mechanism
+    if directed and mechanism.primitive in UNDIRECTED_ALGORITHMS:
+        raise invalid(
+            "topology",
+            "has directed edges",
+            f"an undirected graph; {mechanism.primitive} sends messages both ways on every edge",
+        )
+    if mechanism.graphs:
+        check_graph_sequence(mechanism.graphs, graph, directed)
+    if mechanism.diameter is not None and len(graph) <= MAX_AGENTS_FOR_DIAMETER:
+        diameter = nx.diameter(graph)
+        if mechanism.diameter < diameter:
+            raise invalid(
+                "mechanism.diameter",
+                f"got {mechanism.diameter}",
+                f"at least the diameter of the graph, which is {diameter}",
+            )
+    if mechanism.primitive == "trimmed" and mechanism.f:
+        need, (cut, _) = assess_robustness(mechanism.f, graph)
+        if cut is not None:
+            raise invalid(
+                "topology",
+                f"is not {need}-robust: no agent in {{{format_name_list(cut[0])}}} has {need} in-neighbours "
+                f"outside that set, and the same holds for {{{format_name_list(cut[1])}}}",
+                f"a (2f+1)-robust graph for mechanism.f = {mechanism.f}",
+            )
+
+
+def assess_robustness(f: int, graph: nx.DiGraph) -> tuple[int, tuple[Cut | None, bool]]:
+    """Test whether the graph is robust enough to tolerate ``f`` Byzantine agents. Return the required
+    robustness, 2f + 1, and the result of ``find_non_robust_cut``, which searches for a counterexample.
+    """
+    need = 2 * f + 1
+    return need, find_non_robust_cut({agent: sorted(graph.successors(agent)) for agent in graph}, need)
+
+
+def build_private_inputs(
+    environment: ConsensusEnvironment, agents: Sequence[str], seed: int
+) -> dict[str, PrivateInput]:
+    """Return each agent's private input, ``{"family": "value", "value": [numbers]}``.
+
+    Random values come from ``numpy.random.default_rng(seed)``, in order of id. Arrays are flattened, and
+    have a ``shape`` if they have several axes. ``weight`` is present if the scenario has weights.
+
+    Raises:
+        Invalid: for unknown agents, agents without a value, and values of different shapes.
+    """
+    if isinstance(environment.values, Uniform):
+        rng = np.random.default_rng(seed if environment.seed is None else environment.seed)
+        drawn = rng.uniform(*environment.values.uniform, (len(agents), *(environment.shape or [1])))
+        given = dict(zip(agents, drawn, strict=True))
+    else:
+        given = {a: np.atleast_1d(v) for a, v in environment.values.items()}
+    weights = environment.weights
+    problems = find_agent_entry_problems("environment.values", given, agents, "a value")
+    for agent, array in given.items():
+        for index in np.argwhere(~np.isfinite(array))[:1].tolist():
+            got = f"got {array[tuple(index)]} at index {index}"
+            problems.append(Problem(f"environment.values.{agent}", got, "finite numbers"))
+    if weights is not None:
+        problems += find_agent_entry_problems("environment.weights", weights, agents, "a weight")
+        if not problems and not any(weights.values()):
+            problems = [Problem("environment.weights", "all are 0", "at least one positive weight")]
+    if problems:
+        raise Invalid(*problems)
+    shape = tuple(environment.shape or given[agents[0]].shape)
+    source = "as in environment.shape" if environment.shape else f"as for agent {agents[0]}"
+    if problems := [
+        Problem(
+            f"environment.values.{a}",
+            f"got {_format_shape(v.shape)} numbers",
+            f"{_format_shape(shape)}, {source}",
+        )
+        for a, v in given.items()
+        if v.shape != shape
+    ]:
+        raise Invalid(*problems)
+    return {
+        a: {
+            "family": "value",
+            "value": given[a].ravel().tolist(),
+            **({"shape": list(shape)} if len(shape) > 1 else {}),
+            **({"weight": weights[a]} if weights else {}),
+        }
+        for a in agents
+    }
+
+
+def _format_shape(shape: Sequence[int]) -> str:
+    return " x ".join(map(str, shape))
+
+
+def build_public_rules(spec: Scenario) -> dict[str, object]:
+    """Return the consensus settings that all agents know. Optional keys appear only if they are set."""
+    mechanism, stopping = spec.mechanism, spec.stopping
+    optional = ("rho", "f", "diameter")
+    extra = {key: value for key in optional if (value := getattr(mechanism, key)) is not None}
+    extra |= {key: value for key in ("accelerate", *SCHEDULE_KEYS) if (value := getattr(mechanism, key))}
+    if mechanism.pairwise or mechanism.edge_probability:
+        extra["seed"] = spec.seed
+    # Let asynchronous agents bypass an edge that has stopped delivering messages. This is not allowed on a
+    # time-varying graph, which might be disconnected without that edge.
+    if _stops_at_tolerance(spec) and spec.synchrony.mode == "free" and not mechanism.graphs:
+        extra["bypass"] = True
+    limit = {"max_rounds": stopping.max_rounds} if stopping.max_rounds is not None else {}
+    if _stops_at_tolerance(spec):
+        limit["detect_stall"] = True
+    if has_relative_tolerance(spec):
+        limit["relative"] = True
+    return {
+        "mechanism": "consensus",
+        "primitive": mechanism.primitive,
+        **extra,
+        "stopping": {"rule": stopping.rule, "tolerance": stopping.tolerance, **limit},
+    }
+
+
+def _stops_at_tolerance(spec: Scenario) -> bool:
+    """Return whether the scenario runs an averaging algorithm that stops at a tolerance.
+
+    The result is always False for a scenario that uses version 1 of the default settings.
+    """
+    primitive = spec.mechanism.primitive if spec.mechanism.name == "consensus" else None
+    return spec.defaults > 1 and primitive in ("ratio", "metropolis", "flow")
+
+
+def has_relative_tolerance(spec: Scenario) -> bool:
+    """Return whether the scenario uses the default tolerance, which is relative to the range of the
+    inputs.
+    """
+    return _stops_at_tolerance(spec) and "tolerance" not in spec.stopping.model_fields_set
+
+
+class PrivateValues(Environment):
+    """An environment in which each agent holds one or more private numbers."""
+
+    kind = "consensus"
+    standing_adapter_path = "vicinal.mechanisms.consensus._standing:ValuesAdapter"
+    agent_table = "environment.values"
+    section: ClassVar[type[Section]] = ConsensusEnvironment
+    mechanism = "consensus"
+    estimate_problem_size = lazy_method(
+        "vicinal.mechanisms.consensus._scenario.footprint:measure_problem_size"
+    )
+
+    def build(self, spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, PrivateInput]:
+        """Return each agent's values, either sampled or as listed in the scenario."""
+        inputs = environment.build_private_inputs(spec.environment, tuple(graph), spec.seed)
+        if spec.mechanism.name == "consensus" and spec.mechanism.primitive in AVERAGING_ALGORITHMS:
+            for agent, own in inputs.items():
+                _check_values(spec, agent, typed_input(own)["value"])
+            # If the graph has any one-way edge, tell every agent, because an agent cannot always detect this
+            # from its own edges.
+            if spec.mechanism.primitive == "ratio" and not all(graph.has_edge(j, i) for i, j in graph.edges):
+                return {agent: {**own, "directed": True} for agent, own in inputs.items()}
+        return inputs
+
+    def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, dict[str, object]]:
+        """Return scenario sections that list every agent's values explicitly."""
+        values = {
+            i: np.reshape(o["value"], o.get("shape", -1)).tolist() for i, o in typed_inputs(own).items()
+        }
+        sections: dict[str, dict[str, object]] = {"environment": {"kind": self.kind, "values": values}}
+        if spec.environment.weights:
+            sections["environment"]["weights"] = spec.environment.weights
+        # Omit the default tolerance from the written scenario. The default is a relative tolerance, but an
+        # explicit value would be read back as an absolute one.
+        if environment.has_relative_tolerance(spec):
+            sections["stopping"] = spec.stopping.model_dump(exclude_none=True, exclude={"tolerance"})
+        return sections
+
+    def describe_private_input(self, own: PrivateInput) -> tuple[str, Mapping[str, object]]:
+        """Return a heading and the agent's value for display."""
+        return "[environment.values]  private", {key: own[key] for key in ("value", "weight") if key in own}

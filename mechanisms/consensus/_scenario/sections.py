@@ -1,0 +1,144 @@
+"""The scenario sections of a consensus run."""
+
+from __future__ import annotations
+
+from typing import Annotated, Any, Literal
+
+import numpy as np
+from pydantic import BeforeValidator, Discriminator, Field, PlainValidator, Tag, model_validator
+
+from vicinal.interface.section import Section
+from vicinal.node.consensus._gossip.edge_schedule import SCHEDULE_KEYS
+from vicinal.topologies._sections.value_types import (
+    AgentId,
+    Seed,
+    Uniform,
+    conflicting_key_error,
+    validate_per_good,
+)
+
+
+def _values_tag(value: object) -> str:
+    return (
+        "drawn"
+        if isinstance(value, Uniform) or (isinstance(value, dict) and [*value] == ["uniform"])
+        else "given"
+    )
+
+
+def _validate_array(value: Any) -> Any:
+    """Validate a number or a rectangular array, and return it as a float or nested tuples."""
+    if isinstance(value, list | tuple) and set(map(type, value)) == {float}:
+        return tuple(value)  # `draw_values` later rejects any non-finite entry and reports its index
+    if not isinstance(value, list | tuple) or not value or not isinstance(value[0], list | tuple):
+        return validate_per_good(value)
+    rows = tuple(map(_validate_array, value))
+    if len(set(map(np.shape, rows))) > 1:
+        raise ValueError("an array whose rows have equal lengths")
+    return rows
+
+
+def _to_edge_list(graph: Any) -> Any:
+    """Convert a networkx graph to its edges, and numbered nodes to agent ids."""
+    edges = list(graph.edges()) if hasattr(graph, "edges") else graph
+    if not isinstance(edges, list | tuple) or not all(isinstance(edge, list | tuple) for edge in edges):
+        return edges
+    return [[str(end) if type(end) is int else end for end in edge] for edge in edges]
+
+
+_Array = Annotated[Any, PlainValidator(_validate_array)]
+_Edges = Annotated[
+    list[Annotated[list[AgentId], Field(min_length=2, max_length=2)]], BeforeValidator(_to_edge_list)
+]
+
+
+class ConsensusEnvironment(Section):
+    """The [environment] section: one or more private numbers per agent."""
+
+    kind: Literal["consensus"] = Field(description="the name of an environment")
+    values: Annotated[
+        Annotated[Uniform, Tag("drawn")] | Annotated[dict[AgentId, _Array], Tag("given")],
+        Discriminator(_values_tag),
+    ] = Field(
+        default=Uniform(uniform=(0.0, 1.0)),
+        description="{ uniform = [lo, hi] }, or a finite number or rectangular array for every agent id",
+    )
+    shape: list[Annotated[int, Field(ge=1)]] | None = Field(
+        default=None, min_length=1, description="a list of whole numbers >= 1, such as [100] or [3, 3]"
+    )
+    weights: dict[AgentId, Annotated[float, Field(ge=0, le=1e300)]] | None = Field(
+        default=None, description="a finite number >= 0 for every agent id"
+    )
+    seed: Seed = None
+
+    @model_validator(mode="after")
+    def _check_single_source(self) -> ConsensusEnvironment:
+        if self.seed is not None and not isinstance(self.values, Uniform):
+            raise conflicting_key_error(
+                "seed", self.seed, "no such key when environment.values lists the values"
+            )
+        return self
+
+
+class ConsensusSection(Section):
+    """The [mechanism] section: the gossip algorithm to run and its options (docs/consensus.md)."""
+
+    name: Literal["consensus"] = Field(description="the name of a mechanism")
+    primitive: Literal[
+        "minimum", "maximum", "set", "tree", "diameter", "ratio", "metropolis", "flow", "trimmed"
+    ] = Field(
+        description='"minimum", "maximum", "set", "tree", "diameter", "ratio", "metropolis", "flow" or '
+        '"trimmed"'
+    )
+    rho: float | None = Field(
+        default=None, ge=0, lt=1, description='a number in [0, 1), with primitive = "metropolis"'
+    )
+    accelerate: bool | None = Field(default=None, description='true or false, with primitive = "metropolis"')
+    graphs: list[_Edges] | None = Field(
+        default=None, min_length=1, description="a list of graphs, each a list of edges [id, id]"
+    )
+    edge_probability: float | None = Field(default=None, gt=0, le=1, description="a number in (0, 1]")
+    pairwise: bool | None = Field(default=None, description="true or false")
+    f: int | None = Field(
+        default=None, ge=0, description='a whole number >= 0 of Byzantine agents, with primitive = "trimmed"'
+    )
+    diameter: int | None = Field(
+        default=None,
+        ge=1,
+        description="a whole number >= 1: an upper bound on the diameter; by default agents compute it",
+    )
+    unguaranteed: bool = Field(
+        default=False,
+        description="true or false: run even without a proof that the graph tolerates f Byzantine agents",
+    )
+
+    @model_validator(mode="after")
+    def _check_options_apply(self) -> ConsensusSection:
+        if self.rho is not None and self.primitive != "metropolis":
+            raise conflicting_key_error(
+                "rho", self.rho, f'no such key, because mechanism.primitive = "{self.primitive}"'
+            )
+        chosen = [key for key in ("accelerate", *SCHEDULE_KEYS) if getattr(self, key)]
+        for key in chosen:
+            allowed = ("metropolis",) if key == "accelerate" else ("ratio", "metropolis")
+            if self.primitive not in allowed:
+                raise conflicting_key_error(
+                    key, getattr(self, key), f"no such key; it needs the primitive {' or '.join(allowed)}"
+                )
+            if key != (first := "rho" if self.rho is not None else chosen[0]):
+                raise conflicting_key_error(
+                    key, getattr(self, key), f"no such key together with mechanism.{first}"
+                )
+        if self.f is not None and self.primitive != "trimmed":
+            raise conflicting_key_error(
+                "f", self.f, f'no such key, because mechanism.primitive = "{self.primitive}"'
+            )
+        if self.diameter is not None and self.primitive == "diameter":
+            raise conflicting_key_error(
+                "diameter", self.diameter, "no such key: this primitive computes the diameter"
+            )
+        if self.f is None and self.primitive == "trimmed":
+            raise conflicting_key_error(
+                "f", None, 'a whole number >= 0 of Byzantine agents, because mechanism.primitive = "trimmed"'
+            )
+        return self

@@ -1,0 +1,102 @@
+"""Charts of the agents' power use under each shared limit, and of the limits' prices, period by period."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from vicinal.interface._chart import PeriodChart
+from vicinal.mechanisms.convex._protocol.convex_program import Array, broadcast_to_vector, largest_entry
+from vicinal.mechanisms.convex._protocol.schema import typed_inputs, typed_rules
+
+if TYPE_CHECKING:
+    from vicinal.interface.game import Game
+    from vicinal.runner._judge.result import Result
+
+# The overview shows at most this many shared limits, and a chart draws at most this many agents separately.
+_MAX_SERIES = 6
+_MAX_BOUND_TO_PEAK = (
+    3.0  # A chart omits a limit's bound if the bound exceeds this multiple of the peak power use shown.
+)
+
+
+def list_charts(game: Game, found: Result) -> list[PeriodChart]:
+    """Return overview charts of the most important shared constraints, then separate charts for every
+    constraint.
+
+    The overview shows overloaded limits first, then those with the highest prices.
+    """
+    rules = typed_rules(game.rules)
+    prices, conflict = found.numbers.get("limit_prices", {}), found.numbers.get("conflict", {})
+    uses = _assign_colours({name: _chart_power_use(game, found, name) for name in sorted(rules["limits"])})
+    names = sorted(
+        uses, key=lambda name: (name not in conflict, -largest_entry(np.abs(prices.get(name, 0.0))))
+    )
+    charts = [replace(uses[name], subject="") for name in names[:_MAX_SERIES]]
+    if len(names) > _MAX_SERIES:
+        charts[0] = replace(
+            charts[0], title=f"{charts[0].title} ({_MAX_SERIES} of {len(names)} limits are drawn)"
+        )
+    if not prices:
+        return [*charts, *uses.values()]
+    tariff = broadcast_to_vector(next(iter(typed_inputs(game.private).values()))["tariff"], rules["periods"])
+
+    def chart_prices(title: str, limits: list[str], subject: str = "") -> PeriodChart:
+        lines = {name: prices[name] for name in limits} | (
+            {"(tariff)": tariff.tolist()} if tariff.any() else {}
+        )
+        return PeriodChart("prices", title, "money per energy", {}, lines, subject)
+
+    charts.append(chart_prices("Prices of the limits", names[:_MAX_SERIES]))
+    return [*charts, *uses.values(), *(chart_prices(f"Price of {name}", [name], name) for name in uses)]
+
+
+def _assign_colours(charts: dict[str, PeriodChart]) -> dict[str, PeriodChart]:
+    """Colour the layers of stacked charts so that a label has the same colour in every chart, unless
+    another layer of the same chart already has that colour.
+    """
+    known: dict[str, int] = {}
+    coloured = dict(charts)
+    for name, chart in sorted(charts.items(), key=lambda item: -len(item[1].stacked)):
+        colours: dict[str, int] = {}
+        for label in sorted(chart.stacked, key=lambda label: label not in known):
+            free = [k for k in range(_MAX_SERIES + 1) if k not in colours.values()]
+            colours[label] = known[label] if known.get(label) in free else free[0]
+            known.setdefault(label, colours[label])
+        coloured[name] = replace(chart, colours=colours)
+    return coloured
+
+
+def _label_layers(game: Game, found: Result, members: list[str]) -> dict[str, str]:
+    """Return the label of each agent's layer in a stacked chart. If there are too many agents for a layer
+    each, group them by kind of device. If all devices are of one kind, give the largest users a layer each
+    and merge the rest.
+    """
+    if len(members) <= _MAX_SERIES:
+        return {i: i for i in members}
+    kinds = {i: typed_inputs(game.private)[i]["device"]["device"] for i in members}
+    if len(set(kinds.values())) > 1:
+        return kinds
+    ranked = sorted(members, key=lambda i: -sum(map(abs, found.allocation[i])))
+    rest = ranked[_MAX_SERIES - 1 :]
+    return {i: i for i in ranked[: _MAX_SERIES - 1]} | dict.fromkeys(rest, f"{len(rest)} others")
+
+
+def _chart_power_use(game: Game, found: Result, limit: str) -> PeriodChart:
+    """Return a stacked chart of the agents' power use under one shared limit, with lines for the total and
+    for the limit's bounds.
+    """
+    rules, private = typed_rules(game.rules), typed_inputs(game.private)
+    members = [i for i in found.allocation if limit in private[i]["coefficients"]]
+    layers: dict[str, Array] = {}
+    for agent, label in _label_layers(game, found, members).items():
+        own, use = private[agent], np.array(found.allocation[agent])
+        layers[label] = layers.get(label, 0.0) + own["coefficients"][limit] * use
+    height, lines = largest_entry(np.abs(list(layers.values())).sum(0)), {"total": found.loads[limit]}
+    for side, bound in rules["limits"][limit].items():
+        if largest_entry(np.abs(bound)) <= _MAX_BOUND_TO_PEAK * height:
+            lines[side] = broadcast_to_vector(bound, rules["periods"]).tolist()
+    stacked = {label: layer.tolist() for label, layer in layers.items()}
+    return PeriodChart("loads", f"Use under {limit}", "power", stacked, lines, limit)

@@ -1,0 +1,215 @@
+"""Evaluate a run by cost, regret and feasibility. Schedules are not compared with an optimal one, because the
+optimum need not be unique.
+"""
+
+from __future__ import annotations
+
+import math
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from vicinal.interface._comparison import relative_error
+from vicinal.interface.checks import DEVIATION, EFFICIENCY, FEASIBILITY, TAXES, measured, shown, unchecked
+from vicinal.mechanisms._result_fields import ExpectedField, compare_result_fields
+from vicinal.mechanisms.convex._evaluation.planner import ConvexPlanner
+from vicinal.mechanisms.convex._protocol.convex_program import Array, largest_entry, measure_violation
+from vicinal.mechanisms.convex._protocol.price_search import FEASIBILITY_TOLERANCE
+from vicinal.mechanisms.convex._protocol.schema import typed_inputs, typed_results, typed_rules
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping
+
+    from vicinal.interface.checks import Check
+    from vicinal.interface.game import FinishedRun, Game
+    from vicinal.mechanisms.convex._protocol.schema import ClearingResultData
+    from vicinal.runner._judge.recorded_run import RecordedRun
+    from vicinal.runner._judge.result import Result
+
+# A shared limit is reported as a cause of infeasibility in the periods where its Lagrange multiplier exceeds
+# this value. The multipliers are at most 1.
+_CONFLICT_MULTIPLIER = 1e-4
+_BUDGET_TOLERANCE = 1e-10
+
+
+class _ReportedOutcome:
+    """The loads, costs and taxes that follow from the agents' reported variables and prices."""
+
+    def __init__(self, game: Game, results: Mapping[str, ClearingResultData]) -> None:
+        self.planner = planner = ConvexPlanner(game.among(results), results)
+        self.first = first = next(iter(results.values()))
+        self.price = planner.read_prices(first) * (1.0 if first["status"] == "infeasible" else planner.hours)
+        self.schedules = {i: np.array(results[i]["variables"]) / planner.unit[i] for i in results}
+        self.uses = {i: planner.tasks[i].program.use(z) for i, z in self.schedules.items()}
+        self.costs = {i: planner.tasks[i].program.cost(z) for i, z in self.schedules.items()}
+        self.load = planner.sum_loads(self.schedules)
+        self.excess = np.abs(planner.limits.excess(self.load))
+        self.violation = max(
+            measure_violation(planner.tasks[i].program, z) for i, z in self.schedules.items()
+        )
+        bills = {i: planner.tasks[i].coefficients @ self.price * use for i, use in self.uses.items()}
+        self.traded = math.fsum(np.abs(bill).sum() for bill in bills.values())
+        self.turnover = max(
+            self.traded + math.fsum(map(abs, self.costs.values())), planner.units.least_turnover
+        )
+        self.taxes = {
+            i: float(bill.sum()) - planner.equal_share(i, self.price * self.load) for i, bill in bills.items()
+        }
+
+    def by_limit(self, values: Array) -> dict[str, list[float]]:
+        return dict(zip(self.planner.limits.names, values.tolist(), strict=True))
+
+
+def evaluate_run(run: FinishedRun) -> dict[str, object]:
+    """Return the outcome of a finished run, with its cost, constraint violation and regret."""
+    results, tolerance = typed_results(run.results), typed_rules(run.game.rules)["stopping"]["tolerance"]
+    outcome = _ReportedOutcome(run.game, results)
+    planner, status = outcome.planner, outcome.first["status"]
+    # The root of the spanning tree may accept a solution that another agent rejects. Count the search as
+    # stalled unless all agents accepted the solution.
+    if not all(result["satisfied"] for result in results.values()):
+        status = "stalled"
+    numbers: dict[str, object] = {
+        "status": status,
+        "price_rule": next(iter(typed_inputs(run.game.private).values()))["rule"],
+        "steps": outcome.first["steps"],
+        "tolerance": tolerance,
+        "allocation": {i: list(result["allocation"]) for i, result in results.items()},
+        "taxes": {i: result["tax"] for i, result in results.items()},
+        "loads": outcome.by_limit(outcome.load),
+        "costs": outcome.costs,
+        "cost": math.fsum(outcome.costs.values()),
+        "welfare": -math.fsum(outcome.costs.values()),
+        "violation": largest_entry(outcome.violation, outcome.excess / planner.units.size),
+    }
+    if status == "infeasible":
+        return numbers | _explain_overload(outcome, tolerance)
+    best = planner.solve_optimal_schedules(outcome.turnover)
+    gains = [
+        outcome.costs[i] + results[i]["tax"] - planner.best_response_expense(i, outcome.price)
+        for i in results
+    ]
+    return numbers | {
+        "optimal_cost": best and math.fsum(planner.tasks[i].program.cost(z) for i, z in best.items()),
+        "turnover": outcome.turnover,
+        "regret": None if np.isnan(gains).any() else math.fsum(max(gain, 0.0) for gain in gains),
+        "limit_prices": outcome.by_limit(outcome.price / planner.hours),
+        "simultaneous_charging": dict(_find_simultaneous_charging(run)),
+    }
+
+
+def _explain_overload(outcome: _ReportedOutcome, tolerance: float) -> dict[str, object]:
+    """Describe an infeasible run: the least possible excess over the limits, and which limits cause it.
+
+    The agents' schedules bound that excess from above, and their multipliers bound it from below.
+    """
+    planner, multipliers = outcome.planner, np.clip(outcome.price, -1.0, 1.0)
+    above = float(outcome.excess.sum())
+    below = sum(planner.best_response_expense(i, multipliers, claimed=0.0, true=0.0) for i in planner.tasks)
+    error = max(
+        relative_error(above - below, above, outcome.traded, largest_entry(planner.units.size)),
+        outcome.violation,
+    )
+    error = error if below > 0 else 1.0
+    rows = outcome.by_limit(np.abs(multipliers) > _CONFLICT_MULTIPLIER)
+    conflict = {name: np.flatnonzero(row).tolist() for name, row in rows.items() if any(row)}
+    places = "; ".join(
+        f"{name} in period{'s' * (len(periods) > 1)} {', '.join(map(str, periods))}"
+        for name, periods in conflict.items()
+    )
+    reason = f"the least overload is {above * planner.hours:.6g} units of energy, at {places}"
+    return {
+        "overload": above * planner.hours,
+        "overload_error": error,
+        "conflict": conflict,
+        "infeasible": reason if error <= tolerance else None,
+    }
+
+
+def _find_simultaneous_charging(run: FinishedRun) -> Iterator[tuple[str, list[int]]]:
+    """Yield (agent, periods) for each lossy battery that both charges and discharges in those periods."""
+    for agent, result in typed_results(run.results).items():
+        device = typed_inputs(run.game.private)[agent]["device"]
+        if device["device"] == "battery" and device.get("efficiency", 1.0) < 1.0 and device["power"]:
+            both = np.reshape(result["variables"], (3, -1))[:2].min(0)
+            if periods := np.flatnonzero(both > 1e-3 * np.asarray(device["power"])).tolist():
+                yield agent, periods
+
+
+def list_checks(found: Result) -> Iterator[Check]:
+    """Yield the checks of a run's cost, regret, feasibility and budget balance, as measured by
+    ``evaluate_run``.
+    """
+    yield shown("status", None, f"after {found.steps} steps of {found.price_rule}", value=found.status)
+    if found.status == "infeasible":
+        flaw = found.numbers["infeasible"] or "the agents' proof of infeasibility does not hold"
+        yield measured(
+            FEASIBILITY,
+            found.overload,
+            0.0,
+            "raise these limits or reduce the needs",
+            flaw,
+            value=f"{found.overload:.6g}",
+        )
+        yield measured(
+            "least-overload", found.overload_error, found.tolerance, "relative distance from its lower bound"
+        )
+        return
+    yield shown("cost", found.cost, f"the turnover is {found.turnover:.6g}")
+    if found.optimal_cost is None:
+        yield unchecked(
+            EFFICIENCY, "the central solver found no optimum; best-deviation bounds the excess cost"
+        )
+    else:
+        error = relative_error(found.cost - found.optimal_cost, found.turnover)
+        yield measured(
+            EFFICIENCY, error, found.tolerance, "distance from the least cost, relative to the turnover"
+        )
+    if found.regret is None:
+        yield measured(DEVIATION, math.inf, found.tolerance, "regret", "the solver found no best response")
+    else:
+        yield measured(
+            DEVIATION,
+            relative_error(found.regret, found.turnover),
+            found.tolerance,
+            "all agents' possible gains, relative to the turnover",
+        )
+    allowed = FEASIBILITY_TOLERANCE if found.price_rule == "newton" else found.tolerance
+    yield measured(
+        FEASIBILITY, found.violation, allowed, "largest violation of a constraint, relative to its size"
+    )
+    yield measured(
+        TAXES,
+        relative_error(math.fsum(found.taxes.values()), found.turnover),
+        _BUDGET_TOLERANCE,
+        "their sum, relative to the turnover",
+    )
+    if found.simultaneous_charging:
+        names = ", ".join(found.simultaneous_charging)
+        yield shown(
+            "batteries",
+            len(found.simultaneous_charging),
+            f"charge and discharge at once to waste energy: {names}",
+        )
+
+
+def verify_recorded_run(evidence: RecordedRun) -> Iterator[Check]:
+    """Recompute the agents' results and evaluate the checks again."""
+    outcome, fields = _ReportedOutcome(evidence.loaded.game(), typed_results(evidence.results)), []
+    planner, first = outcome.planner, outcome.first
+    status = (
+        "infeasible" if first["status"] == "infeasible" else "optimal" if first["satisfied"] else "stalled"
+    )
+    prices = planner.read_prices(first).ravel().tolist()
+    for agent, use in outcome.uses.items():
+        tax = outcome.taxes[agent] if status == "optimal" else 0.0
+        fields += [
+            ExpectedField(agent, "status", status),
+            ExpectedField(agent, "price", prices),
+            ExpectedField(
+                agent, "allocation", use.tolist(), planner.tasks[agent].program.use_scale, "variables"
+            ),
+            ExpectedField(agent, "tax", tax, outcome.turnover, "variables and price"),
+        ]
+    yield compare_result_fields(evidence.results, fields)
+    yield from list_checks(evidence.judged())

@@ -1,0 +1,157 @@
+"""Compute the optimal schedules and the agents' best responses centrally with Clarabel, to check runs."""
+
+from __future__ import annotations
+
+import math
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+import clarabel
+import numpy as np
+from scipy import sparse
+
+from vicinal.mechanisms.convex._protocol.clarabel_solver import (
+    list_cones,
+    prepare_conic_solver,
+    prepare_quadratic_solver,
+    solve_best_response,
+)
+from vicinal.mechanisms.convex._protocol.convex_program import Array, ConvexProgram, largest_entry
+from vicinal.mechanisms.convex._protocol.price_search import (
+    RESCALE_THRESHOLD,
+    PriceSearchTask,
+    SharedLimits,
+    bound_variable_scales,
+    derive_common_scales,
+    measure_local_scales,
+)
+from vicinal.mechanisms.convex._protocol.schema import typed_inputs, typed_rules
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from vicinal.interface.game import Game
+    from vicinal.mechanisms.convex._protocol.schema import ClearingResultData
+
+
+class ConvexPlanner:
+    """A central solver that holds all agents' programs in normalised units. The agents' ``results``, if
+    given, affect only the choice of those units.
+    """
+
+    def __init__(self, game: Game, results: Mapping[str, ClearingResultData] | None = None) -> None:
+        rules, private = typed_rules(game.rules), typed_inputs(game.private)
+        self.limits = SharedLimits.from_rules(rules)
+        self.hours = next(iter(private.values()))["hours"]
+        given = {i: PriceSearchTask.from_input(rules, private[i]) for i in sorted(private)}
+        self.members = np.maximum(np.sum([task.coefficients != 0 for task in given.values()], axis=0), 1)
+        self._normalise(given, {})
+        if results is None:
+            return
+        peaks = (
+            largest_entry(np.abs(np.outer(given[i].coefficients, results[i]["allocation"]))) for i in given
+        )
+        used = max(sum(peaks), self.units.resolution)
+        if used < RESCALE_THRESHOLD * largest_entry(self.units.size):
+            caps = {
+                i: bound_variable_scales(self.tasks[i], self.unit[i], np.array(results[i]["variables"]), used)
+                for i in given
+            }
+            self._normalise(given, caps)
+
+    def _normalise(self, given: Mapping[str, PriceSearchTask], caps: Mapping[str, Array]) -> None:
+        self.tasks: dict[str, PriceSearchTask] = {}
+        self.unit: dict[str, Array] = {}
+        for agent, task in given.items():
+            program, self.unit[agent] = task.program.normalise(caps.get(agent, np.inf))
+            self.tasks[agent] = replace(task, program=program)
+        sums, maxima = zip(*map(measure_local_scales, self.tasks.values()), strict=True)
+        totals = [np.sum(terms, axis=0) for terms in zip(*sums, strict=True)]
+        self.units = derive_common_scales(totals, np.max(maxima, axis=0).tolist(), self.limits)
+
+    def read_prices(self, result: ClearingResultData) -> Array:
+        """Return an agent's reported prices by limit and period."""
+        return self.limits.clip_prices(np.reshape(result["price"], self.limits.lower.shape))
+
+    def sum_loads(self, schedules: Mapping[str, Array]) -> Array:
+        """Return the total load on each shared limit in each period, given the agents' normalised
+        schedules.
+        """
+        return np.asarray(
+            sum(np.outer(task.coefficients, task.program.use(schedules[i])) for i, task in self.tasks.items())
+        )
+
+    def equal_share(self, agent: str, amounts: Array) -> float:
+        """Return an agent's share of ``amounts``, which has an entry per shared limit and period. Each entry
+        is divided equally among the agents that are subject to that limit.
+        """
+        return float((self.tasks[agent].coefficients != 0) / self.members @ amounts.sum(1))
+
+    def best_response_expense(
+        self, agent: str, price: Array, *, claimed: float = 1.0, true: float = 1.0
+    ) -> float:
+        """Return an agent's total expense (cost plus tax) when it responds optimally to ``price``, or NaN if
+        the solver fails.
+
+        The agent optimises its cost times ``claimed``, and bears its cost times ``true``.
+        """
+        program, own = self.tasks[agent].program, self.tasks[agent].coefficients @ price
+        best = solve_best_response(program.scale_cost(claimed), own)
+        if not best.solved:
+            return math.nan
+        return (
+            true * program.cost(best.z)
+            + float(own @ program.use(best.z))
+            - self.equal_share(agent, self.limits.monetary_value(price))
+        )
+
+    def solve_optimal_schedules(self, turnover: float = math.inf) -> dict[str, Array] | None:
+        """Return the normalised schedules with the least total cost, or None if the solver finds none.
+
+        The solver's tolerance is absolute, so ``turnover`` caps the unit of money. Otherwise a prohibitive
+        cost that nobody pays would hide all other costs.
+        """
+        money = min(self.units.money, turnover)
+        programs = [task.program for task in self.tasks.values()]
+        unit = self.units.size / self.members[:, None]
+        fixed = self.sum_loads({i: 0 * units for i, units in self.unit.items()})
+        lower, upper = (((bound - fixed) / unit).ravel() for bound in (self.limits.lower, self.limits.upper))
+        blocks = [
+            sparse.coo_matrix(np.kron(t.coefficients[:, None] / unit, t.program.U))
+            for t in self.tasks.values()
+        ]
+        loads, exact = sparse.hstack(blocks, format="csr"), lower == upper
+        above, below = np.isfinite(upper) & ~exact, np.isfinite(lower) & ~exact
+        bounds = np.concatenate([upper[exact], upper[above], -lower[below]])
+        shrink = 1 / np.maximum(np.abs(bounds), 1.0)
+        shared = sparse.diags(shrink) @ sparse.vstack([loads[exact], loads[above], -loads[below]])
+        private = sparse.block_diag([sparse.coo_matrix(np.vstack([p.A, p.G])) for p in programs])
+        cones = [
+            clarabel.ZeroConeT(int(exact.sum())),
+            clarabel.NonnegativeConeT(int(above.sum() + below.sum())),
+        ]
+        minimum = prepare_conic_solver(
+            sparse.block_diag([sparse.coo_matrix(np.triu(p.P)) for p in programs]) / money,
+            sparse.vstack([shared, private]),
+            np.concatenate([shrink * bounds, *(side for p in programs for side in (p.b, p.h))]),
+            cones + [cone for p in programs for cone in list_cones(p)],
+        )(np.concatenate([p.q for p in programs]) / money)
+        parts = np.split(minimum.z, np.cumsum([len(p.q) for p in programs])[:-1])
+        return dict(zip(self.tasks, parts, strict=True)) if minimum.solved else None
+
+
+def least_cost_of_use(program: ConvexProgram, use: Array) -> float:
+    """Return the least cost at which a device can consume ``use`` in each period, or infinity if it
+    cannot.
+    """
+    program, _ = program.normalise()
+    scale, money = program.use_scale or 1.0, program.cost_scale or 1.0
+    rows, level = program.U / scale, (use - program.u) / scale
+    for margin in (1e-9, 1e-6):  # allow a margin, because ``use`` is feasible only up to rounding
+        fixed = replace(
+            program, G=np.vstack([rows, -rows, program.G]), h=np.r_[level + margin, margin - level, program.h]
+        )
+        minimum = prepare_quadratic_solver(fixed, program.P / money)(program.q / money)
+        if minimum.solved:
+            return program.cost(minimum.z)
+    return math.inf

@@ -1,0 +1,1 @@
+"""The code of market clearing among convex agents that runs inside an agent."""

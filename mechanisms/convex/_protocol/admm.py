@@ -1,0 +1,247 @@
+"""The price search "admm": ADMM for the sharing problem, run as a fixed-point iteration with Anderson
+acceleration.
+
+Each agent keeps a ``state`` per own limit and period, and all agents know its weighted sum ``total``. Agents
+branch only on numbers that came down the tree, so they stay in step on different processors.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from vicinal.mechanisms.convex._protocol.clarabel_solver import prepare_quadratic_solver, solve_best_response
+from vicinal.mechanisms.convex._protocol.convex_program import (
+    Array,
+    ConvexProgram,
+    largest_entry,
+    measure_violation,
+)
+from vicinal.mechanisms.convex._protocol.price_search import (
+    RESCALE_THRESHOLD,
+    CommonScales,
+    PriceSearchState,
+    PriceSearchTask,
+    agree_on_scales,
+    solve_linear_or_nan,
+)
+from vicinal.node.consensus._tree_aggregation import AggregationReply, TreeAggregation
+
+if TYPE_CHECKING:
+    from collections.abc import Generator
+
+_MAX_STEPS = 3000
+_ANDERSON_MEMORY = 10
+# The number of iterations between optimality tests, between infeasibility tests, and between changes of the
+# ADMM penalty, respectively.
+_PROOF_WAIT, _PROBE_WAIT, _PENALTY_WAIT = 5, 25, 20
+
+
+def run_admm(task: PriceSearchTask) -> Generator[TreeAggregation | PriceSearchState, Any, None]:
+    """Run ADMM for one agent. Yield requests for sums over all agents, and the state after each iteration."""
+    program, limits, weights = task.program, task.limits, task.coefficients[:, None]
+    units, (squares, (scales, agents)) = yield from agree_on_scales(
+        task, weights * weights, np.array([program.use_scale, 1.0])
+    )
+    # If the limits are soft (they may be exceeded), the search minimises the excess load instead of the cost.
+    # The objective is then measured in units of load instead of money.
+    if task.soft:
+        units = replace(
+            units, money=largest_entry(units.size) / agents, least_turnover=float(units.size.min()) / agents
+        )
+    method, next_proof = _AdmmState(task, units, squares, scales / agents or 1.0), 0
+    for step in range(1, _MAX_STEPS + 1):
+        state = yield from method.solve_proximal_step(step)
+        excess = limits.excess(state.load)
+        violation = 0.0 if task.soft else largest_entry(np.abs(excess) / units.size)
+        feasible = violation <= task.tolerance
+        slack = float(
+            np.abs(
+                limits.monetary_value(state.price) - state.price * state.load + task.soft * np.abs(excess)
+            ).sum()
+        )
+        allowed = task.tolerance * state.turnover
+        # With soft limits, the search minimises the excess load. If that excess is small, tighten the
+        # tolerance so that the excess still has a small relative error.
+        if task.soft:
+            allowed = float(np.clip(task.tolerance * np.abs(excess).sum(), 1e-3 * allowed, allowed))
+        if feasible and slack <= allowed and step >= next_proof and method.violation <= task.tolerance:
+            own, total, gains = yield from _sum_regrets(program, state.z, task.coefficients @ state.price)
+            next_proof = step + _PROOF_WAIT
+            # Also test the sum of the positive regrets. Rounding can make one agent's regret negative, which
+            # would cancel another agent's regret in the plain total.
+            if total is not None and (gap := max(abs(total), gains) + slack) <= allowed:
+                state = replace(state, status="optimal", gap=gap, verified=own <= allowed)
+        # Record the duality gap as the error of the search. The gap is known only in the last iteration, so
+        # earlier iterations record ADMM's residual instead.
+        error = (
+            state.gap / state.turnover
+            if state.status == "optimal"
+            else method.residual_norm**0.5 / largest_entry(units.size)
+        )
+        task.observe(program.use(state.z), max(error, violation))
+        yield state
+        if step % _PROBE_WAIT == 0:
+            if task.may_rescale and state.used < RESCALE_THRESHOLD * largest_entry(units.size):
+                return
+            if task.suspicious and not feasible:
+                # Test whether the shared limits can be met at all. Every agent ignores its cost and reduces a
+                # weighted sum of the limits' violations as far as it can. If that sum stays positive, the
+                # problem is infeasible. The weights are the direction in which the prices of an infeasible
+                # problem diverge.
+                direction = excess / squares / largest_entry(np.abs(excess / squares))
+                _, relief, _ = yield from _sum_regrets(
+                    program.scale_cost(0.0), state.z, task.coefficients @ direction
+                )
+                if relief is not None and (
+                    direction * excess
+                ).sum() - relief > task.tolerance * largest_entry(units.size):
+                    return
+        method.advance(step, state.load)
+
+
+def _sum_regrets(
+    program: ConvexProgram, z: Array, price: Array
+) -> Generator[TreeAggregation, AggregationReply, tuple[float, float | None, float]]:
+    """Return this agent's regret, the total regret of all agents, and the total of the positive regrets.
+
+    Regret is what an agent would save by switching from its schedule ``z`` to its best response to ``price``.
+    The total is None if any agent's solver failed.
+    """
+    best = solve_best_response(program, price)
+    own = (
+        program.cost(z) - program.cost(best.z) + float(price @ program.U @ (z - best.z))
+        if best.solved
+        else 0.0
+    )
+    (totals,), (failed,) = yield TreeAggregation([np.array([own, max(own, 0.0)])], [float(not best.solved)])
+    return own, None if failed else float(totals[0]), float(totals[1])
+
+
+def _anderson_weights(sums: list[Array]) -> list[Array]:
+    """Compute the weights with which Anderson acceleration combines past iterates.
+
+    They solve a regularised system with the Gram matrix in ``sums``. Only the root of the spanning tree calls
+    this.
+    """
+    load, totals, overlap, gram, (spread,) = sums
+    ridge = 1e-8 * (spread + gram.trace()) + 1e-300
+    return [load, totals, solve_linear_or_nan(gram + ridge * np.eye(len(gram)), overlap)]
+
+
+class _AdmmState:
+    """One agent's ADMM state.
+
+    Each shared limit bounds a weighted sum of the agents' use. ``squares`` holds the sum of the squared
+    weights for each limit.
+    """
+
+    def __init__(self, task: PriceSearchTask, units: CommonScales, squares: Array, mean_use: float) -> None:
+        self.task, self.units, self.squares = task, units, squares
+        self.weights = task.coefficients[:, None]
+        self.member = self.weights != 0
+        self.state: Array = np.zeros(task.limits.lower.shape)
+        self.total: Array = np.zeros(task.limits.lower.shape)
+        # The unaccelerated iterate is kept in case the accelerated one increases the residual.
+        self.fallback: tuple[Array, Array, float] | None = None
+        self.next_tuning = float(_PENALTY_WAIT)
+        self.first_penalty = units.money / (mean_use * mean_use)
+        self._set_penalty(self.first_penalty)
+
+    def _set_penalty(self, penalty: float) -> None:
+        program, self.penalty = self.task.program, penalty
+        square = program.P + penalty * self.member.sum() * program.U.T @ program.U
+        self.minimise = prepare_quadratic_solver(program, square / self.units.money)
+        # Anderson acceleration extrapolates from these past iterations. Each entry holds three things from
+        # one iteration: the new ``self.state``, the residual and the new ``self.total``.
+        self.history: list[Array] = []
+
+    def _scaled_price(self) -> Array:
+        """Return ADMM's scaled dual variables, which are the prices divided by the penalty parameter.
+
+        When the search minimises the excess over the limits, prices are first clipped to [-1, 1].
+        """
+        most = 1 / self.penalty if self.task.soft else np.inf
+        return np.asarray(np.clip(self.task.limits.excess(self.total) / self.squares, -most, most))
+
+    def solve_proximal_step(
+        self, step: int
+    ) -> Generator[TreeAggregation, AggregationReply, PriceSearchState]:
+        """Solve this agent's proximal problem, sum loads and residuals over all agents, and return the
+        iterate.
+        """
+        program, weights, dual = self.task.program, self.weights, self._scaled_price()
+        pull = (self.member * program.u - self.state + 2 * weights * dual).sum(0)
+        minimum = self.minimise((program.q + self.penalty * pull @ program.U) / self.units.money)
+        use, price = program.use(minimum.z), self.penalty * dual
+        residual = self.member * use - self.state + weights * dual
+        self.history = [
+            *self.history[-_ANDERSON_MEMORY:],
+            np.array([self.state + residual, residual, self.total]),
+        ]
+        changes = np.diff(self.history, axis=0).reshape(-1, 3, residual.size)
+        states, residuals = changes[:, 0], changes[:, 1]
+        spent = abs(program.cost(minimum.z)) + np.abs(self.task.coefficients @ price) @ np.abs(use)
+        sums = [
+            weights * use,
+            np.array(
+                [
+                    (residual * residual).sum(),
+                    self.member.sum() * use @ use,
+                    spent,
+                    largest_entry(np.abs(weights * use)),
+                ]
+            ),
+            residuals @ residual.ravel(),
+            residuals @ residuals.T,
+            np.array([(states * states).sum()]),
+        ]
+        (load, totals, self.mix), (self.violation,) = yield TreeAggregation(
+            sums,
+            [measure_violation(program, minimum.z)],
+            _anderson_weights,
+            [part.shape for part in sums[:3]],
+        )
+        self.residual_norm, self.use_norm, turnover, used = totals.tolist()
+        turnover, used = max(turnover, self.units.least_turnover), max(used, self.units.resolution)
+        return PriceSearchState(
+            minimum.z, price, load, self.units.size, steps=step, turnover=turnover, used=used
+        )
+
+    def advance(self, step: int, load: Array) -> None:
+        """Move to the next ADMM iterate, or undo the last accelerated step if it increased the residual."""
+        fallback, self.fallback = self.fallback, None
+        if fallback is not None and self.residual_norm > fallback[2]:
+            self.state, self.total, self.history = fallback[0], fallback[1], []
+            return
+        dual, before = self._scaled_price(), self.total
+        self.state, self.total = self.history[-1][0], load + self.squares * dual
+        self.history[-1][2] = self.total
+        if step >= self.next_tuning:
+            changed = self._tune_penalty(dual, self.total - before)
+            self.next_tuning = (1.2 * step if changed else step) + _PENALTY_WAIT
+        if len(self.history) > 2:
+            self.fallback = self.state, self.total, self.residual_norm
+            # Avoid BLAS, whose rounding depends on the processor: all agents must compute the same ``total``.
+            shift = (self.mix[:, None, None, None] * np.diff(self.history, axis=0)).sum(0)
+            self.state, self.total = self.state - shift[0], self.total - shift[2]
+
+    def _tune_penalty(self, old: Array, moved: Array) -> bool:
+        """Adjust the ADMM penalty to balance the relative primal and dual residuals. Return whether it
+        changed.
+        """
+        new = self._scaled_price()
+        primal = (self.squares * (new - old) ** 2).sum()
+        scale = max((self.squares * new**2).sum(), 1e-30 * self.use_norm, 1e-200)
+        dual = (self.residual_norm - 2 * ((new - old) * moved).sum() + primal) / scale
+        factor = float(np.clip(np.sqrt(np.sqrt(primal / (self.use_norm or 1) / max(dual, 1e-60))), 0.2, 5))
+        # Allow the ADMM penalty to move many orders of magnitude from its initial value. This is needed
+        # because the initial value is far too small if some agent has a large fixed load.
+        if 0.5 < factor < 2 or not 1e-6 < self.penalty * factor / self.first_penalty < 1e12:
+            return False
+        self.state = self.state + self.weights * new * (1 / factor - 1)
+        self.total = self.total + self.squares * new * (1 / factor - 1)
+        self._set_penalty(self.penalty * factor)
+        return True

@@ -1,0 +1,291 @@
+"""The protocol of an agent in the ``clearing`` mechanism: build a spanning tree, search for prices, and
+compute the payments.
+
+Payments follow the anchored contract of the summary mechanism.
+"""
+
+from __future__ import annotations
+
+import math
+import threading
+from contextlib import contextmanager
+from dataclasses import dataclass, replace
+from functools import cache
+from types import SimpleNamespace
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+from threadpoolctl import ThreadpoolController
+
+from vicinal.broker.codec import SIZE_LIMIT
+from vicinal.interface.outcome import AgentResult
+from vicinal.mechanisms.convex._protocol.price_search import PriceSearchTask, find_schedule_and_prices
+from vicinal.mechanisms.convex._protocol.schema import typed_input, typed_rules
+from vicinal.mechanisms.convex._protocol.strategies import claimed_cost_factor
+from vicinal.mechanisms.summary._protocol.contracts import AnchoredContract
+from vicinal.mechanisms.summary._protocol.tree_position import exchange_layouts
+from vicinal.node.consensus._tree_aggregation import aggregate_over_tree
+from vicinal.node.consensus.spanning_tree import convergecast
+from vicinal.node.protocol import Say
+from vicinal.node.protocol.block import vectorised
+from vicinal.node.protocol.imports import import_object
+
+if TYPE_CHECKING:
+    from collections.abc import Generator, Iterator
+
+    from vicinal.interface.strategies import Strategy
+    from vicinal.mechanisms.convex._protocol.convex_program import Array
+    from vicinal.mechanisms.convex._protocol.price_search import PriceSearchState
+    from vicinal.node.consensus._tree_aggregation import AggregationReply, TreeAggregation
+    from vicinal.node.consensus.spanning_tree import ConvergecastResult
+    from vicinal.node.protocol import AgentConfig, Heard, Protocol
+
+# The number of float64 values that fit into one message, leaving room for its header.
+MAX_FLOATS_PER_MESSAGE = SIZE_LIMIT // 8 - 1024
+# The number of BLAS threads is a setting of the whole process, so concurrent runs must take turns.
+_BLAS_LOCK = threading.RLock()
+_SEARCH_PATHS = {
+    "newton": "vicinal.mechanisms.convex._protocol.newton:run_interior_point",
+    "admm": "vicinal.mechanisms.convex._protocol.admm:run_admm",
+}
+
+
+@dataclass(frozen=True, kw_only=True)
+class ClearingResult(AgentResult):
+    """An agent's schedule and payment.
+
+    Attributes:
+        status: ``optimal``, ``infeasible`` or ``stalled``.
+        allocation: the agent's use in each period.
+        variables: the variables of its program, such as a battery's stored energy.
+        price: the price of energy for each limit and period, limit by limit. If the problem is infeasible,
+            the multipliers that prove it.
+        tax: its payment; 0 unless the status is ``optimal``.
+        steps: the iterations of the search.
+        diameter: the diameter of the spanning tree.
+    """
+
+    status: str
+    allocation: tuple[float, ...]
+    variables: tuple[float, ...]
+    price: tuple[float, ...]
+    tax: float
+    steps: int
+
+
+@vectorised("vicinal.mechanisms.convex._protocol.single_process")
+def clearing(config: AgentConfig, resume: None = None, strategy: Strategy | None = None) -> Protocol:
+    """Run one agent of the clearing mechanism. The agent takes no snapshots, so after a restart its logged
+    messages are replayed to restore its state.
+    """
+    tree, task = yield from set_up_task_and_tree(config, strategy)
+    return (yield from search_and_build_result(config, tree, task))
+
+
+def set_up_task_and_tree(
+    config: AgentConfig, strategy: Strategy | None = None
+) -> Generator[Say, Heard, tuple[ConvergecastResult, PriceSearchTask]]:
+    """Build the agent's convex program and the spanning tree, and count the agents that are subject to
+    each shared limit.
+    """
+    with single_threaded_blas():
+        task = PriceSearchTask.from_input(typed_rules(config.rules), typed_input(config.private))
+    task = replace(task, program=task.program.scale_cost(claimed_cost_factor(strategy)))
+    member = (task.coefficients != 0) * 1.0
+    tree = yield from convergecast(config.agent, member.tolist(), [float(len(config.in_neighbours))])
+    return tree, task
+
+
+def search_and_build_result(config: AgentConfig, tree: ConvergecastResult, task: PriceSearchTask) -> Protocol:
+    """Search for prices on the spanning tree, and return the agent's result."""
+    found = yield from _search_over_tree(tree, task, typed_input(config.private)["rule"])
+    return (yield from compute_payments_and_result(config, tree, task, *found))
+
+
+def compute_payments_and_result(
+    config: AgentConfig,
+    tree: ConvergecastResult,
+    task: PriceSearchTask,
+    solution: PriceSearchState,
+    rounds: int,
+    record: dict[str, float],
+) -> Protocol:
+    """Compute the payments after a price search of ``rounds`` rounds, and return the agent's result."""
+    solution = replace(solution, price=task.limits.clip_prices(solution.price))
+    with single_threaded_blas():
+        use = task.program.use(solution.z)
+    tax, stalled = 0.0, None
+    if solution.status == "optimal" and tree.agents > 1:
+        tax, settling = yield from _compute_tax(config.agent, tree, task, solution, use)
+        rounds += settling
+    if solution.status == "stalled":
+        stalled = (
+            f"no solution after {solution.steps} steps; raise stopping.tolerance or stopping.max_rounds, "
+        )
+        stalled += "narrow the range of costs and bounds, or change mechanism.prices"
+    elif not solution.verified:
+        stalled = f"the schedule of {config.agent} is not its best at the final prices"
+    record |= _name_uses(use) | {"tax": tax}
+    yield Say(kind="done", accepts=lambda body, src: body is None, record=record)
+    hours = 1.0 if solution.status == "infeasible" else typed_input(config.private)["hours"]
+    return ClearingResult(
+        status=solution.status,
+        allocation=tuple(use.tolist()),
+        variables=tuple(solution.z.tolist()),
+        price=tuple((solution.price / hours).ravel().tolist()),
+        tax=tax,
+        steps=solution.steps,
+        satisfied=stalled is None,
+        stalled=stalled,
+        agents=tree.agents,
+        diameter=tree.diameter,
+        play_rounds=rounds + 1,
+    )
+
+
+@cache
+def _find_blas() -> list[Any]:
+    return list(ThreadpoolController().select(user_api="blas").lib_controllers)
+
+
+def _set_blas_threads(library: Any, count: int) -> None:
+    """Set the number of threads of a BLAS library, from any Python thread.
+
+    Recent versions of threadpoolctl ignore the request if another Python thread set the number before.
+    """
+    release = getattr(library, "clear_controlling_thread", lambda force: None)
+    release(force=True)
+    library.set_num_threads(count)
+    release(force=True)
+
+
+@contextmanager
+def single_threaded_blas() -> Iterator[None]:
+    """Limit BLAS to one thread, because results depend on the number of threads. Also silence NumPy's
+    floating-point warnings, because overflow is detected when agents sum their values.
+    """
+    with _BLAS_LOCK, np.errstate(all="ignore"):
+        threaded = [(blas, count) for blas in _find_blas() if (count := blas.get_num_threads()) != 1]
+        for blas, _ in threaded:
+            _set_blas_threads(blas, 1)
+        try:
+            yield
+        finally:
+            for blas, count in threaded:
+                _set_blas_threads(blas, count)
+
+
+@cache
+def _list_use_names(periods: int) -> tuple[str, ...]:
+    return tuple(f"allocation.{period}" for period in range(periods))
+
+
+def _name_uses(use: Array) -> dict[str, float]:
+    return dict(zip(_list_use_names(len(use)), use.tolist(), strict=True))
+
+
+class PausablePriceSearch:
+    """One agent's price search, which pauses whenever it needs a sum over all agents."""
+
+    def __init__(self, tree: ConvergecastResult, task: PriceSearchTask, rule: str) -> None:
+        self._tree, self._rounds = tree, 0
+        self._record: dict[str, float] = {}
+        self._steps = find_schedule_and_prices(
+            import_object(_SEARCH_PATHS[rule]), replace(task, observe=self._record_iteration)
+        )
+
+    def _record_iteration(self, use: Array, error: float) -> None:
+        if math.isfinite(error):
+            self._record = _name_uses(use)
+            self._record["residual"] = float(error)
+
+    def advance(self, reply: Any) -> TreeAggregation | None:
+        """Run the price search until it needs another sum over all agents, and return this agent's term of
+        that sum. Return None if the search has ended.
+
+        ``reply`` is the previous sum or its FloatingPointError. Call this inside ``single_threaded_blas``.
+        """
+        try:
+            failed = isinstance(reply, FloatingPointError)
+            wave = self._steps.throw(reply) if failed else self._steps.send(reply)
+        except StopIteration as stop:
+            self._solution: PriceSearchState = stop.value
+            return None
+        self._rounds += 2 * self._tree.depth
+        if self._tree.parent is None and wave.finish is not None:
+            return replace(wave, finish=single_threaded_blas()(wave.finish))
+        return wave
+
+    def take_measurements(self) -> dict[str, float]:
+        """Return the measurements made since the last call."""
+        record, self._record = self._record, {}
+        return record
+
+    def result(self) -> tuple[PriceSearchState, int, dict[str, float]]:
+        """Return the solution, the number of rounds taken and the measurements not yet recorded."""
+        return self._solution, self._rounds, self.take_measurements()
+
+
+def _search_over_tree(
+    tree: ConvergecastResult, task: PriceSearchTask, rule: str
+) -> Generator[Say, Heard, tuple[PriceSearchState, int, dict[str, float]]]:
+    """Run the price search ``rule``, aggregating the agents' values over the spanning tree. Return the
+    solution, the number of rounds taken and the measurements that are not yet recorded.
+    """
+    search = PausablePriceSearch(tree, task, rule)
+    reply: AggregationReply | FloatingPointError | None = None
+    while True:
+        with single_threaded_blas():
+            wave = search.advance(reply)
+        if wave is None:
+            return search.result()
+        try:
+            reply = yield from aggregate_over_tree(tree, wave, search.take_measurements() or None)
+        except FloatingPointError as error:
+            reply = error
+
+
+def _compute_tax(
+    agent: str, tree: ConvergecastResult, task: PriceSearchTask, solution: PriceSearchState, use: Array
+) -> Generator[Say, Heard, tuple[float, int]]:
+    """Compute this agent's tax with the tax rule of the ``summary`` mechanism (``AnchoredContract``). To
+    do so, the agents exchange that mechanism's equilibrium messages. Return the tax and the number of
+    rounds taken.
+
+    In each period, every equality limit and every bound of the other limits counts as one good. Rights are
+    measured from the endowment, and unused capacity goes to a limit's members in equal parts.
+    """
+    place = yield from exchange_layouts(agent, tree)
+    lower, upper = task.limits.lower.ravel(), task.limits.upper.ravel()
+    exact = lower == upper
+    above, below = np.flatnonzero(np.isfinite(upper)), np.flatnonzero(np.isfinite(lower) & ~exact)
+    row, sign = np.r_[above, below], np.repeat([1.0, -1.0], [len(above), len(below)])
+    share = (task.coefficients != 0) / np.maximum(tree.total, 1)
+    bought = sign * (np.outer(task.coefficients, use) - share[:, None] * solution.load).ravel()[row]
+    price = np.maximum(sign * solution.price.ravel()[row], np.where(exact[row], -np.inf, 0.0))
+    delta = np.repeat(solution.size, len(use))[row] ** 2 / solution.turnover
+    demand = bought + delta * price / tree.agents
+    # A message holds up to two numbers per neighbour and good. If an agent has many neighbours, the goods are
+    # processed in batches to respect the message size limit.
+    batch, tax, rounds = max(1, MAX_FLOATS_PER_MESSAGE // (1 + 2 * int(tree.maxima[0]))), 0.0, 1
+    for start in range(0, len(row), batch):
+        goods = slice(start, start + batch)
+        weight = np.full(len(row[goods]), 1 / tree.agents)
+        # ``AnchoredContract`` expects a utility function and a parameter object. To compute the tax it reads
+        # only the attributes below, so one stub can stand in for both.
+        terms: Any = SimpleNamespace(
+            goods=len(weight),
+            weight=weight,
+            rest=1 - weight,
+            delta=delta[goods],
+            by_good=True,
+            norm=(weight, dict.fromkeys(tree.behind, weight)),
+        )
+        contract = AnchoredContract(place, terms, terms, np.zeros(len(weight)))
+        targets = contract.opening()
+        for _ in range(tree.diameter + 2):
+            message = np.vstack([demand[goods], targets[1:]])
+            view = contract.view((yield Say(message, kind="settle", accepts=contract.accepts)).messages)
+            targets, rounds = view.targets, rounds + 1
+        tax += contract.outcome(message, view).tax
+    return tax, rounds

@@ -1,0 +1,77 @@
+"""Solve normalised convex programs with the Clarabel solver. A result does not depend on which programs
+were solved before.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+import clarabel
+import numpy as np
+from scipy import sparse
+
+from vicinal.mechanisms.convex._protocol.convex_program import Array, ConvexProgram, largest_entry
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+
+class ClarabelResult(NamedTuple):
+    """The result of one solver call: the last iterate and the solver's status."""
+
+    z: Array
+    status: str
+
+    @property
+    def solved(self) -> bool:
+        """Whether the solver reports ``z`` as optimal, possibly with reduced accuracy."""
+        return self.status in ("Solved", "AlmostSolved")
+
+
+def list_cones(program: ConvexProgram) -> list[Any]:
+    """Return Clarabel's cone objects for the program's equality, inequality and cone constraints."""
+    cones = [clarabel.ZeroConeT(len(program.b)), clarabel.NonnegativeConeT(program.linear_row_count)]
+    return cones + [
+        clarabel.SecondOrderConeT(size) if kind == "second-order" else clarabel.ExponentialConeT()
+        for kind, size in program.cones
+    ]
+
+
+def prepare_conic_solver(
+    square: Any, rows: Any, right: Array, cones: list[Any]
+) -> Callable[[Array], ClarabelResult]:
+    """Set up Clarabel, and return a function that solves the conic program for a given linear cost vector.
+    ``square`` is the upper triangle of the quadratic cost matrix.
+    """
+    if not square.shape[0]:
+        return lambda linear: ClarabelResult(linear, "Solved")
+    settings = clarabel.DefaultSettings()
+    settings.verbose = settings.presolve_enable = False
+    settings.tol_gap_abs = settings.tol_gap_rel = settings.tol_feas = 1e-11
+    settings.direct_solve_method = "qdldl"  # this method is single-threaded, so results are reproducible
+    solver = clarabel.DefaultSolver(
+        sparse.csc_matrix(square), np.zeros(square.shape[0]), sparse.csc_matrix(rows), right, cones, settings
+    )
+
+    def solve(linear: Array) -> ClarabelResult:
+        solver.update(q=linear)
+        solution = solver.solve()
+        return ClarabelResult(np.array(solution.x), str(solution.status))
+
+    return solve
+
+
+def prepare_quadratic_solver(program: ConvexProgram, square: Array) -> Callable[[Array], ClarabelResult]:
+    """Return a solver for quadratic objectives under the program's constraints.
+
+    The solver takes a linear cost vector q, and finds the z that minimises z' square z / 2 + q.z.
+    """
+    rows, right = np.vstack([program.A, program.G]), np.concatenate([program.b, program.h])
+    return prepare_conic_solver(np.triu(square), rows, right, list_cones(program))
+
+
+def solve_best_response(program: ConvexProgram, price: Array) -> ClarabelResult:
+    """Return the schedule that minimises the agent's own cost plus its payment for resources at ``price``."""
+    linear = program.q + price @ program.U
+    money = largest_entry(np.abs(linear), np.abs(program.P)) or 1.0
+    return prepare_quadratic_solver(program, program.P / money)(linear / money)

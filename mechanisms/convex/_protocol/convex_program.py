@@ -1,0 +1,133 @@
+"""An agent's convex program in matrix form, and its scaling."""
+
+from __future__ import annotations
+
+import math
+from dataclasses import dataclass, replace
+from typing import Any
+
+import numpy as np
+from numpy.typing import ArrayLike, NDArray
+
+Array = NDArray[Any]
+
+
+def largest_entry(*values: Array | float) -> float:
+    """Return the largest entry of all arguments, or 0 if no entry is positive."""
+    most = 0.0
+    for value in values:
+        most = np.maximum.reduce(value, None, initial=most)
+    return float(most)
+
+
+def broadcast_to_vector(value: ArrayLike, length: int) -> Array:
+    """Return a number or a list as a vector of this length."""
+    return np.full(length, value, dtype=np.float64)
+
+
+@dataclass(frozen=True)
+class ConvexProgram:
+    """One agent's convex program in matrix form, over its vector of decision variables z.
+
+    It minimises z'Pz/2 + q.z + r subject to A z = b and G z <= h. The resource use per period is U z + u.
+
+    The last rows of h - G z lie in ``cones`` instead: ("second-order", size) or ("exponential", 3).
+    """
+
+    P: Array
+    q: Array
+    r: float
+    A: Array
+    b: Array
+    G: Array
+    h: Array
+    U: Array
+    u: Array
+    cones: tuple[tuple[str, int], ...] = ()
+
+    def cost(self, z: Array) -> float:
+        """Return the cost of the schedule z."""
+        return float(z @ self.P @ z / 2 + self.q @ z + self.r)
+
+    def use(self, z: Array) -> Array:
+        """Return the agent's resource use in each period under the schedule z."""
+        return np.asarray(self.U @ z + self.u)
+
+    def scale_cost(self, factor: float) -> ConvexProgram:
+        """Return the program with its cost multiplied by ``factor``."""
+        return replace(self, P=factor * self.P, q=factor * self.q, r=factor * self.r)
+
+    @property
+    def linear_row_count(self) -> int:
+        """The number of linear inequality constraints. The remaining rows of ``G`` belong to cone
+        constraints.
+        """
+        return len(self.h) - sum(size for _, size in self.cones)
+
+    @property
+    def use_scale(self) -> float:
+        """The order of magnitude of the agent's resource use. It is meaningful only after ``normalise``."""
+        return largest_entry(np.abs(self.U).sum(1) + np.abs(self.u))
+
+    @property
+    def cost_scale(self) -> float:
+        """The order of magnitude of the agent's cost. It is meaningful only after ``normalise``."""
+        return float(np.abs(self.q).sum() + np.abs(self.P).sum())
+
+    @property
+    def smallest_right_side(self) -> float:
+        """The smallest nonzero right-hand side of the normalised constraints, in units of resource use."""
+        constants = np.abs(np.concatenate([self.b, self.h]))
+        return self.use_scale * float(constants[constants > 0].min(initial=1.0))
+
+    def normalise(self, cap: Array | float = np.inf) -> tuple[ConvexProgram, Array]:
+        """Rescale the constraints and variables to order 1. Return the new program and each variable's unit.
+
+        The units are a least-squares fit to the logarithms of the constraints, and are at most ``cap``.
+        """
+        n = len(self.q)
+        entries = np.abs(np.column_stack([np.vstack([self.A, self.G]), np.concatenate([self.b, self.h])]))
+        sizes = np.array([1] * (len(self.b) + self.linear_row_count) + [size for _, size in self.cones], int)
+        if self.cones:  # all constraint rows of one cone must be scaled by the same factor
+            entries = np.maximum.reduceat(entries, sizes.cumsum() - sizes)
+        unit, fitted = np.ones(n + 1), entries > 0
+        # Fit the scale factors twice. The second fit ignores any coefficient that is tiny compared with the
+        # others in the same constraint.
+        for _ in range(2):
+            pattern, logs = fitted * 1.0, np.log(np.where(fitted, entries * unit, 1.0))
+            mean = pattern / np.maximum(pattern.sum(1), 1)[:, None]
+            normal = np.diag(pattern.sum(0) + 1e-10) - pattern.T @ mean
+            change = np.linalg.solve(normal[:n, :n], (mean.T @ logs.sum(1) - logs.sum(0))[:n])
+            unit[:n] = np.minimum(unit[:n] * np.exp(change), cap)
+            row = (entries * unit).max(1)
+            fitted = entries * unit > 1e-4 * row[:, None]
+        row = np.repeat(np.where(row > 0, row, 1.0), sizes)
+        equal, below, d = row[: len(self.b)], row[len(self.b) :], unit[:n]
+        scaled = replace(
+            self,
+            P=self.P * d * d[:, None],
+            q=self.q * d,
+            U=self.U * d,
+            A=self.A * d / equal[:, None],
+            b=self.b / equal,
+            G=self.G * d / below[:, None],
+            h=self.h / below,
+        )
+        return scaled, d
+
+
+def measure_violation(program: ConvexProgram, z: Array) -> float:
+    """Return the largest violation of a normalised program's constraints."""
+    slack, start = program.h - program.G @ z, program.linear_row_count
+    worst = largest_entry(np.abs(program.A @ z - program.b), -slack[:start])
+    for kind, size in program.cones:
+        point, start = slack[start : start + size], start + size
+        if kind == "second-order":
+            worst = max(worst, float(np.linalg.norm(point[1:]) - point[0]))
+        # The exponential cone requires y exp(x / y) <= w. The violation is the decrease of x or the increase
+        # of w that would satisfy it, whichever is smaller.
+        else:
+            x, y, w = point[0], max(point[1], 1e-100), max(point[2], 1e-100)
+            missing = min(x - y * math.log(w / y), y * math.exp(min(x / y, 300.0)) - w)
+            worst = max(worst, largest_entry(-point[1:], missing))
+    return worst

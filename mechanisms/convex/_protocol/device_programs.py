@@ -1,0 +1,213 @@
+"""Functions that model devices, such as batteries and heat pumps, as quadratic programs. Each function's
+keyword parameters are the keys of that device in a scenario.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from itertools import pairwise
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from vicinal.mechanisms.convex._protocol.convex_program import Array, ConvexProgram, broadcast_to_vector
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Mapping, Sequence
+
+    from vicinal.mechanisms.convex._protocol.schema import ClearingInput
+
+Profile = float | list[float]
+Rows = list[list[float]]
+
+
+def build_device_program(private: ClearingInput) -> ConvexProgram:
+    """Build the convex program for the device in an agent's private input. Its cost includes the tariff."""
+    periods, hours, keys = private["periods"], private["hours"], dict(private["device"])
+    program = DEVICE_BUILDERS[str(keys.pop("device"))](periods, hours, **keys)
+    tariff = hours * broadcast_to_vector(private["tariff"], periods)
+    return replace(program, q=program.q + tariff @ program.U, r=float(program.r + tariff @ program.u))
+
+
+def _box_constrained_program(
+    low: Array,
+    high: Array,
+    use: Array,
+    *,
+    square: Array | float = 0.0,
+    linear: Array | float = 0.0,
+    equal: Sequence[tuple[Array, Array]] = (),
+    below: Sequence[tuple[Array, Array]] = (),
+) -> ConvexProgram:
+    """Build a quadratic program whose variables lie between ``low`` and ``high``.
+
+    A variable with equal bounds is fixed by an equation, because the inequalities must have an interior.
+    """
+    n = len(low)
+    eye, free = np.eye(n), low != high
+    A, b = map(np.concatenate, zip((eye[~free], low[~free]), *equal, strict=True))
+    G, h = map(np.concatenate, zip((eye[free], high[free]), (-eye[free], -low[free]), *below, strict=True))
+    finite, P = np.isfinite(h), np.diag(2 * broadcast_to_vector(square, n))
+    return ConvexProgram(
+        P, broadcast_to_vector(linear, n), 0.0, A, b, G[finite], h[finite], use, np.zeros(len(use))
+    )
+
+
+def _load_program(periods: int, hours: float, *, power: Profile) -> ConvexProgram:
+    return replace(
+        _box_constrained_program(np.zeros(0), np.zeros(0), np.zeros((periods, 0))),
+        u=broadcast_to_vector(power, periods),
+    )
+
+
+def _vehicle_program(
+    periods: int,
+    hours: float,
+    *,
+    energy: float,
+    power: float,
+    arrive: int = 0,
+    depart: int | None = None,
+    efficiency: float = 1.0,
+    quadratic: float = 0.0,
+) -> ConvexProgram:
+    use = np.eye(periods)[:, arrive:depart].copy()
+    n = use.shape[1]
+    charged = np.full((1, n), efficiency * hours), broadcast_to_vector(energy, 1)
+    return _box_constrained_program(
+        np.zeros(n), broadcast_to_vector(power, n), use, square=quadratic * hours, equal=[charged]
+    )
+
+
+def _battery_program(
+    periods: int,
+    hours: float,
+    *,
+    capacity: float,
+    power: float,
+    start: float,
+    end: float | None = None,
+    efficiency: float = 1.0,
+    wear: float = 0.0,
+) -> ConvexProgram:
+    """Build a battery's program. Its variables are the charging power, the discharging power and the stored
+    energy in each period.
+    """
+    eye = np.eye(periods)
+    low, high = np.zeros(3 * periods), np.repeat([power, power, float(capacity)], periods)
+    low[-1] = start if end is None else end
+    balance = np.hstack([-efficiency * hours * eye, hours / efficiency * eye, eye - np.eye(periods, k=-1)])
+    linear = np.repeat([wear * hours, wear * hours, 0.0], periods)
+    return _box_constrained_program(
+        low, high, np.hstack([eye, -eye, 0 * eye]), linear=linear, equal=[(balance, start * eye[0])]
+    )
+
+
+def _heat_pump_program(
+    periods: int,
+    hours: float,
+    *,
+    power: float,
+    cop: float,
+    resistance: float,
+    capacitance: float,
+    outside: Profile,
+    start: float,
+    low: Profile,
+    high: Profile,
+    discomfort: float = 0.0,
+) -> ConvexProgram:
+    """Build a heat pump's program. Its variables are each period's electric power and room temperature."""
+    eye, retained = np.eye(periods), np.exp(-hours / (resistance * capacitance))
+    coldest, warmest = broadcast_to_vector(low, periods), broadcast_to_vector(high, periods)
+    dynamics = np.hstack([-(1 - retained) * resistance * cop * eye, eye - retained * np.eye(periods, k=-1)])
+    inflow = (1 - retained) * broadcast_to_vector(outside, periods) + retained * start * eye[0]
+    ideal, weight, zeros = (coldest + warmest) / 2, discomfort * hours, np.zeros(periods)
+    program = _box_constrained_program(
+        np.r_[zeros, coldest],
+        np.r_[broadcast_to_vector(power, periods), warmest],
+        np.hstack([eye, 0 * eye]),
+        square=np.repeat([0.0, weight], periods),
+        linear=np.r_[zeros, -2 * weight * ideal],
+        equal=[(dynamics, inflow)],
+    )
+    return replace(program, r=float(weight * ideal @ ideal))
+
+
+def _generator_program(
+    periods: int,
+    hours: float,
+    *,
+    high: Profile,
+    low: Profile = 0.0,
+    linear: Profile = 0.0,
+    quadratic: float = 0.0,
+    points: Rows | None = None,
+    ramp: float | None = None,
+) -> ConvexProgram:
+    """Build a generator's program. Its variables are the output in each period and, if ``points`` gives a
+    piecewise linear cost curve, the hourly cost in each period.
+    """
+    n = 2 * periods if points else periods
+    output, paid = np.eye(periods, n), np.eye(periods, n, periods)
+    below: list[tuple[Array, Array]] = []
+    if ramp is not None:
+        below += [
+            (sign * np.diff(output, axis=0), broadcast_to_vector(ramp * hours, periods - 1))
+            for sign in (1, -1)
+        ]
+    for (x0, y0), (x1, y1) in pairwise(points or ()):
+        slope = (y1 - y0) / (x1 - x0)
+        below.append((slope * output - paid, broadcast_to_vector(slope * x0 - y0, periods)))
+    free = np.full(n - periods, np.inf)
+    return _box_constrained_program(
+        np.r_[broadcast_to_vector(low, periods), -free],
+        np.r_[broadcast_to_vector(high, periods), free],
+        -output,
+        below=below,
+        square=hours * quadratic * output.sum(0),
+        linear=hours * (broadcast_to_vector(linear, periods) @ output + paid.sum(0)),
+    )
+
+
+def _matrix_program(
+    periods: int,
+    hours: float,
+    *,
+    q: list[float],
+    U: Rows,
+    P: Rows | None = None,
+    r: float = 0.0,
+    A: Rows | None = None,
+    b: Sequence[float] = (),
+    G: Rows | None = None,
+    h: Sequence[float] = (),
+    u: Profile = 0.0,
+    second_order: Sequence[int] = (),
+    exponential: int = 0,
+) -> ConvexProgram:
+    def matrix(rows: Rows | None) -> Array:
+        return np.array(rows or [], float).reshape(-1, len(q))
+
+    square = matrix(P) if P else np.zeros((len(q), len(q)))
+    cones = (*(("second-order", size) for size in second_order), *[("exponential", 3)] * exponential)
+    constraints = matrix(A), np.array(b, float), matrix(G), np.array(h, float)
+    return ConvexProgram(
+        (square + square.T) / 2,
+        np.array(q, float),
+        r,
+        *constraints,
+        matrix(U),
+        broadcast_to_vector(u, periods),
+        cones,
+    )
+
+
+DEVICE_BUILDERS: Mapping[str, Callable[..., ConvexProgram]] = {
+    "load": _load_program,
+    "vehicle": _vehicle_program,
+    "battery": _battery_program,
+    "heat-pump": _heat_pump_program,
+    "generator": _generator_program,
+    "program": _matrix_program,
+}

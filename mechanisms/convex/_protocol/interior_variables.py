@@ -1,0 +1,200 @@
+"""The variables of the interior-point method: each agent's private ones, and those of the shared limits.
+
+Each inequality has a slack s and a multiplier m. A ``target`` is the desired change of the products s m.
+"""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+import numpy as np
+
+from vicinal.mechanisms.convex._protocol.convex_program import Array, ConvexProgram, largest_entry
+
+RIDGE = 1e-11  # This diagonal term keeps the Newton systems nonsingular when constraints are redundant.
+
+
+class SearchDirection(NamedTuple):
+    """A search direction: the changes of the slacks, the multipliers and the variables of arbitrary sign."""
+
+    s: Array
+    m: Array
+    free: Array
+
+
+class InteriorVariables:
+    """An interior-point iterate: positive slacks ``s`` and multipliers ``m`` for the inequalities, and
+    ``free`` variables of arbitrary sign.
+    """
+
+    s: Array
+    m: Array
+    free: Array
+
+    def inverse_max_step(self, direction: SearchDirection) -> float:
+        """Return 1 / t for the longest step t along ``direction`` that keeps slacks and multipliers
+        positive.
+        """
+        return largest_entry(-np.minimum(direction.s / self.s, direction.m / self.m))
+
+    def gap_coefficients(self, direction: SearchDirection) -> Array:
+        """Return how the complementarity gap, sum(slack * multiplier), depends on the step length t along
+        ``direction``: the coefficients of t and t^2.
+        """
+        return np.array(
+            [(self.s * direction.m + self.m * direction.s).sum(), (direction.s * direction.m).sum()]
+        )
+
+    def advance(self, direction: SearchDirection, length: float) -> None:
+        """Move all variables by ``length`` times ``direction``."""
+        self.s, self.m = self.s + length * direction.s, self.m + length * direction.m
+        self.free = self.free + length * direction.free
+
+
+class PrivateVariables(InteriorVariables):
+    """The interior-point variables of one agent's program. ``free`` holds the decision variables, followed by
+    the multipliers of the equality constraints.
+    """
+
+    def __init__(self, program: ConvexProgram) -> None:
+        self.program = program
+        self.free = np.zeros(len(program.q) + len(program.b))
+        self.s, self.m = np.ones(len(program.h)), np.ones(len(program.h))
+        # Eliminate the bounds on single variables from the Newton system. This elimination only adds terms to
+        # the system's diagonal. All other inequalities keep their own rows, because eliminating them would
+        # lose half of the significant digits.
+        self._bound = (program.G != 0).sum(1) <= 1
+        self._general = ~self._bound
+        # For each single-variable bound, store which variable it constrains and the coefficient of that
+        # variable.
+        bounds = program.G[self._bound]
+        self._variable = (bounds != 0) @ np.arange(len(program.q))
+        self._factor = bounds.sum(1)
+        rows = np.vstack([program.A, program.G[self._general]])
+        self.matrix = np.block([[program.P, rows.T], [rows, np.zeros((len(rows), len(rows)))]])
+
+    @property
+    def z(self) -> Array:
+        """The agent's schedule, that is, the decision variables of its program."""
+        return self.free[: len(self.program.q)]
+
+    def _sum_by_variable(self, values: Array) -> Array:
+        """Multiply ``values`` by the transposed matrix of the single-variable bounds. ``values`` has one
+        entry per bound, and the result has one per variable.
+        """
+        return np.bincount(self._variable, values * self._factor, len(self.program.q))
+
+    def linearise(self, price: Array) -> None:
+        """Compute the KKT residuals and the Newton matrix, given the price that the agent pays per period."""
+        p, z, ratio = self.program, self.z, self.m / self.s
+        y = self.free[len(z) :]
+        self._dual = p.P @ z + p.q + y @ p.A + self.m @ p.G + price @ p.U
+        self._equal, self._below = p.A @ z - p.b, p.G @ z + self.s - p.h
+        self.violation = largest_entry(np.abs(self._equal), self._below - self.s)
+        self.residual_gap = np.abs(self._dual) @ (1 + np.abs(z)) + abs(y @ self._equal + self.m @ self._below)
+        folded = p.P.diagonal() + self._sum_by_variable(ratio[self._bound] * self._factor) + RIDGE
+        diagonal = [folded, np.full(len(y), -RIDGE), -1 / ratio[self._general] - RIDGE]
+        np.fill_diagonal(self.matrix, np.concatenate(diagonal))
+
+    def right_side(self, target: Array | float, *, residuals: bool = False) -> Array:
+        """Return the right-hand side of this agent's Newton system.
+
+        ``target`` is the desired change of the products slack * multiplier. If ``residuals`` is true, the
+        step also removes the KKT residuals.
+        """
+        change = target + self.m * self._below if residuals else target
+        dual = residuals * self._dual + self._sum_by_variable((change / self.s)[self._bound])
+        return -np.concatenate([dual, residuals * self._equal, (change / self.m)[self._general]])
+
+    def direction(self, solution: Array, target: Array) -> SearchDirection:
+        """Return the full search direction, given a solution of the agent's reduced Newton system."""
+        ds = -self._below - self.program.G @ solution[: len(self.program.q)]
+        dm = (target - self.m * ds) / self.s
+        if len(solution) > len(self.free):
+            dm[self._general] = solution[len(self.free) :]
+            ds = np.where(self._general & (self.m > self.s), (target - self.s * dm) / self.m, ds)
+        return SearchDirection(ds, dm, solution[: len(self.free)])
+
+
+class SharedVariables(InteriorVariables):
+    """The interior-point variables of the limits that the agents share.
+
+    Each limit has one constraint row per period, and ``free`` holds the price of each row.
+
+    Every agent keeps a copy. The copies stay identical because no operation here uses BLAS. With a
+    ``penalty`` per unit, bounds may be exceeded, and the second half of s is the excess. ``weight`` scales
+    the barrier term of each row.
+    """
+
+    def __init__(self, lower: Array, upper: Array, penalty: Array | None, weight: Array) -> None:
+        self._soft = penalty is not None
+        self._exact = (lower == upper) & (not self._soft)
+        above, below = (np.flatnonzero(np.isfinite(bound) & ~self._exact) for bound in (upper, lower))
+        self._row, self._sign = np.r_[above, below], np.repeat([1.0, -1.0], [len(above), len(below)])
+        self._bound, self._level = np.r_[upper[above], -lower[below]], np.where(self._exact, upper, 0.0)
+        self._sides = len(self._row)
+        self.s = np.maximum(1.0, np.abs(self._bound))
+        self.weight = weight[self._row]
+        self.m = self.weight / self.s
+        if penalty is not None:
+            first = np.minimum(self.m, penalty[self._row] / 2)
+            self.m = np.r_[first, penalty[self._row] - first]
+            self.weight = np.tile(self.weight, 2)
+            self.s = self.weight / self.m
+        self.free = self._sum_by_row(self._sign * self.m[: self._sides])
+
+    def _sum_by_row(self, values: Array) -> Array:
+        return np.bincount(self._row, values, len(self._exact)).astype(float, copy=False)
+
+    def _reduce_per_bound(self, values: Array, sign: float = -1.0) -> Array:
+        """Reduce ``values`` to one entry per bound. If bounds are soft (they may be exceeded), ``values``
+        has two entries per bound: one for the slack and one for the excess.
+
+        The result is the first half (slacks) plus ``sign`` times the second half (excesses). With hard
+        bounds, ``values`` is returned unchanged.
+        """
+        return values[: self._sides] + sign * values[self._sides :] if self._soft else values
+
+    def linearise(self, load: Array) -> None:
+        """Compute the residuals of the shared limits, and the slope of each load with respect to
+        its price.
+        """
+        self._below = self._sign * load[self._row] + self._reduce_per_bound(self.s) - self._bound
+        self._equal, self._ratio = (
+            (load - self._level) * self._exact,
+            1 / self._reduce_per_bound(self.s / self.m, 1.0),
+        )
+        self.slope = ~self._exact / (self._sum_by_row(self._ratio) + self._exact)
+        self.residual_gap = abs((self.m[: self._sides] * self._below).sum() + (self.free * self._equal).sum())
+
+    def max_relative_violation(self, size: Array) -> float:
+        """Return the largest violation of any shared limit in any period, relative to that limit's
+        ``size``.
+        """
+        return largest_entry(
+            np.abs(self._equal) / size, (self._below - self.s[: self._sides]) / size[self._row]
+        )
+
+    def right_side(self, target: Array | float, *, residuals: bool = False) -> Array:
+        """Return what the shared limits contribute to the right-hand side of the Newton system for prices."""
+        pull = self._reduce_per_bound(target / self.m)
+        return (
+            self._residuals_to_load_changes(self._below + pull) + self._equal
+            if residuals
+            else self._residuals_to_load_changes(pull)
+        )
+
+    def _residuals_to_load_changes(self, pull: Array) -> Array:
+        """Convert the residuals of the upper and lower bounds into equivalent load changes, one per shared
+        limit and period.
+        """
+        return np.asarray(self.slope * self._sum_by_row(self._sign * self._ratio * pull))
+
+    def direction(self, move: Array, target: Array) -> SearchDirection:
+        """Return the full search direction of the shared variables, given the price change ``move``."""
+        pull = self._below + self._reduce_per_bound(target / self.m)
+        change = self.slope * move - (self._residuals_to_load_changes(pull) + self._equal)
+        dm = self._ratio * (self._sign * change[self._row] + pull)
+        if self._soft:
+            dm = np.concatenate([dm, -dm])
+        return SearchDirection((target - self.s * dm) / self.m, dm, move)

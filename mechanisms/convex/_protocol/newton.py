@@ -1,0 +1,236 @@
+"""The price search "newton": a distributed form of Mehrotra's interior-point method. Each agent eliminates
+its own variables from the Newton system, which leaves a system for the prices.
+
+An iteration takes three passes up and down the spanning tree. The agents bid linear demand curves and the
+root clears their sum; they correct that prediction; and they agree on a step length.
+"""
+
+from __future__ import annotations
+
+from functools import lru_cache
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from vicinal.mechanisms.convex._protocol.convex_program import Array, largest_entry
+from vicinal.mechanisms.convex._protocol.interior_variables import RIDGE, PrivateVariables, SharedVariables
+from vicinal.mechanisms.convex._protocol.price_search import (
+    FEASIBILITY_TOLERANCE,
+    CommonScales,
+    PriceSearchState,
+    PriceSearchTask,
+    agree_on_scales,
+    solve_linear_or_nan,
+)
+from vicinal.node.consensus._tree_aggregation import AggregationReply, TreeAggregation
+
+if TYPE_CHECKING:
+    from collections.abc import Generator
+
+_MAX_STEPS = 80
+# The target for the relative duality gap. It also serves as the tolerance when an infeasible problem is
+# solved for the smallest violation of its limits.
+_FINE_GAP = 1e-9
+# Prices grow without bound if the problem is infeasible, so the search gives up when the scaled prices reach
+# _DIVERGED. If ``task.suspicious`` is set, it gives up earlier, at _SUSPICIOUS.
+_SUSPICIOUS_MULTIPLIER, _DIVERGED_MULTIPLIER = 1e5, 1e15
+# Each shared limit's barrier term gets a weight: this factor times the number of agents subject to the limit.
+# Without that weight, the agents' private constraints would dominate the shared ones, and the number of
+# iterations would grow with the number of agents.
+_MEMBER_WEIGHT = 0.15
+
+
+def run_interior_point(task: PriceSearchTask) -> Generator[TreeAggregation | PriceSearchState, Any, None]:
+    """Run the interior-point method for one agent. Yield requests for sums over all agents, and the state
+    after each iteration.
+    """
+    member = (task.coefficients != 0) * 1.0
+    units, (overlap, count) = yield from agree_on_scales(
+        task, np.outer(member, member), np.array([float(len(task.program.h))])
+    )
+    method = _InteriorPoint(task, units, overlap, count[0])
+    for step in range(_MAX_STEPS + 1):
+        yield (yield from method.run_predictor(step))
+        if step == _MAX_STEPS or method.multiplier_magnitude > (
+            _SUSPICIOUS_MULTIPLIER if task.suspicious else _DIVERGED_MULTIPLIER
+        ):
+            return
+        yield from method.run_corrector()
+
+
+@lru_cache(maxsize=4)
+def _upper_triangle(size: int) -> Array:
+    return np.triu(np.ones((size, size), bool))
+
+
+class _InteriorPoint:
+    """One agent's state in the interior-point method. For each pair of shared limits, ``overlap`` counts the
+    agents that are subject to both.
+    """
+
+    def __init__(
+        self, task: PriceSearchTask, units: CommonScales, overlap: Array, inequalities: float
+    ) -> None:
+        self.task, self.units = task, units
+        program, limits = task.program, task.limits
+        periods, members = len(program.u), np.maximum(overlap.diagonal(), 1)
+        # Scale each shared limit by the average load magnitude of the agents that are subject to it.
+        self.unit = units.size / members[:, None]
+        self.row_size = np.repeat(members, periods)
+        self.money = float(self.unit.min()) if task.soft else units.money
+        self.tolerance = _FINE_GAP if task.soft else task.tolerance
+        self.weights = task.coefficients / self.unit[:, 0]
+        self.own = PrivateVariables(program.scale_cost(1 / self.money))
+        penalty = np.repeat(self.unit / self.money, periods) if task.soft else None
+        self.rows = SharedVariables(
+            (limits.lower / self.unit).ravel(),
+            (limits.upper / self.unit).ravel(),
+            penalty,
+            np.maximum(1.0, _MEMBER_WEIGHT * self.row_size),
+        )
+        self.inequalities = max(inequalities + float(self.rows.weight.sum()), 1)
+        self.pairs = np.nonzero(np.triu(overlap))
+        # Find the periods in which the agent's resource use depends on its decision variables.
+        self.active = np.flatnonzero(program.U.any(1))
+        self.active_use = program.U[self.active]
+        # The right-hand sides of the agent's Newton system, one per column. Column 0 holds the residuals.
+        # Each further column belongs to one period in ``self.active``.
+        self.sides = np.zeros((len(self.own.matrix), 1 + len(self.active)))
+        self.sides[: len(program.q), 1:] = self.active_use.T
+        self.pair_factors = (self.weights[self.pairs[0]] * self.weights[self.pairs[1]] / 2)[:, None]
+        # The agent sends the slopes of its demand curve as the upper triangle of a (periods, periods) matrix.
+        # This mask selects the entries that can be nonzero.
+        self.bid_entries = np.outer(program.U.any(1), program.U.any(1))[_upper_triangle(periods)]
+        self.triangle = np.triu(np.ones((len(self.active),) * 2, bool))
+        self.largest_coefficient = largest_entry(np.abs(task.coefficients))
+
+    @property
+    def multiplier_magnitude(self) -> float:
+        """The size of the multipliers, which grows without bound if the problem is infeasible."""
+        return largest_entry(np.abs(self.rows.free), self.products / self.inequalities)
+
+    def _own_price(self, price: Array) -> Array:
+        return np.asarray(self.weights @ price.reshape(len(self.weights), -1))
+
+    def _load_change(self, solution: Array) -> Array:
+        """Return the change of this agent's load on each shared limit in each period, for each column of
+        ``solution``.
+        """
+        program = self.task.program
+        change: Array = np.multiply.outer(self.weights, program.U @ solution[: len(program.q)])
+        return change.reshape(-1, *solution.shape[1:])
+
+    def _response_to_price_change(self, move: Array) -> Array:
+        """Return how the solution of this agent's Newton system changes when prices change by ``move``."""
+        return np.asarray(-(self.response @ self._own_price(move)[self.active]))
+
+    def run_predictor(self, step: int) -> Generator[TreeAggregation, AggregationReply, PriceSearchState]:
+        """Run the predictor step of the interior-point method, and test for convergence.
+
+        The agent bids a linear demand curve, and receives the price change that clears all bids.
+        """
+        own, rows, task = self.own, self.rows, self.task
+        price, use = self._own_price(rows.free), own.program.use(own.z)
+        own.linearise(price)
+        self.sides[:, 0] = own.right_side(-own.s * own.m, residuals=True)
+        solved = solve_linear_or_nan(own.matrix, self.sides)
+        self.prediction, self.response = solved[:, 0], solved[:, 1:]
+        slopes, entries = self.active_use @ self.response[: len(own.z)], np.zeros(len(self.bid_entries))
+        entries[self.bid_entries] = (slopes + slopes.T)[self.triangle]
+        spent = abs(own.program.cost(own.z)) + np.abs(price) @ np.abs(use)
+        peak = self.largest_coefficient * largest_entry(np.abs(use))
+        bid = [
+            np.outer(self.weights, use).ravel(),
+            np.array([own.s @ own.m, own.residual_gap, spent, peak]),
+            self._load_change(self.prediction),
+            self.pair_factors * entries,
+        ]
+        (load, totals, self.move), (violation,) = yield TreeAggregation(
+            bid, [own.violation], self._solve_price_changes, [part.shape for part in bid[:3]]
+        )
+        rows.linearise(load)
+        products, residual_gap, turnover, used = totals.tolist()
+        self.products: float = products + float((rows.s * rows.m).sum())
+        self.turnover = max(turnover, 1.0 if task.soft else self.units.least_turnover / self.money)
+        violation = max(violation, rows.max_relative_violation(self.row_size))
+        self.feasible = violation <= FEASIBILITY_TOLERANCE
+        gap, allowed = self.products + residual_gap + rows.residual_gap, self.tolerance * self.turnover
+        task.observe(use, max(gap / self.turnover, violation))
+        return PriceSearchState(
+            z=own.z,
+            price=rows.free.reshape(-1, len(use)) * self.money / self.unit,
+            load=load.reshape(-1, len(use)) * self.unit,
+            size=self.units.size,
+            status="optimal" if self.feasible and gap <= allowed else "stalled",
+            steps=step,
+            gap=gap * self.money,
+            turnover=self.turnover * self.money,
+            used=max(used, self.units.resolution),
+            verified=bool(
+                own.violation <= FEASIBILITY_TOLERANCE and own.s @ own.m + own.residual_gap <= allowed
+            ),
+        )
+
+    def _solve_price_changes(self, sums: list[Array]) -> list[Array]:
+        """Assemble the Newton system for the price changes from the sum of the agents' demand curves, and
+        solve it. Only the root of the spanning tree calls this.
+        """
+        load, totals, change, slopes = sums
+        rows, (limits, periods) = self.rows, self.task.limits.lower.shape
+        rows.linearise(load)
+        blocks, block = np.zeros((limits, periods, limits, periods)), np.zeros((periods, periods))
+        triangle = _upper_triangle(periods)
+        for first, second, values in zip(*self.pairs, slopes, strict=True):
+            block[triangle] = block.T[triangle] = values
+            blocks[first, :, second] = blocks[second, :, first] = block
+        matrix = blocks.reshape(len(load), len(load))
+        self.system = matrix + np.diag(rows.slope + RIDGE + 1e-15 * matrix.diagonal())
+        return [
+            load,
+            totals,
+            solve_linear_or_nan(self.system, change + rows.right_side(-rows.s * rows.m, residuals=True)),
+        ]
+
+    def run_corrector(self) -> Generator[TreeAggregation, AggregationReply, None]:
+        """Run Mehrotra's corrector: add second-order and centring terms to the predicted direction, and move
+        along the result.
+        """
+        own, rows = self.own, self.rows
+        private = own.direction(self.prediction + self._response_to_price_change(self.move), -own.s * own.m)
+        shared = rows.direction(self.move, -rows.s * rows.m)
+        right = np.array([own.right_side(-private.s * private.m), own.right_side(1.0)]).T
+        corrections = solve_linear_or_nan(own.matrix, right)
+
+        def clear_corrections(sums: list[Array]) -> list[Array]:
+            sides = np.column_stack([rows.right_side(-shared.s * shared.m), rows.right_side(rows.weight)])
+            return [sums[0], solve_linear_or_nan(self.system, sums[1] + sides)]
+
+        changes = self._load_change(corrections)
+        (terms, moves), (inverse,) = yield TreeAggregation(
+            [own.gap_coefficients(private), changes], [own.inverse_max_step(private)], clear_corrections
+        )
+        length = 1 / max(1.0, inverse, rows.inverse_max_step(shared))
+        linear, square = terms + rows.gap_coefficients(shared)
+        ratio = min(1.0, 1 + length * (linear + length * square) / self.products) if self.products else 0.0
+        # Once the iterate is feasible, put a lower bound on the target for the complementarity gap. Applying
+        # that bound earlier would stall the method on problems whose feasible set has no interior.
+        floor = 0.1 * min(self.tolerance, _FINE_GAP) * self.turnover * self.feasible
+        centre = max(ratio * ratio * ratio * self.products, floor) / self.inequalities
+
+        candidates = []
+        own_target, shared_target = centre - own.s * own.m, centre * rows.weight - rows.s * rows.m
+        # Compute two candidate directions. One applies the full second-order correction, and the other scales
+        # that correction by the predictor's step length.
+        for weight in (1.0, length):
+            move = self.move + weight * moves[:, 0] + centre * moves[:, 1]
+            solution = self.prediction + corrections @ [weight, centre] + self._response_to_price_change(move)
+            mine = own.direction(solution, own_target - weight * private.s * private.m)
+            common = rows.direction(move, shared_target - weight * shared.s * shared.m)
+            candidates.append((mine, common))
+        _, inverses = yield TreeAggregation(
+            maxima=[max(own.inverse_max_step(a), rows.inverse_max_step(b)) for a, b in candidates]
+        )
+        lengths = [0.99 / max(0.99, inverse) for inverse in inverses]
+        best = int(lengths[1] > lengths[0])
+        own.advance(candidates[best][0], lengths[best])
+        rows.advance(candidates[best][1], lengths[best])

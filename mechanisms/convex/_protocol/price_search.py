@@ -1,0 +1,277 @@
+"""Code common to the price searches "newton" and "admm": shared limits, scaling and infeasibility tests."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Generator
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from vicinal.mechanisms.convex._protocol.convex_program import (
+    Array,
+    ConvexProgram,
+    broadcast_to_vector,
+    largest_entry,
+)
+from vicinal.mechanisms.convex._protocol.device_programs import build_device_program
+from vicinal.node.consensus._tree_aggregation import AggregationReply, TreeAggregation
+
+if TYPE_CHECKING:
+    from vicinal.mechanisms.convex._protocol.schema import ClearingInput, ClearingRules
+
+# The largest constraint violation that the "newton" search accepts, relative to the constraint's size.
+FEASIBILITY_TOLERANCE = 1e-9
+# If the actual loads are below this fraction of their estimated magnitude, the problem is rescaled.
+RESCALE_THRESHOLD = 1e-2
+# Tolerances are relative to the turnover (costs plus payments), which may be 0. To keep the tolerances
+# positive, the turnover has a lower bound: this fraction of the smallest cost scale among the agents.
+MIN_TURNOVER_FRACTION = 1e-3
+
+
+@dataclass(frozen=True)
+class SharedLimits:
+    """Bounds on the agents' total use. The arrays have shape (limits, periods); absent bounds are
+    infinite.
+    """
+
+    names: tuple[str, ...]
+    lower: Array
+    upper: Array
+
+    @classmethod
+    def from_rules(cls, rules: ClearingRules) -> SharedLimits:
+        """Read the limits from the public rules, in the order of their names."""
+        names = tuple(sorted(rules["limits"]))
+        tables = [rules["limits"][name] for name in names]
+        lower, upper = (
+            np.array(
+                [
+                    broadcast_to_vector(one.get("equal", one.get(side, absent)), rules["periods"])
+                    for one in tables
+                ]
+            )
+            for side, absent in (("lower", -np.inf), ("upper", np.inf))
+        )
+        return cls(names, lower, upper)
+
+    def excess(self, load: Array) -> Array:
+        """Return how far each load is outside its bounds: positive above, negative below and 0
+        between them.
+        """
+        return np.asarray(load - np.clip(load, self.lower, self.upper))
+
+    def monetary_value(self, price: Array) -> Array:
+        """Return the monetary value of each limit, which is its price times its bound. A positive price
+        applies to the upper bound, and a negative price to the lower bound.
+        """
+        return np.asarray(price * np.where(price > 0, self.upper, np.where(price < 0, self.lower, 0.0)))
+
+    def clip_prices(self, price: Array) -> Array:
+        """Return the prices with invalid signs replaced by 0. A price may be positive only if its
+        constraint has an upper bound, and negative only if the constraint has a lower bound.
+        """
+        return np.where(np.isfinite(np.where(price > 0, self.upper, self.lower)), price, 0.0)
+
+    @property
+    def smallest_bound(self) -> float:
+        """The smallest nonzero absolute value among the bounds of all limits."""
+        bounds = np.abs([self.lower, self.upper])
+        return float(bounds[bounds > 0].min(initial=np.inf))
+
+
+@dataclass(frozen=True)
+class PriceSearchTask:
+    """One agent's input to the price search: its own program, the shared limits and the search settings.
+
+    Attributes:
+        coefficients: the weight of the agent's use in each limit.
+        observe: called in each step with the agent's use and the relative error.
+        soft: whether to minimise the overload instead of the cost.
+        suspicious: whether to give up early on signs of infeasibility.
+        may_rescale: whether the search will be repeated if the units turn out too large.
+    """
+
+    program: ConvexProgram
+    coefficients: Array
+    limits: SharedLimits
+    tolerance: float
+    max_steps: int | None = None
+    observe: Callable[[Array, float], None] = lambda use, error: None
+    soft: bool = False
+    suspicious: bool = False
+    may_rescale: bool = False
+
+    @classmethod
+    def from_input(cls, rules: ClearingRules, private: ClearingInput) -> PriceSearchTask:
+        """Build the task from the public rules and an agent's private input."""
+        limits, stopping = SharedLimits.from_rules(rules), rules["stopping"]
+        coefficients = np.array([private["coefficients"].get(name, 0.0) for name in limits.names])
+        return cls(
+            build_device_program(private),
+            coefficients,
+            limits,
+            stopping["tolerance"],
+            stopping.get("max_rounds"),
+        )
+
+
+@dataclass(frozen=True)
+class PriceSearchState:
+    """One agent's state in the price search. All agents hold the same values, except for the schedule ``z``
+    and the flag ``verified``.
+
+    Attributes:
+        z: the agent's variables.
+        price, load: per limit and period. Prices are per unit of use.
+        size: the magnitude of each limit's load, shape (limits, 1).
+        used: the sum of the agents' largest uses, and at least the problem's resolution.
+        verified: whether the agent's own residuals show that z is its best schedule at these prices.
+    """
+
+    z: Array
+    price: Array
+    load: Array
+    size: Array
+    status: str = "stalled"
+    steps: int = 0
+    gap: float = np.inf
+    turnover: float = 0.0
+    used: float = 0.0
+    verified: bool = False
+
+
+@dataclass(frozen=True)
+class CommonScales:
+    """The scales of load and money that all agents agree on before a price search.
+
+    Attributes:
+        size: the magnitude of each limit's load, shape (limits, 1).
+        money: the mean cost of a variable, or 1 if there are no costs.
+        least_turnover: the turnover to assume if the actual one is smaller.
+        resolution: the problem's smallest nonzero constant, in units of load.
+    """
+
+    size: Array
+    money: float
+    least_turnover: float
+    resolution: float
+
+
+Search = Generator[TreeAggregation, AggregationReply, PriceSearchState]
+# The signature of a price search algorithm. It is a generator that yields a ``TreeAggregation`` object
+# whenever it needs a sum over all agents, and a ``PriceSearchState`` after each iteration.
+SearchAlgorithm = Callable[[PriceSearchTask], Generator[TreeAggregation | PriceSearchState, Any, None]]
+
+
+def measure_local_scales(task: PriceSearchTask) -> tuple[list[Array], list[float]]:
+    """Return one agent's contribution to the common scales of load and cost, as two lists.
+
+    ``derive_common_scales`` needs the first list summed over all agents, and the second maximised.
+    """
+    program, weights = task.program, np.abs(task.coefficients)
+    cost, resolution = program.cost_scale, largest_entry(weights) * program.smallest_right_side
+    sums = [weights * program.use_scale, np.array([cost, len(program.q)])]
+    return sums, [len(program.q) / cost if cost else 0.0, 1 / resolution if resolution else 0.0]
+
+
+def derive_common_scales(sums: list[Array], maxima: list[float], limits: SharedLimits) -> CommonScales:
+    """Return the scales of load and money that all agents use. ``sums`` and ``maxima`` combine the results
+    of ``measure_local_scales`` from all agents.
+    """
+    size, (cost, variables) = sums
+    return CommonScales(
+        np.where(size > 0, size, largest_entry(size) or 1.0)[:, None],
+        float(cost / variables) if cost else 1.0,
+        MIN_TURNOVER_FRACTION / maxima[0] if maxima[0] else 1.0,
+        min(1 / maxima[1] if maxima[1] else np.inf, limits.smallest_bound),
+    )
+
+
+def agree_on_scales(
+    task: PriceSearchTask, *extra: Array
+) -> Generator[TreeAggregation, AggregationReply, tuple[CommonScales, list[Array]]]:
+    """Agree on scales of load and money in one pass up and down the spanning tree. Return the scales, and the
+    sums over all agents of the arrays ``extra``.
+    """
+    sums, maxima = measure_local_scales(task)
+    totals, maxima = yield TreeAggregation([*sums, *extra], maxima)
+    return derive_common_scales(totals[:2], maxima, task.limits), totals[2:]
+
+
+def bound_variable_scales(scaled: PriceSearchTask, unit: Array, z: Array, used: float) -> Array:
+    """Return upper bounds on the scale factors of an agent's variables. The bounds are used to rescale the
+    program if the actual loads are far smaller than estimated.
+
+    The bounds shrink the magnitude of the agent's use to ``used``, the actual total load.
+    """
+    own = largest_entry(np.abs(scaled.coefficients)) * largest_entry(np.abs(scaled.program.U).sum(1))
+    return np.asarray(np.maximum(np.abs(z), unit * used / max(own, used)))
+
+
+def find_schedule_and_prices(rule: SearchAlgorithm, task: PriceSearchTask) -> Search:
+    """Find this agent's optimal schedule and the prices of the shared limits. If the limits cannot be met,
+    minimise their violation instead, and return Lagrange multipliers that prove the violation minimal.
+    """
+    first = yield from _search_with_rescaling(rule, replace(task, suspicious=True))
+    if first.status == "optimal" or (task.max_steps is not None and first.steps >= task.max_steps):
+        return first
+    least = yield from _search_with_rescaling(
+        rule, replace(task, program=task.program.scale_cost(0.0), soft=True)
+    )
+    excess, steps = np.abs(task.limits.excess(least.load)), first.steps + least.steps
+    if (
+        least.status == "optimal"
+        and excess.sum() > 2 * least.gap
+        and largest_entry(excess / least.size) > FEASIBILITY_TOLERANCE
+    ):
+        return replace(least, status="infeasible", steps=steps)
+    last = yield from _search_with_rescaling(rule, task)
+    return replace(last, steps=steps + last.steps)
+
+
+def _search_with_rescaling(rule: SearchAlgorithm, task: PriceSearchTask) -> Search:
+    """Run the price search algorithm ``rule``. If the loads turn out far smaller than estimated, rescale the
+    problem and search again.
+
+    That happens when a scenario uses a bound such as 1e9 to mean "no bound".
+    """
+    cap, steps = broadcast_to_vector(np.inf, len(task.program.q)), 0
+    for remaining in (2, 1, 0):
+        program, unit = task.program.normalise(cap)
+        scaled = replace(task, program=program, may_rescale=remaining > 0)
+        found = yield from _run_search_once(rule, scaled)
+        steps += found.steps
+        found = replace(found, z=found.z * unit, steps=steps)
+        if not 0 < found.used < RESCALE_THRESHOLD * largest_entry(found.size):
+            break
+        cap = bound_variable_scales(scaled, unit, found.z, found.used)
+    return found
+
+
+def _run_search_once(rule: SearchAlgorithm, task: PriceSearchTask) -> Search:
+    """Run the price search ``rule`` until it converges, gives up or overflows, and return its last state."""
+    zeros = np.zeros(task.limits.lower.shape)
+    state = PriceSearchState(np.zeros(len(task.program.q)), zeros, zeros, zeros[:, :1] + 1)
+    steps, reply = rule(task), None
+    while state.status != "optimal" and state.steps != task.max_steps:
+        try:
+            item = steps.send(reply)
+            if isinstance(item, TreeAggregation):
+                reply = yield item
+            else:
+                state, reply = item, None
+        # The search gave up or overflowed. Its last state already has the status "stalled".
+        except (StopIteration, FloatingPointError):
+            break
+    return state
+
+
+def solve_linear_or_nan(matrix: Array, right: Array) -> Array:
+    """Solve a linear system, or return NaN if it is singular. The NaN spreads through the next sum over all
+    agents, so every agent detects the failure.
+    """
+    try:
+        return np.linalg.solve(matrix, right)
+    except np.linalg.LinAlgError:
+        return np.full(right.shape, np.nan)

@@ -1,0 +1,168 @@
+"""The ``convex`` environment: each agent schedules a device, and shared limits bound their total use."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, ClassVar
+
+import numpy as np
+
+from vicinal.interface.environment import Environment
+from vicinal.interface.errors import format_key_path, invalid
+from vicinal.interface.legend import Legend
+from vicinal.mechanisms.convex._protocol.device_programs import build_device_program
+from vicinal.mechanisms.convex._protocol.schema import typed_input, typed_inputs
+from vicinal.mechanisms.convex._scenario.cvxpy_models import compile_model
+from vicinal.mechanisms.convex._scenario.sections import ConvexEnvironment
+from vicinal.mechanisms.convex._scenario.validation import (
+    ScenarioTable,
+    check_agent_names,
+    check_device,
+    read_limit_coefficients,
+)
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+    from pathlib import Path
+
+    import networkx as nx
+
+    from vicinal.interface.game import Amounts, Game, PrivateInput
+    from vicinal.interface.section import Section
+    from vicinal.topologies.model import Scenario
+
+# The maximum number of prices for the "newton" search. There is one price per shared limit and period, and
+# one agent must solve a dense linear system with one unknown per price.
+_MAX_NEWTON_PRICES = 2000
+
+
+class ConvexDevices(Environment):
+    """Agents that schedule devices over several periods, at the least total cost."""
+
+    kind = "convex"
+    standing_adapter_path = "vicinal.mechanisms.convex._standing.adapter:HorizonAdapter"
+    section: ClassVar[type[Section]] = ConvexEnvironment
+    mechanism = "clearing"
+    agent_table = "environment.agents"
+    capacity_sharing_settings: ClassVar[Mapping[str, Any] | None] = {}
+
+    def shared_capacity_settings(
+        self, capacities: Mapping[str, float], agents: Sequence[str]
+    ) -> dict[str, object]:
+        """Return the environment keys that make each named capacity an upper limit on the agents'
+        total use.
+        """
+        return {"limits": {name: {"upper": capacity} for name, capacity in capacities.items()}}
+
+    def build(self, spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, PrivateInput]:
+        """Return each agent's private input. This validates the devices and limits, compiles any cvxpy
+        models, and chooses the price search.
+        """
+        section = spec.environment.model_dump(exclude_none=True)
+        common = {name: section[name] for name in ("periods", "hours", "tariff")}
+
+        def locate(values: Mapping[str, object], *keys: str) -> ScenarioTable:
+            return ScenarioTable(
+                format_key_path(("environment", *keys)), values, section["periods"], section["hours"]
+            )
+
+        locate(section).read_per_period("tariff")
+        check_agent_names("environment.agents", section["agents"], graph)
+        members = {
+            name: read_limit_coefficients(locate(limit, "limits", name), graph)
+            for name, limit in sorted(section["limits"].items())
+        }
+        private = {}
+        for agent in sorted(graph):
+            table = locate(section["agents"].get(agent, {}), "agents", agent)
+            if not table.values:
+                raise invalid(
+                    table.key, "missing", 'a device for every node; a relay is { device = "load", power = 0 }'
+                )
+            if table.values["device"] == "model":
+                table.values = compile_model(table, folder)
+            check_device(table)
+            weights = {name: limit[agent] for name, limit in members.items() if agent in limit}
+            private[agent] = {"device": table.values, "coefficients": weights, **common}
+        rule = _choose_price_search(
+            spec.mechanism.prices, private, list(members.values()), section["periods"]
+        )
+        return {agent: {**own, "rule": rule} for agent, own in private.items()}
+
+    def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, object]:
+        """Return the [environment] section with each cvxpy model replaced by its compiled matrices."""
+        section = spec.environment.model_dump(exclude_none=True, exclude={"agents"})
+        return {
+            "environment": {**section, "agents": {agent: typed_input(own[agent])["device"] for agent in own}}
+        }
+
+    def optimum(self, game: Game) -> Amounts | None:
+        """Return each agent's use per period in an optimal solution, or None if the solver finds none."""
+        from vicinal.mechanisms.convex._evaluation.planner import ConvexPlanner
+
+        planner = ConvexPlanner(game)
+        best = planner.solve_optimal_schedules()
+        return (
+            None if best is None else {i: planner.tasks[i].program.use(z).tolist() for i, z in best.items()}
+        )
+
+    def value(self, own: PrivateInput, amounts: Sequence[float]) -> float:
+        """Return the agent's utility of consuming ``amounts`` in each period, which is minus the lowest cost
+        at which its device can do so.
+        """
+        from vicinal.mechanisms.convex._evaluation.planner import least_cost_of_use
+
+        return -least_cost_of_use(build_device_program(typed_input(own)), np.array(amounts))
+
+    def describe_private_input(self, own: PrivateInput) -> tuple[str, Mapping[str, object]]:
+        """Return an agent's device for ``vicinal show``. A program is summarised by its size."""
+        heading, device = "[environment.agents]  private", typed_input(own)["device"]
+        if device["device"] == "program":
+            rows = len(device.get("b", ())) + len(device.get("h", ()))
+            return heading, {"device": "program", "variables": len(device["q"]), "constraints": rows}
+        return heading, device
+
+    def legend(self, game: Game) -> Legend:
+        """Return a legend that labels each agent with its kind of device."""
+        return Legend(
+            roles={agent: own["device"]["device"] for agent, own in typed_inputs(game.private).items()}
+        )
+
+
+def _choose_price_search(
+    wanted: str | None,
+    private: Mapping[str, PrivateInput],
+    limits: Sequence[Mapping[str, float]],
+    periods: int,
+) -> str:
+    """Return the name of the price search to use, which is ``wanted`` if given. The default is "newton", or
+    "admm" if the problem has cone constraints or is too large for "newton".
+    """
+    from vicinal.mechanisms.convex._protocol.agent import MAX_FLOATS_PER_MESSAGE
+
+    rows = len(limits) * periods
+    if rows > MAX_FLOATS_PER_MESSAGE:
+        raise invalid(
+            "environment.limits",
+            f"got {len(limits)} limits x {periods} periods",
+            f"at most {MAX_FLOATS_PER_MESSAGE} in all, which fill a message",
+        )
+    obstacles = [
+        f"{agent} has {cone.replace('_', '-')} cones"
+        for agent, own in typed_inputs(private).items()
+        for cone in ("second_order", "exponential")
+        if own["device"].get(cone)
+    ]
+    if rows > _MAX_NEWTON_PRICES:
+        obstacles.append(f"limits x periods is {rows}, above {_MAX_NEWTON_PRICES}")
+    else:
+        pairs = sum(
+            not first.keys().isdisjoint(second) for k, first in enumerate(limits) for second in limits[k:]
+        )
+        numbers = max(pairs * periods * (periods + 1) // 2, len(limits) ** 2) + 2 * rows
+        if numbers > MAX_FLOATS_PER_MESSAGE:
+            obstacles.append(
+                f"a bid would have {numbers} numbers, and a message holds {MAX_FLOATS_PER_MESSAGE}"
+            )
+    if wanted == "newton" and obstacles:
+        raise invalid("mechanism.prices", 'got "newton"', f'"admm", because {obstacles[0]}')
+    return wanted or ("admm" if obstacles else "newton")

@@ -1,0 +1,200 @@
+"""Adapt the clearing mechanism to standing networks, which stay up and decide repeatedly. Each decision
+plans several periods ahead (the horizon), but only its first period takes effect.
+"""
+
+from __future__ import annotations
+
+import math
+from typing import TYPE_CHECKING, Any
+
+from vicinal._standing.adapters.base import StandingAdapter
+from vicinal.interface.errors import format_for_error, format_key_path, invalid
+from vicinal.mechanisms.convex._scenario.cvxpy_models import compile_model
+from vicinal.mechanisms.convex._scenario.validation import ScenarioTable, check_device
+from vicinal.mechanisms.convex._standing.bids import FirstPeriodBid, ScheduleBid
+from vicinal.mechanisms.convex._standing.device_plans import GrantedLimits, plan_device
+from vicinal.mechanisms.convex._standing.horizon import (
+    EXPECTED_TIME_TEXT,
+    Horizon,
+    is_period_index,
+    parse_time_series,
+    parse_unix_time,
+)
+from vicinal.node.consensus.spanning_tree import MAX_INPUT_MAGNITUDE
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Mapping
+
+    from vicinal._standing.member.mechanism_interface import DecisionContext, MechanismRun, Vector
+    from vicinal.interface.environment import Environment
+    from vicinal.interface.game import PrivateInput
+
+_PROFILE_KEYS = ("power", "outside", "low", "high", "linear", "u", "tariff")
+_BOUND_KEYS = ("upper", "lower", "equal")
+_TIME_KEYS = {"vehicle": ("arrive", "depart", "measured"), "heat-pump": ("measured",)}
+
+
+class HorizonAdapter(StandingAdapter):
+    """The adapter that runs the clearing mechanism in a standing network. Each member's private input is
+    its device and, optionally, its own tariff. A period of a schedule lasts from one decision to the next.
+    """
+
+    private_keys = ("agents",)
+    kind_key = "device"
+    common_keys = ("tariff",)
+    time_keys = _TIME_KEYS["vehicle"]
+
+    @classmethod
+    def fill_required_keys(
+        cls, section: dict[str, object], environment: Environment, *, pooled: bool
+    ) -> None:
+        section["agents"] = {}
+        # Scenario validation rejects a time series with a start time, so replace each such series with a
+        # placeholder number. ``check_public_settings`` reads the original series from the network file.
+        limits = section.get("limits")
+        for table in (section, *(limits.values() if isinstance(limits, dict) else ())):
+            for key in ("tariff", *_BOUND_KEYS):
+                if isinstance(table, dict) and isinstance(table.get(key), dict):
+                    table[key] = -MAX_INPUT_MAGNITUDE if key == "lower" else MAX_INPUT_MAGNITUDE
+
+    def check_public_settings(self) -> None:
+        written, hours = self.network.written, self._horizon(0).hours
+        if not math.isclose(written.get("hours", hours), hours, rel_tol=1e-3):
+            expected = f"no such key, or {hours:.6g}: a period lasts decisions.interval"
+            raise invalid("environment.hours", f"got {written['hours']}", expected)
+        relays = {i: {"device": "load", "power": 0.0} for i in self.network.graph}
+        self._public = self.build_private_inputs(
+            self.scenario_with_changes({"environment.agents": relays, "environment.hours": hours})
+        )
+        if self.network.pooled:
+            self._check_limits()
+        self._tariff = self._read_profile("environment.tariff", written.get("tariff", 0.0))
+        self._limits = {
+            name: {
+                key: self._read_profile(f"environment.limits.{name}.{key}", limit[key])
+                for key in _BOUND_KEYS
+                if key in limit
+            }
+            for name, limit in written["limits"].items()
+        }
+
+    def _check_limits(self) -> None:
+        """Check that the shared limits are constant upper bounds with non-negative coefficients. A member
+        that draws less than its share then cannot violate any of them.
+        """
+        for name, limit in self.network.written["limits"].items():
+            key = format_key_path(("environment", "limits", name))
+            if limit.keys() & {"lower", "equal"} or isinstance(limit["upper"], list | dict):
+                expected = 'only one number, upper, with [fallback]; a member with device = "load" can vary'
+                raise invalid(key, f"got {format_for_error(limit)}", expected)
+            if min(limit.get("coefficients", {}).values(), default=0.0) < 0.0:
+                raise invalid(f"{key}.coefficients", "has a negative number", "numbers >= 0 with [fallback]")
+        for member, own in self._public.items():
+            if not own["coefficients"]:
+                raise invalid("environment.limits", f"none includes {member}", "a limit for every member")
+
+    def public_settings(self) -> dict[str, object]:
+        return {"limits": self._limits}
+
+    def list_capacities(self) -> dict[str, float]:
+        return {name: float(self._limits[name]["upper"]) for name in sorted(self._limits)}
+
+    def list_resources(self, member: str) -> Collection[str]:
+        return list(self._public[member]["coefficients"])
+
+    def list_user_code(self, member: str, values: Mapping[str, object]) -> Mapping[str, str]:
+        return {"function": str(values["function"])} if "function" in values else {}
+
+    def read_input(self, member: str, values: Mapping[str, Any], fallback: Vector) -> PrivateInput:
+        given, kind, pooled = dict(values), str(values.get("device")), self.network.pooled
+        if pooled and kind in ("battery", "generator"):
+            expected = "a device that only consumes, because a limit cannot oblige a member to supply"
+            raise invalid("device", f"got {format_for_error(kind)}", expected)
+        keys = [
+            key
+            for key in _TIME_KEYS.get(kind, ())
+            if key in given and (pooled or not is_period_index(given[key]))
+        ]
+        times = {key: parse_unix_time(key, given.pop(key)) for key in keys}
+        if pooled and kind == "vehicle" and given.get("energy") and "depart" not in times:
+            raise invalid("depart", "missing", EXPECTED_TIME_TEXT)
+        if times.get("arrive", -math.inf) >= times.get("depart", math.inf):
+            raise invalid("depart", f"got {format_for_error(values['depart'])}", "a time after arrive")
+        given |= {key: self._read_profile(key, given[key]) for key in _PROFILE_KEYS if key in given}
+        tariff = given.pop("tariff", self._tariff)
+        device = self._read_device(member, given, tariff, timed=pooled or bool(times))
+        if pooled and kind == "load":
+            power, most = device["power"], self._max_power_within_shares(member, fallback)
+            for value in power["values"] if isinstance(power, dict) else [power]:
+                if not 0.0 <= value <= most:
+                    expected = f"0 to {most:g}: the fallback share must cover a load that follows no limit"
+                    raise invalid("power", f"got {value:g}", expected)
+        cones = device.get("second_order") or device.get("exponential")
+        if cones and self.spec.mechanism.prices == "newton":
+            raise invalid("device", "has cones", 'linear constraints, because mechanism.prices = "newton"')
+        rule = "admm" if cones else self._public[member]["rule"]
+        return {"device": device, "times": times, "tariff": tariff, "rule": rule}
+
+    def _read_device(
+        self, member: str, given: Mapping[str, Any], tariff: object, *, timed: bool
+    ) -> dict[str, Any]:
+        """Validate a device. If ``timed`` is true, skip the check that the device can meet its energy or
+        temperature targets. In that case, each decision of the network computes which targets are still
+        achievable.
+        """
+        profiles = {key: given[key] for key in _PROFILE_KEYS if isinstance(given.get(key), dict)}
+        start = max((profile["start"] for profile in profiles.values()), default=0.0)
+        horizon = self._horizon(int(start // self.network.interval))
+        sampled = {**given, **{key: horizon.sample_profile(profile) for key, profile in profiles.items()}}
+        spec = self.scenario_with_changes(
+            {"environment.agents": {member: sampled}, "environment.tariff": horizon.sample_profile(tariff)}
+        )
+        device: dict[str, Any] = spec.environment.agents[member].model_dump(exclude_none=True)
+
+        def locate(values: Mapping[str, object]) -> ScenarioTable:
+            return ScenarioTable(f"environment.agents.{member}", values, horizon.periods, horizon.hours)
+
+        locate({"tariff": spec.environment.tariff}).read_per_period("tariff")
+        if device["device"] == "model":
+            device = compile_model(locate(device), self.network.folder)
+        relaxed = {"energy": 0.0, "low": -math.inf, "high": math.inf} if timed else {}
+        check_device(locate({key: relaxed.get(key, value) for key, value in device.items()}))
+        locate(device).read_bounds("low", "high")
+        return device | profiles
+
+    def create_mechanism_run(
+        self, member: str, private: PrivateInput, occasion: DecisionContext
+    ) -> MechanismRun:
+        horizon, public, grants = self._horizon(occasion.number), self._public[member], None
+        if self.network.pooled:
+            grants = GrantedLimits(
+                lambda number: self._max_power_within_shares(member, occasion.limit_of(number)),
+                self.network.guard / self.network.interval,
+                tuple(self.step / weight for weight in public["coefficients"].values()),
+            )
+        plan = plan_device(private, horizon, grants, occasion.memory)
+        own = {
+            **public,
+            "device": plan.device,
+            "tariff": horizon.sample_profile(private["tariff"]),
+            "rule": private["rule"],
+        }
+        if grants is not None:
+            return FirstPeriodBid(self.rules, own, plan, occasion, self.step)
+        check_device(ScenarioTable("input", plan.device, horizon.periods, horizon.hours))
+        limits = {
+            name: {key: horizon.sample_profile(bound) for key, bound in limit.items()}
+            for name, limit in self._limits.items()
+        }
+        return ScheduleBid(self.mechanism, {**self.rules, "limits": limits}, own, plan, occasion)
+
+    def _horizon(self, first: int) -> Horizon:
+        return Horizon(first, self.spec.environment.periods, self.network.interval)
+
+    def _read_profile(self, key: str, value: Any) -> Any:
+        return parse_time_series(key, value, self.network.interval, anchored=self.network.pooled)
+
+    def _max_power_within_shares(self, member: str, shares: Vector) -> float:
+        """Return the largest power that stays within a member's share of each limit."""
+        named = dict(zip(sorted(self._limits), shares, strict=True))
+        return float(min(named[name] / a for name, a in self._public[member]["coefficients"].items()))

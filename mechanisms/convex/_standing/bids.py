@@ -1,0 +1,175 @@
+"""Compute one member's schedule when a standing (long-running) network makes a decision with the clearing
+mechanism. The network may define fallback shares, which are the amounts that members may use without a
+decision.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from vicinal._standing.adapters.bids import (
+    NOT_CONVERGED,
+    RepeatedMechanismRun,
+    count_rounding_units,
+    run_mechanism,
+)
+from vicinal._standing.member.mechanism_interface import (
+    AggregationTerms,
+    MechanismRun,
+    NoDecision,
+    OutcomeVerdict,
+    Proposal,
+)
+from vicinal.mechanisms.convex._protocol.schema import typed_input, typed_rules
+from vicinal.node.consensus.spanning_tree import convergecast
+
+if TYPE_CHECKING:
+    from collections.abc import Generator, Mapping
+
+    from vicinal._standing.member.mechanism_interface import DecisionContext, RollCall
+    from vicinal.interface.game import PrivateInput, Rules
+    from vicinal.interface.mechanism import Mechanism
+    from vicinal.mechanisms.convex._protocol.convex_program import Array
+    from vicinal.mechanisms.convex._standing.device_plans import DevicePlan
+    from vicinal.node.protocol import AgentConfig, Heard, Say
+
+
+def _adopt_common_search(private: Mapping[str, object], roll: RollCall) -> PrivateInput:
+    """Return the private input with the price search that all participants will use: "admm" if any of them
+    needs it, and otherwise "newton".
+    """
+    return {**private, "rule": "admm" if roll.totals.maxima[0] else "newton"}
+
+
+class ScheduleBid(RepeatedMechanismRun):
+    """One member's part in a decision of a network that has no fallback shares. The result is the member's
+    schedule for all planned periods.
+    """
+
+    def __init__(
+        self,
+        mechanism: Mechanism,
+        rules: Rules,
+        private: PrivateInput,
+        plan: DevicePlan,
+        occasion: DecisionContext,
+    ) -> None:
+        super().__init__(mechanism, rules, private, occasion, names=["first period"])
+        self._plan, self.terms = (
+            plan,
+            AggregationTerms(maxima=(float(typed_input(private)["rule"] == "admm"),)),
+        )
+
+    def run_protocol(self, config: AgentConfig, roll: RollCall) -> Generator[Say, Heard, Proposal]:
+        self.private = _adopt_common_search(self.private, roll)
+        proposal = yield from super().run_protocol(config, roll)
+        result = {**(proposal.result or {}), **self._plan.report}
+        if result["status"] == "infeasible":
+            raise NoDecision("no schedules satisfy all limits in this horizon")
+        # Report no payment. Successive decisions plan overlapping periods, so charging the tax of every plan
+        # would bill each period many times.
+        return Proposal(terms=replace(proposal.terms, sums=(0.0,)), result=result)
+
+
+class FirstPeriodBid(MechanismRun):
+    """One member's computation in a decision that reallocates the participants' fallback shares (the power
+    that each may use without a decision). The decision schedules all periods of the horizon within the sum
+    of those shares. The power scheduled for the first period becomes the member's limit.
+
+    If the horizon is infeasible, the first period is rationed without payments.
+    """
+
+    def __init__(
+        self, rules: Rules, private: PrivateInput, plan: DevicePlan, occasion: DecisionContext, step: float
+    ) -> None:
+        self._rules, self._private, self._plan, self._occasion, self._step = (
+            rules,
+            private,
+            plan,
+            occasion,
+            step,
+        )
+        self._weights = weights = np.array(
+            [typed_input(private)["coefficients"].get(j, 0.0) for j in sorted(typed_rules(rules)["limits"])]
+        )
+        entitled = min(share / a for share, a in zip(occasion.fallback, weights.tolist(), strict=True) if a)
+        wanted = entitled if plan.wanted is None else plan.wanted
+        self._kept, self._extra = min(wanted, entitled), max(0.0, wanted - entitled)
+        self.memory = plan.memory
+        # The price search is skipped if every device is a fixed load that stays within its fallback share.
+        active = plan.device["device"] != "load" or np.max(plan.device["power"]) > entitled
+        self.terms = AggregationTerms(
+            tuple(np.r_[weights * self._kept, weights * self._extra].tolist()),
+            (float(typed_input(private)["rule"] == "admm"), float(active)),
+        )
+
+    def run_protocol(self, config: AgentConfig, roll: RollCall) -> Generator[Say, Heard, Proposal]:
+        pool, status, converged = np.array(roll.pool), "optimal", True
+        power, price, schedule = self._rationed_power(roll), np.zeros(len(pool)), None
+        if roll.totals.maxima[1]:
+            limits = {
+                j: {"upper": x}
+                for j, x in zip(sorted(typed_rules(self._rules)["limits"]), roll.pool, strict=True)
+            }
+            rules, private = {**self._rules, "limits": limits}, _adopt_common_search(self._private, roll)
+            result = yield from run_mechanism(config, self._occasion.number, rules, private)
+            status, converged = result.status, result.satisfied or result.status == "infeasible"
+            if status == "optimal":
+                schedule = list(result.allocation)
+                quotes = np.reshape(result.price, (len(pool), -1))[:, 0] * typed_input(private)["hours"]
+                power, price = yield from self._correct_power_and_prices(
+                    config.agent, roll, max(0.0, schedule[0]), quotes
+                )
+        else:
+            schedule = np.full(typed_rules(self._rules)["periods"], self._plan.device["power"]).tolist()
+        supplies = schedule is not None and min(schedule) * self._weights.max() < -self._step
+        payment = float(price @ (self._weights * power - self._occasion.fallback)) + 0.0
+        return Proposal(
+            steps=count_rounding_units(self._weights * power, self._step, roll.members),
+            price=tuple(price.tolist()),
+            payment=payment,
+            terms=AggregationTerms(
+                (payment,), (float(not converged), float(supplies), float(status == "infeasible"))
+            ),
+            result={"status": status, "plan": schedule, **self._plan.report},
+        )
+
+    def verify_outcome(self, roll: RollCall, totals: AggregationTerms) -> OutcomeVerdict:
+        stalled, supplies, infeasible = totals.maxima
+        faults = {
+            NOT_CONVERGED: stalled,
+            "the plan needs a member to supply, which no limit ensures": supplies,
+        }
+        figures = {"feasible": not infeasible, "payments": totals.sums[0]}
+        return OutcomeVerdict(tuple(text for text, found in faults.items() if found), figures)
+
+    def _rationed_power(self, roll: RollCall) -> float:
+        """Return the power that this member gets when power is rationed. Each member first gets its
+        demand, up to its guaranteed (fallback) share. Unused shares are then divided in proportion to the
+        members' unmet demands.
+        """
+        kept, extra = np.reshape(roll.totals.sums, (2, -1))
+        return float(
+            self._kept + self._extra * self._scale_factor_to_fit(extra, np.maximum(roll.pool - kept, 0.0))
+        )
+
+    def _correct_power_and_prices(
+        self, member: str, roll: RollCall, power: float, quotes: Array
+    ) -> Generator[Say, Heard, tuple[float, Array]]:
+        """Return the first period's power and prices, corrected for small errors of the price search. The
+        power is scaled down to fit the limits, and a limit that does not bind gets the price 0.
+        """
+        found = yield from convergecast(member, (self._weights * power).tolist(), quotes.tolist())
+        load, pool = np.array(found.total), np.array(roll.pool)
+        price = np.where(pool - load <= roll.members * self._step, found.maxima, 0.0)
+        return power * self._scale_factor_to_fit(load, pool), price
+
+    def _scale_factor_to_fit(self, load: Array, room: Array) -> float:
+        """Return the factor, at most 1, that scales ``load`` down to fit the available capacity ``room``.
+        Only the shared limits that apply to this member are considered.
+        """
+        over = (self._weights > 0.0) & (load > room)
+        return float((room[over] / load[over]).min(initial=1.0))

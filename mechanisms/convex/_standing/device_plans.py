@@ -1,0 +1,231 @@
+"""Build a device's scheduling problem for one decision of a standing network, and track the device's state
+(energy still needed, or room temperature) from one decision to the next.
+"""
+
+from __future__ import annotations
+
+import math
+from dataclasses import dataclass, field, replace
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from vicinal._standing.adapters.bids import hash_json_data
+from vicinal.interface.errors import invalid
+from vicinal.mechanisms.convex._protocol.convex_program import Array, broadcast_to_vector
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Mapping
+
+    from vicinal._standing.member.mechanism_interface import Vector
+    from vicinal.mechanisms.convex._standing.horizon import Horizon
+
+_IDLE_DEVICE = {"device": "load", "power": 0.0}
+# After an outage, a device's state is estimated from its recorded power limits. The estimate looks back at
+# most this many intervals.
+_MAX_GAP_INTERVALS = 10_000
+# Interior-point methods need a feasible set with an interior, so a device's constraints leave this fraction
+# of its power free to vary.
+_LEEWAY = 1e-3
+
+
+@dataclass(frozen=True)
+class GrantedLimits:
+    """The power limits that past decisions granted to a device, and how such limits are delayed and rounded.
+
+    Attributes:
+        limit_of: returns the limit in an earlier interval, given its number.
+        delay: the fraction of an interval by which the guard time delays a rise of the limit.
+        steps: for each shared limit of the device, the rounding unit of shares converted to power.
+    """
+
+    limit_of: Callable[[int], float]
+    delay: float
+    steps: Vector
+
+    def mean_power(self, span: Horizon, power: float) -> Array:
+        """Return the mean power in each past period of ``span``, assuming that the device drew as much as
+        its limit and its maximum ``power`` allowed.
+        """
+        limits = np.minimum([self.limit_of(span.first + k) for k in range(-1, span.periods)], power)
+        return np.asarray(limits[1:] - self.delay * np.maximum(np.diff(limits), 0.0))
+
+
+@dataclass(frozen=True)
+class DevicePlan:
+    """A device's scheduling problem for the periods that one decision plans (the horizon).
+
+    Attributes:
+        device: the device as the clearing mechanism takes it.
+        wanted: the power that it asks for now if the horizon is infeasible; None for its fallback share.
+        memory: its state at the start of the horizon, for the next decision.
+        report: what the owner is told about that state.
+    """
+
+    device: Mapping[str, Any]
+    wanted: float | None = None
+    memory: Mapping[str, Any] | None = None
+    report: Mapping[str, float] = field(default_factory=dict)
+
+
+def plan_device(
+    own: Mapping[str, Any], horizon: Horizon, grants: GrantedLimits | None, memory: Mapping[str, Any] | None
+) -> DevicePlan:
+    """Return a device's scheduling problem for this horizon. The device's state is estimated from its past
+    power limits (``grants``). If ``grants`` is None, the state that the owner reported is used.
+
+    Args:
+        own: the checked input, with the keys ``device`` and ``times``.
+    """
+    kind = own["device"]["device"]
+    if kind == "vehicle":
+        return _plan_vehicle(own, horizon, grants, memory)
+    if kind == "heat-pump" and grants is not None:
+        return _plan_heat_pump(own, horizon, grants, memory)
+    if kind == "load" and grants is not None:
+        # A higher limit takes effect only after a delay (the guard time). A fixed load cannot wait, so it
+        # requests each increase one period early. Shares are granted in multiples of a rounding unit, so each
+        # request is rounded up to such a multiple.
+        longer = replace(horizon, periods=horizon.periods + 1)
+        power = broadcast_to_vector(longer.sample_profile(own["device"]["power"]), longer.periods)
+        power = np.maximum(power[:-1], power[1:])
+        power = np.max([np.ceil(np.round(power / step, 6)) * step for step in grants.steps], axis=0)
+        return DevicePlan({"device": "load", "power": power.tolist()}, float(power[0]))
+    return DevicePlan({key: horizon.sample_profile(value) for key, value in own["device"].items()})
+
+
+def _latest_known_state(
+    own: Mapping[str, Any], key: str, horizon: Horizon, memory: Mapping[str, Any] | None
+) -> tuple[float, Horizon, dict[str, Any]]:
+    """Look up the newest known value of the device's state variable ``key``. Return that value, the
+    intervals that have passed since it was valid, and the start of a record to save for the next decision.
+
+    The value saved in ``memory`` is used unless the owner has reported a different state since then.
+    """
+    report = hash_json_data(key, own["device"][key], own["times"])
+    if memory is not None and memory.get("report") == report:
+        state, elapsed = memory["state"], horizon.first - memory["number"]
+    elif "measured" in own["times"]:
+        state, elapsed = own["device"][key], math.floor(-horizon.periods_until(own["times"]["measured"]))
+    else:
+        # Assume that the state is one interval old, because each decision is made one interval before it
+        # takes effect.
+        state, elapsed = own["device"][key], 1
+    elapsed = min(max(elapsed, 0), _MAX_GAP_INTERVALS)
+    past = replace(horizon, first=horizon.first - elapsed, periods=elapsed)
+    return state, past, {"report": report, "number": horizon.first}
+
+
+def _plan_vehicle(
+    own: Mapping[str, Any], horizon: Horizon, grants: GrantedLimits | None, memory: Mapping[str, Any] | None
+) -> DevicePlan:
+    device, times, periods = own["device"], own["times"], horizon.periods
+    energy, power, gain = device["energy"], device["power"], device.get("efficiency", 1.0) * horizon.hours
+    arrive = (
+        math.ceil(horizon.periods_until(times["arrive"]))
+        if "arrive" in times
+        else device.get("arrive", -math.inf)
+    )
+    depart = (
+        math.floor(horizon.periods_until(times["depart"]))
+        if "depart" in times
+        else device.get("depart", periods)
+    )
+    if grants is not None:
+        energy, past, memory = _latest_known_state(own, "energy", horizon, memory)
+        offsets = np.arange(-past.periods, 0)
+        charged = grants.mean_power(past, power)[(arrive <= offsets) & (offsets < depart)]
+        memory["state"] = energy = max(0.0, energy - gain * math.fsum(charged))
+    arrive = max(arrive, 0)
+    stay, planned = max(depart - arrive, 0), min(depart, periods) - arrive
+    delay = 0.0 if grants is None else grants.delay
+    before = 0.0 if grants is None or arrive else min(power, grants.limit_of(horizon.first - 1))
+    lost = delay * (power - before)
+    report = {"energy": energy, "shortfall": max(0.0, energy - gain * max(0.0, stay * power - lost))}
+    if planned <= 0 or not energy or not power:
+        return DevicePlan(_IDLE_DEVICE, 0.0, memory, report)
+    # If the vehicle departs after the horizon ends, plan only part of the energy, in proportion to the part
+    # of its stay that lies within the horizon.
+    due = energy * (planned / stay)
+    # Request a little extra power, because granted power limits are rounded down. Rounding costs the vehicle
+    # up to one rounding unit during the period itself. It costs the same again at the start of the next
+    # period, because the old limit still applies until an increase takes effect.
+    reserve = 0.0 if grants is None else (1 + delay) * max(grants.steps)
+    need, use = due / gain + planned * reserve, np.eye(periods, planned, -arrive)
+    if need >= (planned - (0.0 if grants is None else _LEEWAY)) * power - lost:
+        problem = {"device": "load", "power": (power * use.sum(axis=1)).tolist()}
+    elif grants is None:
+        problem = {**device, "energy": due, "arrive": arrive, "depart": arrive + planned}
+    else:
+        problem = _model_delayed_charging(
+            use, need, power, before, delay, device.get("quadratic", 0.0) * horizon.hours
+        )
+    wanted = 0.0 if arrive else min(power, (energy / gain + reserve) / (1 - delay))
+    return DevicePlan(problem, wanted, memory, report)
+
+
+def _model_delayed_charging(
+    use: Array, need: float, power: float, before: float, delay: float, square: float
+) -> dict[str, object]:
+    """Return the convex program of a vehicle charger whose limit rises only after a delay (the guard
+    time). Its mean power per period, summed over all periods, must equal ``need``.
+
+    Its variables are each period's limit, and the power during each guard time. The latter is at most the
+    limits of that period and the previous one. ``before`` is the limit before the first period.
+    """
+    n, top = use.shape[1], min(power, 2 * need / (1 - delay))
+    skipped = int(
+        before <= _LEEWAY * top
+    )  # the power during the first delay needs no variable if the previous limit forces it to about 0
+    limit, guarded = np.split(np.eye(2 * n - skipped), [n])
+    previous = (np.eye(n, k=-1) @ limit)[skipped:]
+    rows = np.vstack([limit, guarded - previous, guarded - limit[skipped:], -guarded, -limit[:skipped]])
+    right = np.zeros(len(rows))
+    right[:n], right[n] = top, 0.0 if skipped else min(before, top)
+    return {
+        "device": "program",
+        "q": [0.0] * limit.shape[1],
+        "P": (2 * square * limit.T @ limit).tolist(),
+        "U": (use @ limit).tolist(),
+        "A": [((1 - delay) * limit.sum(axis=0) + delay * guarded.sum(axis=0)).tolist()],
+        "b": [need],
+        "G": rows.tolist(),
+        "h": right.tolist(),
+    }
+
+
+def _plan_heat_pump(
+    own: Mapping[str, Any], horizon: Horizon, grants: GrantedLimits, memory: Mapping[str, Any] | None
+) -> DevicePlan:
+    device, power = own["device"], own["device"]["power"]
+    retained = math.exp(-horizon.hours / (device["resistance"] * device["capacitance"]))
+    warming = (1 - retained) * device["resistance"] * device["cop"]
+
+    def cool(temperature: float, outside: float) -> float:
+        return retained * temperature + (1 - retained) * outside
+
+    def sample(span: Horizon) -> list[list[float]]:
+        return [
+            broadcast_to_vector(span.sample_profile(device[key]), span.periods).tolist()
+            for key in ("outside", "low", "high")
+        ]
+
+    start, past, memory = _latest_known_state(own, "start", horizon, memory)
+    outside, _, high = sample(past)
+    for k, granted in enumerate(grants.mean_power(past, power).tolist()):
+        unheated = cool(start, outside[k])
+        start = max(unheated, min(unheated + warming * granted, high[k]))  # a thermostat stops at ``high``
+    outside, low, high = sample(horizon)
+    wanted = min(power, max(0.0, ((low[0] + high[0]) / 2 - cool(start, outside[0])) / warming))
+    # Widen the allowed temperature range in periods in which the room cannot reach it. The problem then stays
+    # feasible, and a cold room is heated at full power.
+    coldest = warmest = start
+    for k in range(horizon.periods):
+        if low[k] > high[k]:
+            raise invalid("high", f"got {high[k]:g} in period {k}", f"at least low, {low[k]:g}")
+        coldest = cool(coldest, outside[k]) + warming * power * _LEEWAY
+        warmest = cool(warmest, outside[k]) + warming * power * (1 - _LEEWAY)
+        low[k], high[k] = min(low[k], warmest), max(high[k], coldest)
+        coldest, warmest = max(coldest, low[k]), min(warmest, high[k])
+    problem = {**device, "start": start, "outside": outside, "low": low, "high": high}
+    return DevicePlan(problem, wanted, {**memory, "state": start}, {"temperature": start})

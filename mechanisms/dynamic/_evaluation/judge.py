@@ -1,0 +1,193 @@
+"""Evaluate a dynamic game with knowledge of all types, and search for profitable deviations."""
+
+from __future__ import annotations
+
+import math
+from typing import TYPE_CHECKING, cast
+
+import numpy as np
+
+from vicinal.interface.checks import DEVIATION, Check, inapplicable, measured, shown, unchecked
+from vicinal.mechanisms.dynamic._evaluation import payoffs as paying
+from vicinal.mechanisms.dynamic._evaluation.inapplicable_checks import NOT_APPLICABLE
+from vicinal.mechanisms.dynamic._evaluation.replay import find_replay_mismatches, replay_honest_game
+from vicinal.mechanisms.dynamic._protocol import beliefs as public
+from vicinal.mechanisms.dynamic._protocol import reachable_beliefs, sampling
+from vicinal.mechanisms.dynamic._protocol.backward_recursion import split_player_arrays
+from vicinal.mechanisms.dynamic._protocol.policy import GRID_TOLERANCE
+from vicinal.mechanisms.dynamic._protocol.schema import dynamic_inputs, dynamic_rules
+from vicinal.mechanisms.dynamic._protocol.solver import cached_solver
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Sequence
+
+    from vicinal.interface.game import FinishedRun
+    from vicinal.mechanisms.dynamic._protocol.exact_arrays import Array
+    from vicinal.mechanisms.dynamic._protocol.schema import PlayHistory
+    from vicinal.mechanisms.dynamic._protocol.typed_game import TypedGame
+    from vicinal.runner._judge.result import Result
+
+# The names of the checks that are specific to dynamic games.
+EQUILIBRIUM, BELIEFS, PLAY = "equilibrium", "beliefs", "prescriptions"
+
+
+def judge(run: FinishedRun) -> dict[str, object]:
+    """Evaluate a finished game: solve it again, replay it from the players' private types and random seeds,
+    and search for profitable deviations.
+
+    If the network has split, the largest component is evaluated.
+
+    Returns:
+        players, actions_of: the players, and each one's action in every stage.
+        believed, truth: the final belief about each player's type, and the true distribution. With two types,
+            only the probability of the first is given.
+        learned: the largest difference between ``believed`` and ``truth``.
+        payoffs, welfare: each agent's discounted reward, and their sum.
+        optimal_welfare: the welfare of a planner who knows all types; None if types change.
+        residual, bellman: the largest regret and Bellman error of the recomputed tables.
+        reached: the largest regret at the beliefs that the game visited.
+        gain: the largest expected gain of any type from any deviation; None if too many beliefs are
+            reachable.
+        scale: the size of the game's rewards.
+        approximate: the gain that interpolation errors can explain; 0 if only grid points are reachable.
+        astray: the number of stages with an action that does not follow from type, secret and prescription.
+        wrong: the largest difference between a reported and a recomputed belief.
+        same_table: whether the agents' tables equal the recomputed ones.
+        drift: the largest expected change of a belief in one stage, if types are constant. It should be 0.
+        allowed: the largest regret allowed, relative to the largest reward.
+        misreported: a message for each field of an agent's result that differs from the replay.
+    """
+    part = run.finished_components[0]
+    game = run.game.among(part.agents)
+    first = cast("PlayHistory", run.results[part.reported[0]])
+    typed, players = paying.game_and_players(game)
+    book = cached_solver(dynamic_rules(game), players).solve_policy()
+    verdict, terms = book.measure_equilibrium_error(), book.terms
+    if not _is_well_formed(first, typed, terms.stages):
+        # The agent's result is malformed, so compute the statistics from a central replay of the game. The
+        # run still fails its checks, because the differences from the replay are recorded in `misreported`.
+        first = replay_honest_game(game)
+    actions = [tuple(map(int, profile)) for profile in first["actions"]]
+    reported = [tuple(tuple(p) for p in pi) for pi in first["beliefs"]]
+    types = paying.true_types_by_stage(typed, dynamic_inputs(game), actions)
+    pi, wrong, astray, drift = typed.prior, 0.0, 0, 0.0
+    for stage, profile in enumerate(actions):
+        wrong = max(wrong, _belief_distance(pi, reported[stage]))
+        flat, _ = book.action_probabilities(stage, pi)
+        gamma = tuple(g[:, :, 0] for g in split_player_arrays(typed, flat[None]))
+        due = tuple(
+            sampling.sample_action(dynamic_inputs(game)[i]["secret"], stage, gamma[k][types[stage][k]])
+            for k, i in enumerate(players)
+        )
+        astray += due != profile
+        now = tuple(map(np.array, pi))
+        if typed.has_constant_types:
+            drift = max(drift, _largest_belief_drift(typed, now, gamma, terms.unexpected))
+        pi = tuple(
+            tuple(map(float, b)) for b in public.update_beliefs(typed, now, gamma, profile, terms.unexpected)
+        )
+    wrong = max(wrong, _belief_distance(pi, reported[-1]))
+    truth = {i: [float(k == types[-1][n]) for k in range(typed.types[n])] for n, i in enumerate(players)}
+    believed = {i: list(reported[-1][n]) for n, i in enumerate(players)}
+    learned = max(abs(a - b) for i in players for a, b in zip(truth[i], believed[i], strict=True))
+    amounts = {i: [float(profile[n]) for profile in actions] for n, i in enumerate(players)}
+    payoffs, best = paying.discounted_rewards(game, amounts), paying.welfare_maximising_actions(game)
+    everything = reachable_beliefs.enumerate_reachable_beliefs(book)
+    return {
+        "players": list(players),
+        "actions_of": amounts,
+        "believed": {i: p[:1] if len(p) == 2 else p for i, p in believed.items()},
+        "truth": {i: p[:1] if len(p) == 2 else p for i, p in truth.items()},
+        "learned": learned,
+        "payoffs": payoffs,
+        "welfare": math.fsum(payoffs[i] for i in players),
+        "optimal_welfare": None
+        if best is None
+        else math.fsum(paying.discounted_rewards(game, best).values()),
+        "residual": verdict.residual,
+        "bellman": verdict.bellman,
+        "reached": float(first["reached"]),
+        "gain": None if everything is None else reachable_beliefs.largest_deviation_gain(everything),
+        "approximate": 0.0
+        if everything is None or everything.max_distance_from_grid <= GRID_TOLERANCE
+        else everything.deviation_gain_bound(),
+        "scale": terms.reward_scale(typed),
+        "astray": astray,
+        "wrong": wrong,
+        "same_table": first["table"] == book.mark,
+        "drift": drift,
+        "allowed": terms.tolerance,
+        "misreported": list(find_replay_mismatches(run)),
+    }
+
+
+def _is_well_formed(result: PlayHistory, typed: TypedGame, stages: int) -> bool:
+    """Return whether a result has possible actions, and beliefs of the right shape, for every stage."""
+    profiles = typed.action_profiles()
+    possible = [tuple(profile) in profiles for profile in result["actions"]]
+    shapes = [tuple(map(len, pi)) for pi in result["beliefs"]]
+    return possible == [True] * stages and shapes == [typed.types] * (stages + 1)
+
+
+def _belief_distance(ours: Sequence[Sequence[float]], theirs: Sequence[Sequence[float]]) -> float:
+    pairs = (pair for p, q in zip(ours, theirs, strict=True) for pair in zip(p, q, strict=True))
+    return max(abs(float(a) - float(b)) for a, b in pairs)
+
+
+def _largest_belief_drift(
+    typed: TypedGame, pi: Sequence[Array], gamma: Sequence[Array], unexpected: str
+) -> float:
+    """Return the largest expected change of a belief. Bayesian beliefs are martingales, so it should be 0."""
+    worst = 0.0
+    for j, (belief, rule) in enumerate(zip(pi, gamma, strict=True)):
+        joint, action = public.bayes_rule_terms(belief[:, None], rule[:, :, None])
+        told = public.posterior_by_action(belief[:, None], joint, action, unexpected)
+        mean = sum(action[a] * told[a] for a in range(typed.actions[j]))
+        worst = max(worst, float(np.abs(mean[:, 0] - belief).max()))
+    return worst
+
+
+def guarantee_checks(found: Result) -> Iterator[Check]:
+    """Yield the checks of the equilibrium, the beliefs and the actions, followed by welfare figures."""
+    most = found.allowed * found.scale
+    flaw = None if found.same_table else "the agents' policy tables differ from the recomputed ones"
+    yield measured(
+        EQUILIBRIUM,
+        max(found.residual, found.bellman),
+        most,
+        "largest regret or Bellman error of any type at any grid point, recomputed",
+        flaw,
+    )
+    if found.gain is None:
+        yield unchecked(DEVIATION, "too many beliefs are reachable to search for the best strategy")
+    elif most < found.gain <= found.approximate + most and found.approximate:
+        reason = (
+            f"no exact equilibrium: the best strategy gains this much, more than {most:.1e}, because values "
+            "between grid points are interpolated; try a larger mechanism.grid or mechanism.refine"
+        )
+        yield Check(DEVIATION, "does not apply", found.gain, None, reason)
+    else:
+        reason = "largest expected gain of any type from its best unilateral deviation"
+        yield measured(DEVIATION, found.gain, most, reason)
+    yield measured(
+        BELIEFS,
+        max(found.wrong, found.drift),
+        1e-12,
+        "largest error of a public belief or of its expected update, recomputed from the actions",
+    )
+    yield measured(
+        PLAY,
+        float(found.astray),
+        0.0,
+        "number of stages in which a player did not act as prescribed",
+        "; ".join(found.numbers.get("misreported", ())[:3]) or None,
+    )
+    yield from (inapplicable(name, why) for name, why in NOT_APPLICABLE.items())
+    yield shown("welfare", found.welfare, "sum of discounted rewards")
+    if found.optimal_welfare is not None:
+        yield shown("optimal welfare", found.optimal_welfare, "for a central planner that knows all types")
+    yield shown(
+        "belief error",
+        found.learned,
+        "largest distance of a final belief from the true type; not guaranteed to be small",
+    )

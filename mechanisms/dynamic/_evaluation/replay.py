@@ -1,0 +1,94 @@
+"""Check the agents' results against a replay of the game from their private types and random seeds."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from vicinal.interface._comparison import relative_difference
+from vicinal.mechanisms.dynamic._evaluation import payoffs
+from vicinal.mechanisms.dynamic._protocol import beliefs as public
+from vicinal.mechanisms.dynamic._protocol import sampling
+from vicinal.mechanisms.dynamic._protocol.backward_recursion import split_player_arrays
+from vicinal.mechanisms.dynamic._protocol.schema import dynamic_inputs, dynamic_rules
+from vicinal.mechanisms.dynamic._protocol.solver import cached_solver
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from vicinal.interface.game import FinishedRun, Game
+    from vicinal.mechanisms.dynamic._protocol.schema import PlayHistory
+
+# The relative error allowed in a recomputed belief or regret.
+REPLAY_TOLERANCE = 1e-12
+
+
+def replay_honest_game(game: Game) -> PlayHistory:
+    """Play the game centrally with honest players, and return the result fields that all agents share."""
+    inputs = dynamic_inputs(game)
+    typed, players = payoffs.game_and_players(game)
+    solved = cached_solver(dynamic_rules(game), players)
+    book = solved.solve_policy()
+    actions: list[tuple[int, ...]] = []
+    beliefs, reached = [typed.prior], 0.0
+    for stage in range(book.terms.stages):
+        flat, regret = book.action_probabilities(stage, beliefs[-1])
+        gamma = tuple(g[:, :, 0] for g in split_player_arrays(typed, flat[None]))
+        types = payoffs.true_types_by_stage(typed, inputs, actions)[-1]
+        profile = tuple(
+            sampling.sample_action(inputs[i]["secret"], stage, gamma[k][types[k]])
+            for k, i in enumerate(players)
+        )
+        after = public.update_beliefs(
+            typed, tuple(map(np.array, beliefs[-1])), gamma, profile, book.terms.unexpected
+        )
+        actions.append(profile)
+        beliefs.append(tuple(tuple(map(float, belief)) for belief in after))
+        reached = max(reached, regret)
+    return {
+        "players": players,
+        "actions": actions,
+        "beliefs": beliefs,
+        "residual": book.measure_equilibrium_error().residual,
+        "reached": reached,
+        "sweeps": len(solved.swept),
+        "table": book.mark,
+    }
+
+
+def find_replay_mismatches(run: FinishedRun) -> Iterator[str]:
+    """Yield a message for each field of each agent's result that differs from the replay."""
+    for part in run.finished_components:
+        game = run.game.among(part.agents)
+        typed, players = payoffs.game_and_players(game)
+        history = replay_honest_game(game)
+        common = {**history, "play_rounds": 2 * dynamic_rules(game)["stages"] * (part.diameter or 0)}
+        scales = {"beliefs": 1.0, "residual": typed.largest_reward, "reached": typed.largest_reward}
+        for agent in part.reported:
+            own = [profile[players.index(agent)] for profile in history["actions"] if agent in players]
+            for field, expected in (common | {"allocation": own}).items():
+                reported = run.results[agent].get(field)
+                if found := _describe_first_difference(field, reported, expected, scales.get(field)):
+                    yield f"agent {agent} reports {found}"
+
+
+def _describe_first_difference(
+    path: str, reported: object, expected: object, scale: float | None
+) -> str | None:
+    """Describe the first difference between two nested values, or return None. Numbers may differ by rounding
+    error relative to ``scale``; if ``scale`` is None, they must be equal.
+    """
+    if isinstance(expected, list | tuple):
+        if not isinstance(reported, list | tuple) or len(reported) != len(expected):
+            return f"{path} = {reported!r:.60}; expected {len(expected)} entries"
+        found = (
+            _describe_first_difference(f"{path}[{k}]", reported[k], item, scale)
+            for k, item in enumerate(expected)
+        )
+        return next(filter(None, found), None)
+    if scale is not None and isinstance(reported, int | float) and isinstance(expected, int | float):
+        same = relative_difference(reported, expected, scale) <= REPLAY_TOLERANCE
+    else:
+        same = reported == expected
+    return None if same else f"{path} = {reported!r}; expected {expected!r}"

@@ -1,0 +1,65 @@
+"""Define how a player can deviate in a dynamic game, and compute its expected payoff from doing so."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, ClassVar
+
+from vicinal.interface.deviations import DeviationModel
+from vicinal.mechanisms.dynamic._protocol.schema import dynamic_inputs, dynamic_rules
+from vicinal.mechanisms.dynamic._protocol.strategies import STRATEGIES
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+    from vicinal.interface.deviations import Payoff
+    from vicinal.interface.game import Game, Results, Rules
+    from vicinal.interface.strategies import Strategy
+    from vicinal.mechanisms.dynamic._protocol.exact_arrays import Array
+
+
+class DynamicGameDeviations(DeviationModel):
+    """Exact expected payoffs of unilateral deviations, computed over all reachable beliefs.
+
+    The other players follow the equilibrium, and their types follow the prior.
+    """
+
+    protocol: ClassVar[str] = "vicinal.mechanisms.dynamic._protocol.strategies:acting"
+    strategies: Mapping[str, type[Any]] = STRATEGIES
+
+    def stopping(self, rules: Rules) -> Rules:
+        """Return the stopping settings unchanged, because deviations do not change the number of stages."""
+        return dict(rules["stopping"])
+
+    def unilateral_payoffs(self, game: Game, results: Results, agents: Sequence[str]) -> Mapping[str, Payoff]:
+        """Return each agent's expected payoff as a function of its strategy, given its true type."""
+        from vicinal.mechanisms.dynamic._evaluation.payoffs import game_and_players
+        from vicinal.mechanisms.dynamic._protocol import reachable_beliefs
+        from vicinal.mechanisms.dynamic._protocol.solver import cached_solver
+        from vicinal.runner.errors import UserError
+
+        _, players = game_and_players(game)
+        everything = reachable_beliefs.enumerate_reachable_beliefs(
+            cached_solver(dynamic_rules(game), players).solve_policy()
+        )
+        if everything is None:
+            raise UserError(
+                f"the game can reach more than {reachable_beliefs.MAX_REACHABLE_BELIEFS} beliefs; "
+                "reduce environment.stages"
+            )
+        if strangers := [i for i in agents if i not in players]:
+            raise UserError(f"--agent {strangers[0]}: this agent only relays messages; choose a player")
+        whole = everything
+
+        def held(agent: str) -> Payoff:
+            kind = int(dynamic_inputs(game)[agent]["type"])
+
+            def payoff(strategy: Strategy, round_: int) -> float:
+                def choose(q: Array, gamma: Array, x: int, stage: int) -> float:
+                    pmf = strategy.act(gamma, x, stage) if hasattr(strategy, "act") else gamma[x]
+                    return float(q @ pmf)
+
+                return float(whole.expected_payoffs(players.index(agent), choose)[kind])
+
+            return payoff
+
+        return {agent: held(agent) for agent in agents}

@@ -1,0 +1,191 @@
+"""Compare Figures 20 to 24 of Sinha's thesis, and its claims about them, with the computed equilibria."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from vicinal.interface.reproduction import Claim
+from vicinal.mechanisms.dynamic._experiments.reproduction import figures
+from vicinal.mechanisms.dynamic._experiments.reproduction.solved_games import (
+    GAMES,
+    GRID_POINTS,
+    SolvedGame,
+    load_solved_games,
+    save_solved_games,
+    solve_and_play_game,
+)
+from vicinal.mechanisms.dynamic._protocol.beliefs import KEEP
+from vicinal.runner._show.figures.canvas import PlotUnavailable
+from vicinal.runner.errors import UserError
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator
+    from pathlib import Path
+
+    from vicinal.interface.reproduction import ReproduceOptions, Verdict
+
+GAMES_FILE = "games.json"
+OTHER_EQUILIBRIUM_NOTE = (
+    "a different equilibrium from the one in the thesis: an agent of high cost never contributes, "
+    "whichever action is tried first"
+)
+RANGE_NOTE = (
+    "the range cannot hold: at the beliefs (1, 1) no agent is expected to contribute, so the high-cost "
+    "type has value 0, and at (1, 0) the other agent always contributes, so both types have value 1"
+)
+POOLING_NOTE = (
+    "if both types wait, contributing reveals nothing, so the low-cost type contributes, which then "
+    "reveals it. All other rows use the rule intuitive2"
+)
+KNOWN_TYPE_NOTE = (
+    "once one agent is known to have the low cost, both types of the other wait and reveal nothing"
+)
+
+
+class Chapter6:
+    """The reproduction of section 6.5 of Sinha's thesis."""
+
+    def play(self, wish: ReproduceOptions) -> None:
+        """Solve and play each variant of the public-good game, and save the results. ``quick`` skips the
+        slowest variant, which has no equilibrium at some beliefs.
+        """
+        if wish.over or wish.seeds:
+            raise UserError("chapter6 has neither seeds nor a broker; remove --seeds and --over")
+        games = []
+        for delta, unexpected in GAMES:
+            if wish.quick and unexpected == KEEP:
+                continue
+            games.append(solve_and_play_game(delta, unexpected))
+            if not wish.quiet:
+                wish.told(f"delta = {delta:g}, {unexpected}: {games[-1].sweeps} sweeps")
+        save_solved_games(games, wish.out / GAMES_FILE)
+
+    def report(self, where: Path, warn: Callable[[str], None]) -> tuple[list[Claim], list[Path]]:
+        """Compare the saved equilibria with the claims in the thesis, and plot the figures."""
+        games = load_solved_games(where / GAMES_FILE)
+        found = {game.delta: game for game in games if game.unexpected != KEEP}
+        claims = [
+            *_compare_figures(found),
+            *_compare_published_numbers(found),
+            *_compare_existence_claims(games),
+        ]
+        try:
+            return claims, figures.plot_contribution_figures(found, where)
+        except PlotUnavailable as error:
+            warn(str(error))
+            return claims, []
+
+
+def free_riding_threshold(game: SolvedGame) -> float:
+    """Return the belief up to which a low-cost player free-rides. The belief is the probability that the
+    other player's cost is high. At or below this threshold, the low-cost player does not contribute.
+
+    The thesis calls that probability pi_2. The public belief that the waiting player's own cost is high
+    (pi_1) is fixed at 0.9.
+    """
+    row = np.array(game.low)[GRID_POINTS - 2]
+    return float(np.flatnonzero(row == 0.0).max(initial=0)) / (GRID_POINTS - 1)
+
+
+def _compare_figures(found: dict[float, SolvedGame]) -> Iterator[Claim]:
+    worst = max(game.residual for game in found.values())
+    ours = f"residual ≤ {worst:.0e}"
+    yield Claim("Fig. 20-24", "a solution at every belief", "yes", ours, _claim_status(worst <= 1e-6))
+    once = found[0.0]
+    none = not np.array(once.high).any()
+    ours = "never" if none else "at times"
+    yield Claim("Fig. 20", "high cost, delta = 0: contributes", "never", ours, _claim_status(none))
+    closed = _one_stage_contribution()
+    off = float(np.abs(np.array(once.low) - closed).max())
+    yield Claim(
+        "Fig. 20", "low cost, delta = 0", "closed form", f"off by {off:.0e}", _claim_status(off <= 1e-6)
+    )
+    up_to = [free_riding_threshold(found[delta]) for delta in (0.0, 0.5, 0.95)]
+    yield Claim(
+        "Fig. 21, 23",
+        "pi_1 = 0.9, low cost: waits up to a pi_2",
+        "that grows with delta",
+        " < ".join(f"{x:g}" for x in up_to),
+        _claim_status(up_to[0] < up_to[1] < up_to[2]),
+    )
+    for figure, delta in ((22, 0.5), (24, 0.95)):
+        most = float(np.max(found[delta].high))
+        yield Claim(
+            f"Fig. {figure}",
+            f"high cost, delta = {delta:g}: contributes",
+            "at low pi_1, high pi_2",
+            "never" if not most else f"up to {most:.2g}",
+            _claim_status(most > 0.0),
+            OTHER_EQUILIBRIUM_NOTE if not most else "",
+            known=True,
+        )
+
+
+def _compare_published_numbers(found: dict[float, SolvedGame]) -> Iterator[Claim]:
+    patient = found[0.95]
+    for name, values, low, high in (
+        ("low", patient.value_low, 0.865, 0.894),
+        ("high", patient.value_high, 0.3, 0.395),
+    ):
+        ours = float(np.min(values)), float(np.max(values))
+        yield Claim(
+            "5, values",
+            f"{name} cost, delta = 0.95: range",
+            f"[{low:g}, {high:g}]",
+            f"[{ours[0]:.3g}, {ours[1]:.3g}]",
+            _claim_status(abs(ours[0] - low) < 5e-4 and abs(ours[1] - high) < 5e-4),
+            RANGE_NOTE,
+            known=True,
+        )
+    for cost, full, alone in ((0.2, 0.9, 0.81), (1.2, 0.4, 0.16)):
+        p = np.linspace(0.0, 1.0, 100_001)
+        together, apart = (1.0 + 1.0 - cost) / 2.0, float((p * (1.0 - cost) + p * (1.0 - p)).max())
+        yield Claim(
+            "5, values",
+            f"cost {cost:g}: with and without coordination",
+            f"{full:g}, {alone:g}",
+            f"{together:.3g}, {apart:.3g}",
+            _claim_status(abs(together - full) < 5e-4 and abs(apart - alone) < 5e-4),
+        )
+    if patient.learned is not None and patient.starts is not None:
+        yield Claim(
+            "5, learning",
+            "delta = 0.95: both types are learnt",
+            "from almost all beliefs",
+            f"from {patient.starts:.0%} of them",
+            _claim_status(patient.starts >= 0.9),
+            KNOWN_TYPE_NOTE,
+            known=True,
+        )
+
+
+def _compare_existence_claims(games: list[SolvedGame]) -> Iterator[Claim]:
+    for game in games:
+        if game.unexpected == KEEP:
+            where = ", ".join(f"{belief[0]:g}" for belief in game.at)
+            yield Claim(
+                "(6.7)",
+                f"its update has a solution, delta = {game.delta:g}",
+                "at every belief",
+                f"residual {game.residual:.2g} at ({where})",
+                _claim_status(game.residual <= 1e-6),
+                POOLING_NOTE,
+                known=True,
+            )
+
+
+def _one_stage_contribution() -> np.ndarray[tuple[int, ...], np.dtype[np.float64]]:
+    """Return a low-cost player's probability of contributing in the one-stage game, at every pair of beliefs
+    on the grid. Where there are several equilibria, use the first in the solver's search order.
+    """
+    at = np.arange(GRID_POINTS) / (GRID_POINTS - 1)
+    mine, theirs = np.meshgrid(at, at, indexing="ij")
+    mixed = 0.8 / np.where(mine < 0.2, 1.0 - mine, 1.0)
+    waits = (theirs < 0.2) & (mine > theirs)
+    return np.where(waits, 0.0, np.where((mine == theirs) & (mine < 0.2), mixed, 1.0))
+
+
+def _claim_status(true: bool) -> Verdict:
+    return "same" if true else "differs"

@@ -1,0 +1,149 @@
+"""Solve, verify and play the public-good game in chapter 6 of Sinha's thesis, and save the results."""
+
+from __future__ import annotations
+
+import json
+import time
+from dataclasses import asdict, dataclass
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from vicinal.mechanisms.dynamic._experiments.reproduction.learning import probability_type_is_learnt
+from vicinal.mechanisms.dynamic._protocol.agent import play
+from vicinal.mechanisms.dynamic._protocol.beliefs import INTUITIVE, KEEP
+from vicinal.mechanisms.dynamic._protocol.solver import cached_solver
+from vicinal.node.consensus.sealed import derive_secret
+from vicinal.node.protocol import lockstep
+from vicinal.node.protocol.agent_config import AgentConfig
+from vicinal.runner._record.files import write_file_atomically
+from vicinal.runner._record.parquet import RecordError
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+    from vicinal.mechanisms.dynamic._protocol.schema import DynamicGameRules
+
+# The games to solve, as (discount factor, belief update after an action of probability 0). The first three
+# are the cases in Sinha's thesis.
+GAMES = ((0.0, INTUITIVE), (0.5, INTUITIVE), (0.95, INTUITIVE), (0.5, KEEP))
+GRID_POINTS = 11
+STAGES = 20
+# The thesis claims that players learn each other's types. The claim is tested from each prior in STARTS. A
+# type counts as learnt if, after ROUNDS stages, the error of the belief about it is at most WITHIN.
+STARTING_PRIORS = tuple(k / 10 for k in range(1, 10))
+ROUNDS, LEARNT_TOLERANCE = 100, 0.05
+# The network is a path: the players a and c communicate through b, which only relays messages.
+LINKS = {"a": ("b",), "b": ("a", "c"), "c": ("b",)}
+PLAYERS = ("a", "c")
+
+
+@dataclass(frozen=True, slots=True)
+class SolvedGame:
+    """The computed equilibrium of the public-good game for one discount factor and belief update.
+
+    Attributes:
+        delta, unexpected: the discount factor and the update after an unexpected action.
+        sweeps, seconds: the cost of the recursion.
+        residual, bellman: the largest regret and Bellman error.
+        at: the beliefs with the largest regret.
+        high, low: (POINTS, POINTS) the probability that the first player contributes with a high or low cost,
+            indexed by the beliefs that its own and the other player's cost is high.
+        value_high, value_low: the first player's values, indexed in the same way.
+        learned: the probability that a type is learnt within ``ROUNDS``, minimised over players, types and
+            priors; None if it was not computed.
+        starts: the fraction of priors for which that probability is at least 0.95 for all types.
+    """
+
+    delta: float
+    unexpected: str
+    sweeps: int
+    seconds: float
+    residual: float
+    bellman: float
+    at: list[list[float]]
+    high: list[list[float]]
+    low: list[list[float]]
+    value_high: list[list[float]]
+    value_low: list[list[float]]
+    learned: float | None = None
+    starts: float | None = None
+
+
+def solve_and_play_game(delta: float, unexpected: str) -> SolvedGame:
+    """Run agents that solve, verify and play the public-good game with the discount factor ``delta``."""
+    rules: DynamicGameRules = {
+        "game": {
+            "kind": "contribution",
+            "delta": delta,
+            "costs": [1.2, 0.2],
+            "prior": [0.5, 0.5],
+            "players": list(PLAYERS),
+        },
+        "endless": True,
+        "stages": STAGES,
+        "grid": GRID_POINTS - 1,
+        "unexpected": unexpected,
+        "tolerance": 1e-6,
+        "sweeps": 1000,
+        "refine": 0,
+        "unguaranteed": unexpected == KEEP,
+    }
+    parts = {
+        i: AgentConfig(i, "chapter6", near, near, {"type": 1, "secret": derive_secret(0, i)}, rules)
+        for i, near in LINKS.items()
+    }
+    began = time.process_time()
+    book = cached_solver(rules, PLAYERS).solve_policy()
+    seconds = time.process_time() - began
+    ended = lockstep.run({i: play(part) for i, part in parts.items()}, LINKS)
+    if {result.table for result in ended.results.values()} != {book.mark}:
+        raise RecordError(f"delta = {delta:g}: the agents' policy tables differ from the solver's")
+    found = book.measure_equilibrium_error()
+    theta = book.tables[0].theta.reshape(GRID_POINTS, GRID_POINTS, 8)
+    values = book.tables[0].values.reshape(GRID_POINTS, GRID_POINTS, 4)
+    known: dict[str, Any] = {}
+    if delta and unexpected != KEEP:
+        sure = []
+        for mine in STARTING_PRIORS:
+            for theirs in STARTING_PRIORS:
+                prior = ((mine, 1.0 - mine), (theirs, 1.0 - theirs))
+                every = [(x, y) for x in (0, 1) for y in (0, 1)]
+                sure.append(
+                    min(
+                        float(probability_type_is_learnt(book, prior, t, ROUNDS, LEARNT_TOLERANCE).min())
+                        for t in every
+                    )
+                )
+        known = {"learned": min(sure), "starts": float(np.mean(np.array(sure) >= 0.95))}
+    return SolvedGame(
+        delta=delta,
+        unexpected=unexpected,
+        sweeps=ended.results["a"].sweeps,
+        seconds=seconds,
+        residual=found.residual,
+        bellman=found.bellman,
+        at=[list(belief) for belief in found.at],
+        high=theta[..., 1].tolist(),
+        low=theta[..., 3].tolist(),
+        value_high=values[..., 0].tolist(),
+        value_low=values[..., 1].tolist(),
+        **known,
+    )
+
+
+def save_solved_games(games: list[SolvedGame], path: Path) -> None:
+    """Save the solved games as JSON."""
+    write_file_atomically(path, json.dumps([asdict(game) for game in games], allow_nan=False).encode())
+
+
+def load_solved_games(path: Path) -> list[SolvedGame]:
+    """Load the games written by ``save_solved_games``.
+
+    Raises:
+        RecordError: if the file is unreadable or malformed.
+    """
+    try:
+        return [SolvedGame(**row) for row in json.loads(path.read_text("utf-8"))]
+    except (OSError, ValueError, TypeError) as error:
+        raise RecordError(f"{path}: {error}") from error

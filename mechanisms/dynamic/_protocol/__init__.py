@@ -1,0 +1,1 @@
+"""The code of dynamic games that runs inside an agent."""

@@ -1,0 +1,266 @@
+"""The protocol of a dynamic game. Types are private, and public beliefs are updated from the actions."""
+
+from __future__ import annotations
+
+import hashlib
+from dataclasses import astuple, dataclass, replace
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from vicinal.mechanisms.dynamic._protocol import beliefs as public
+from vicinal.mechanisms.dynamic._protocol import sampling
+from vicinal.mechanisms.dynamic._protocol import typed_game as games
+from vicinal.mechanisms.dynamic._protocol.backward_recursion import PolicyTable, split_player_arrays
+from vicinal.mechanisms.dynamic._protocol.policy import (
+    EquilibriumPolicy,
+    ExtraGridPoints,
+    PublicBeliefs,
+    SolverSettings,
+)
+from vicinal.mechanisms.dynamic._protocol.policy_broadcast import broadcast_policy
+from vicinal.mechanisms.dynamic._protocol.requirements import (
+    NoEquilibrium,
+    select_players,
+    why_not_equilibrium,
+)
+from vicinal.mechanisms.dynamic._protocol.schema import dynamic_input, dynamic_rules
+from vicinal.mechanisms.dynamic._protocol.solver import cached_solver
+from vicinal.node.consensus.sealed import sealed
+from vicinal.node.consensus.survey import survey
+from vicinal.node.protocol import Say
+from vicinal.node.protocol.shapes import TEXT, exactly, row, text
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Generator, Mapping
+
+    from vicinal.mechanisms.dynamic._protocol.exact_arrays import Array
+    from vicinal.mechanisms.dynamic._protocol.typed_game import TypedGame
+    from vicinal.node.protocol import Heard
+    from vicinal.node.protocol.agent_config import AgentConfig, AgentId
+
+    # A strategy returns the agent's action probabilities. It takes the equilibrium probabilities (types,
+    # actions), the agent's true type, and the stage, counted from 0.
+    ActionChooser = Callable[[Array, int, int], Array]
+
+_ACTION_SHAPE = row(exactly(int), text(16, 16))  # (action, hash of the public beliefs)
+
+
+@dataclass(frozen=True, slots=True)
+class DynamicGameResult:
+    """One agent's result of a dynamic game. All fields except ``allocation`` are the same at every agent.
+
+    Attributes:
+        agents, diameter: the size and diameter of the agent's component.
+        play_rounds: the number of message rounds that the stages took.
+        satisfied: whether all stages were played.
+        allocation: the agent's action in each stage; empty if it only relays.
+        players: the players' ids, ascending.
+        actions: the action profile of each stage.
+        beliefs: the distribution of each player's type, before each stage and after the last.
+        residual: the largest regret at any grid point.
+        reached: the largest regret at the beliefs that the game visited.
+        sweeps: the number of sweeps of the backward recursion.
+        table: the hash of the policy tables.
+    """
+
+    agents: int
+    diameter: int
+    play_rounds: int
+    satisfied: bool
+    allocation: tuple[float, ...]
+    players: tuple[str, ...]
+    actions: tuple[tuple[int, ...], ...]
+    beliefs: tuple[PublicBeliefs, ...]
+    residual: float
+    reached: float
+    sweeps: int
+    table: str
+
+
+@dataclass(frozen=True, slots=True)
+class _StageState:
+    """The state that an agent saves before each stage of the game, so that it can resume after a restart.
+    ``astuple`` converts the state to a snapshot.
+
+    Fields not listed here are as in ``DynamicGameResult``.
+
+    Attributes:
+        more, tables: the extra grid points and the (values, prescriptions) of the ``EquilibriumPolicy``.
+        kind: the agent's current type.
+    """
+
+    agents: tuple[str, ...]
+    diameter: int
+    more: ExtraGridPoints
+    tables: tuple[tuple[Array, Array], ...]
+    sweeps: int
+    residual: float
+    kind: int
+    beliefs: tuple[PublicBeliefs, ...]
+    actions: tuple[tuple[int, ...], ...] = ()
+    reached: float = 0.0
+
+    @property
+    def stage(self) -> int:
+        """The number of stages played so far."""
+        return len(self.actions)
+
+
+def play(
+    part: AgentConfig, resume: Any = None, choice: ActionChooser | None = None
+) -> Generator[Say, Heard, DynamicGameResult]:
+    """Run one agent: compute or receive the equilibrium strategies, then play the game stage by stage.
+
+    Args:
+        part: the agent's configuration.
+        resume: a snapshot, or None.
+        choice: a strategy to follow instead of the equilibrium.
+
+    Raises:
+        TooFew: if fewer than two players remain, or the game needs a player that has left.
+        NoEquilibrium: at every agent, if verification fails and the rules do not set ``unguaranteed``.
+        ValueError: naming an agent that violated the protocol.
+    """
+    state = (yield from _obtain_verified_strategies(part)) if resume is None else _StageState(*resume)
+    rules, me, secret = dynamic_rules(part), part.agent, str(dynamic_input(part)["secret"])
+    players = select_players(rules, state.agents)
+    mine = players.index(me) if me in players else None
+    game, terms = games.build_game(rules, players), SolverSettings.from_rules(rules)
+    book = EquilibriumPolicy(
+        game, terms, state.more, tuple(PolicyTable(np.array(v), np.array(t)) for v, t in state.tables)
+    )
+    while state.stage < terms.stages:
+        stage, pi = state.stage, state.beliefs[-1]
+        flat, regret = book.action_probabilities(stage, pi)
+        gamma = tuple(g[:, :, 0] for g in split_player_arrays(game, flat[None]))
+        known, value = _hash_policy_and_beliefs(book, pi), None
+        if mine is not None:
+            pmf = gamma[mine][state.kind] if choice is None else choice(gamma[mine], state.kind, stage)
+            value = (sampling.sample_action(secret, stage, pmf), known)
+        context = part.context(f"stage {stage}")
+        exchange = sealed(me, value, players, state.diameter, secret, context, _ACTION_SHAPE)
+        say = next(exchange)
+        # Forward messages by hand instead of using `yield from`, so that the stage's first message carries a
+        # snapshot of the agent's state for restarts.
+        say.snapshot, say.record = astuple(state), _values_to_record(state, mine)
+        while True:
+            heard = yield say
+            try:
+                say = exchange.send(heard)
+            except StopIteration as stop:
+                opened = stop.value
+                break
+        if opened.broken:
+            who, how = next(iter(opened.broken.items()))
+            raise ValueError(f"stage {stage + 1}: agent {who} {how}; expected an action from every player")
+        profile = _validate_action_profile(opened.values, game, stage, known)
+        after = public.update_beliefs(game, tuple(map(np.array, pi)), gamma, profile, terms.unexpected)
+        kind = state.kind
+        if mine is not None and (kernel := game.kernels[mine]) is not None:
+            kind = sampling.sample_next_type(secret, stage, kernel[profile][kind])
+        state = replace(
+            state,
+            kind=kind,
+            beliefs=(*state.beliefs, tuple(tuple(map(float, belief)) for belief in after)),
+            actions=(*state.actions, profile),
+            reached=max(state.reached, regret),
+        )
+    yield from _compare_final_beliefs(
+        me, _hash_policy_and_beliefs(book, state.beliefs[-1]), _values_to_record(state, mine)
+    )
+    return DynamicGameResult(
+        agents=len(state.agents),
+        diameter=state.diameter,
+        play_rounds=terms.stages * 2 * state.diameter,
+        satisfied=True,
+        allocation=() if mine is None else tuple(float(profile[mine]) for profile in state.actions),
+        players=players,
+        actions=state.actions,
+        beliefs=state.beliefs,
+        residual=state.residual,
+        reached=state.reached,
+        sweeps=state.sweeps,
+        table=book.mark,
+    )
+
+
+def _obtain_verified_strategies(part: AgentConfig) -> Generator[Say, Heard, _StageState]:
+    """Discover the other agents, compute or receive the strategies of all players, and verify that these form
+    an equilibrium. Return the state before the first stage.
+    """
+    rules = dynamic_rules(part)
+    routes = yield from survey(part.agent)
+    players = select_players(rules, routes.agents)
+    solved = cached_solver(rules, players)
+    book, sweeps = yield from broadcast_policy(part.agent, routes.agents[0], solved, routes.diameter)
+    found = book.measure_equilibrium_error()
+    if (doubt := why_not_equilibrium(book, found)) is not None and not rules.get("unguaranteed"):
+        raise NoEquilibrium(doubt)
+    return _StageState(
+        agents=routes.agents,
+        diameter=routes.diameter,
+        more=book.more,
+        tables=tuple((table.values, table.theta) for table in book.tables),
+        sweeps=sweeps,
+        residual=found.residual,
+        kind=int(dynamic_input(part).get("type", 0)),
+        beliefs=(solved.game.prior,),
+    )
+
+
+def _compare_final_beliefs(
+    me: AgentId, known: str, record: Mapping[str, float]
+) -> Generator[Say, Heard, None]:
+    """Compare the hash of the final beliefs with each neighbour's.
+
+    Raises:
+        ValueError: naming two agents that disagree.
+    """
+    heard = yield Say(known, kind="closing", accepts=TEXT, record=record)
+    for j, theirs in heard.messages.items():
+        if theirs != known:
+            raise ValueError(
+                f"the last beliefs of agent {j} have the fingerprint {theirs:.16}; expected {known}, as "
+                f"those of agent {me}"
+            )
+
+
+def _values_to_record(state: _StageState, mine: int | None) -> dict[str, float]:
+    """Return the values to record for a player: its latest action and the public belief about its type.
+    Return an empty dict for an agent that only relays messages.
+    """
+    if mine is None:
+        return {}
+    pi = state.beliefs[-1][mine]
+    found = {"belief": pi[0]} if len(pi) == 2 else {f"belief.{k}": p for k, p in enumerate(pi)}
+    if state.stage:
+        found["allocation"] = float(state.actions[-1][mine])
+    return found
+
+
+def _hash_policy_and_beliefs(book: EquilibriumPolicy, pi: PublicBeliefs) -> str:
+    """Return a hash of the equilibrium strategies and public beliefs, to check that agents agree."""
+    return hashlib.sha256(repr((book.mark, pi)).encode()).hexdigest()[:16]
+
+
+def _validate_action_profile(
+    values: Mapping[AgentId, tuple[int, str]], game: TypedGame, stage: int, known: str
+) -> tuple[int, ...]:
+    """Validate the actions that the players revealed in a stage, and return them in order of player id.
+
+    Raises:
+        ValueError: naming a player with an invalid action or different public beliefs.
+    """
+    for i, actions in zip(game.agents, game.actions, strict=True):
+        action, theirs = values[i]
+        if theirs != known:
+            raise ValueError(
+                f"stage {stage + 1}: the public beliefs of agent {i} have the fingerprint {theirs}; "
+                f"expected {known}, as computed locally"
+            )
+        if not 0 <= action < actions:
+            raise ValueError(
+                f"stage {stage + 1}: agent {i} played action {action}; expected 0 to {actions - 1}"
+            )
+    return tuple(values[i][0] for i in game.agents)

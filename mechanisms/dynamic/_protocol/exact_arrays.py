@@ -1,0 +1,64 @@
+"""Array arithmetic that gives bit-identical results on every machine.
+
+Agents compute the beliefs independently and must agree exactly. This module therefore avoids BLAS, LAPACK and
+reductions whose order depends on the processor, and adds terms one at a time. The last axis of every array is
+the batch axis.
+"""
+
+from __future__ import annotations
+
+import functools
+from typing import TYPE_CHECKING
+
+import numpy as np
+from numpy.typing import NDArray
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Sequence
+
+    from numpy.typing import ArrayLike
+
+Array = NDArray[np.float64]
+
+
+def sum_in_order(terms: Iterable[Array]) -> Array:
+    """Add the arrays strictly from first to last, so that rounding is the same on every machine."""
+    return functools.reduce(np.add, terms)
+
+
+def multiply_in_order(factors: Iterable[Array]) -> Array:
+    """Multiply the arrays strictly from first to last, so that rounding is the same on every machine."""
+    return functools.reduce(np.multiply, factors)
+
+
+def solve_linear_systems(matrix: Array, right: Array) -> Array:
+    """Solve a batch of small linear systems by elimination with pivoting. Singular systems give non-finite
+    results.
+
+    Args:
+        matrix: (equations, unknowns, batch). right: (equations, batch).
+    """
+    a, b = matrix.copy(), right.copy()
+    m, every = len(b), np.arange(b.shape[1])
+    with np.errstate(all="ignore"):
+        for k in range(m):
+            pivot = k + np.abs(a[k:, k]).argmax(axis=0)
+            for rows in (a, b):
+                rows[k, ..., every], rows[pivot, ..., every] = (
+                    rows[pivot, ..., every].copy(),
+                    rows[k, ..., every].copy(),
+                )
+            for r in range(k + 1, m):
+                factor = a[r, k] / a[k, k]
+                a[r] -= factor * a[k]
+                b[r] -= factor * b[k]
+        for k in reversed(range(m)):
+            for c in range(k + 1, m):
+                b[k] -= a[k, c] * b[c]
+            b[k] /= a[k, k]
+    return b
+
+
+def stack_rows(rows: Sequence[ArrayLike]) -> Array:
+    """Stack rows of equal length into one array."""
+    return np.array(rows, float)

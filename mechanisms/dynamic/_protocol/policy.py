@@ -1,0 +1,247 @@
+"""Verify and look up a game's equilibrium strategies, which are tabulated on a grid of public beliefs."""
+
+from __future__ import annotations
+
+import hashlib
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from vicinal.mechanisms.dynamic._protocol.backward_recursion import (
+    PolicyTable,
+    payoffs_and_regret,
+    symmetry_groups,
+)
+from vicinal.mechanisms.dynamic._protocol.belief_grid import BeliefGrid, build_belief_grid
+from vicinal.mechanisms.dynamic._protocol.stage_equilibrium import StrategyLayout, find_stage_equilibria
+from vicinal.mechanisms.dynamic._protocol.stage_game import StageGame
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from vicinal.mechanisms.dynamic._protocol.exact_arrays import Array
+    from vicinal.mechanisms.dynamic._protocol.schema import DynamicGameRules
+    from vicinal.mechanisms.dynamic._protocol.typed_game import TypedGame
+
+# The size limit of one stage's table of strategies and values, which must fit in one message.
+MAX_TABLE_BYTES = 900_000
+# A belief within this distance of a grid point counts as that point.
+GRID_TOLERANCE = 1e-9
+
+# For each agent, a probability distribution over its types.
+PublicBeliefs = tuple[tuple[float, ...], ...]
+# For each player, the extra beliefs at which the game is solved, in addition to the evenly spaced grid
+# points.
+ExtraGridPoints = tuple[tuple[float, ...], ...]
+
+
+@dataclass(frozen=True, slots=True)
+class SolverSettings:
+    """The solver settings that all agents must share to select the same equilibrium.
+
+    Attributes:
+        endless: whether the horizon is infinite. One table then serves all stages, and rewards are weighted
+            by 1 - delta so that values are per stage.
+        stages: the number of stages to play.
+        grid: the number of intervals of the uniform grid.
+        unexpected: the update after an action of probability 0; see ``beliefs.posterior_by_action``.
+        tolerance: the largest regret allowed.
+        sweeps: the sweep limit for an endless game.
+        refine: the limit on grid refinements at reachable beliefs.
+        relative: whether all tolerances scale with the rewards; False with ``defaults = 1``.
+    """
+
+    endless: bool
+    stages: int
+    grid: int
+    unexpected: str
+    tolerance: float
+    sweeps: int
+    refine: int
+    relative: bool = False
+
+    @classmethod
+    def from_rules(cls, rules: DynamicGameRules) -> SolverSettings:
+        """Read the settings from the public rules."""
+        return cls(
+            endless=rules["endless"],
+            stages=rules["stages"],
+            grid=rules["grid"],
+            unexpected=rules["unexpected"],
+            tolerance=rules["tolerance"],
+            sweeps=rules["sweeps"],
+            refine=rules["refine"],
+            relative=rules.get("relative", False),
+        )
+
+    def reward_scale(self, game: TypedGame) -> float:
+        """Return the reference magnitude of rewards. The solver's tolerances are fractions of this value.
+
+        This is the game's largest absolute reward, raised to at least 1 unless ``relative`` is set.
+        """
+        return game.largest_reward if self.relative else max(1.0, game.largest_reward)
+
+
+@dataclass(frozen=True, slots=True)
+class PolicyVerification:
+    """How far the tabulated strategies and values are from an exact equilibrium.
+
+    Attributes:
+        residual: the largest regret of any type at any grid point.
+        at: the beliefs at that grid point.
+        bellman: the largest difference between a stored value and the value of the prescriptions.
+    """
+
+    residual: float
+    at: PublicBeliefs
+    bellman: float
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class EquilibriumPolicy:
+    """A game's equilibrium strategies and expected payoffs for all stages, tabulated on a grid of beliefs.
+
+    Attributes:
+        game, terms: the game and the solver settings.
+        more: the extra grid points, added to the uniform grid.
+        tables: one table per stage, last stage first. An endless game has a single table.
+        mark: a hash of the tables. Agents compare it, because different tie-breaking would break the
+            equilibrium.
+    """
+
+    game: TypedGame
+    terms: SolverSettings
+    more: ExtraGridPoints
+    tables: tuple[PolicyTable, ...]
+    mark: str = field(init=False)
+
+    def __post_init__(self) -> None:
+        found = hashlib.sha256(repr(self.more).encode())
+        for table in self.tables:
+            found.update(table.values.astype("<f8").tobytes() + table.theta.astype("<f8").tobytes())
+        object.__setattr__(self, "mark", found.hexdigest()[:16])
+
+    @property
+    def grid(self) -> BeliefGrid:
+        """The grid of public beliefs at which strategies and payoffs are tabulated."""
+        return build_belief_grid(self.game.types, self.terms.grid, self.more)
+
+    def continuation_values(self, stage: int) -> Array | None:
+        """Return the expected payoffs from the stages after ``stage`` (counted from 0), at every belief on
+        the grid. Return None for the last stage of a finite game.
+        """
+        if self.terms.endless:
+            return self.tables[0].values
+        left = self.terms.stages - 2 - stage
+        return self.tables[left].values if left >= 0 else None
+
+    def stage_game(self, ahead: Array | None) -> StageGame:
+        """Build the one-stage game that the players face, given their expected payoffs from all later stages
+        (``ahead``).
+        """
+        return build_stage_game(self.game, self.terms, self.grid, ahead)
+
+    def measure_equilibrium_error(self) -> PolicyVerification:
+        """Measure how far the stored solution is from an exact equilibrium, over all stages.
+
+        The regret is the largest gain from switching to another action. The Bellman error is the largest gap
+        between a stored and a recomputed payoff.
+        """
+        beliefs = self.grid.beliefs()
+        residual, at, bellman = -1.0, 0, 0.0
+        for k, table in enumerate(self.tables):
+            ahead = self.continuation_values(0 if self.terms.endless else self.terms.stages - 1 - k)
+            values, regrets = payoffs_and_regret(self.stage_game(ahead), beliefs, table.theta)
+            if float(regrets.max()) > residual:
+                residual, at = float(regrets.max()), int(regrets.argmax())
+            bellman = max(bellman, float(np.abs(values - table.values).max()))
+        return PolicyVerification(
+            residual, tuple(tuple(belief[:, at].tolist()) for belief in beliefs), bellman
+        )
+
+    def action_probabilities(self, stage: int, pi: PublicBeliefs) -> tuple[Array, float]:
+        """Return each player's equilibrium action probabilities by type, at the public beliefs ``pi``.
+
+        Grid points are looked up. Elsewhere the stage game is solved with interpolated continuation values,
+        so the prescriptions are best responses there too.
+
+        Args:
+            stage: counted from 0.
+            pi: the distribution of each agent's type.
+
+        Returns:
+            The action probabilities, flattened over agents, types and actions, and the largest regret.
+        """
+        key = (self.mark, 0 if self.terms.endless else stage, pi)
+        if key not in _STRATEGY_CACHE:
+            if len(_STRATEGY_CACHE) >= MAX_CACHED_BELIEFS:
+                _STRATEGY_CACHE.clear()
+            (_STRATEGY_CACHE[key],) = self.solve_at_beliefs(stage, [pi])
+        return _STRATEGY_CACHE[key]
+
+    def solve_at_beliefs(self, stage: int, many: Sequence[PublicBeliefs]) -> list[tuple[Array, float]]:
+        """Return the equilibrium action probabilities and their largest regret at each of several beliefs.
+        Rounding errors may depend on which beliefs are solved together.
+        """
+        alike, found = self.game.alike, self._look_up_grid_strategies(stage, many)
+        if len(found) == len(many):
+            return [found[k] for k in range(len(many))]
+        orders = [
+            sorted(range(len(pi)), key=lambda i: (pi[i], i)) if alike else [*range(len(pi))] for pi in many
+        ]
+        batches: dict[tuple[int, ...], list[int]] = {}
+        for k, (pi, order) in enumerate(zip(many, orders, strict=True)):
+            if k in found:
+                continue
+            batches.setdefault(symmetry_groups([pi[i] for i in order], alike=alike), []).append(k)
+        for groups, members in batches.items():
+            beliefs = [np.array([many[k][orders[k][j]] for k in members]).T for j in range(len(groups))]
+            slots = StrategyLayout(self.stage_game(self.continuation_values(stage)), groups)
+            best = find_stage_equilibria(slots, beliefs, self.terms.tolerance)
+            rules = slots.split_by_player(best.flat)
+            for column, k in enumerate(members):
+                place = {i: j for j, i in enumerate(orders[k])}
+                flat = np.concatenate([rules[place[i]][:, :, column].ravel() for i in range(len(groups))])
+                found[k] = flat, float(best.residual[column])
+        return [found[k] for k in range(len(many))]
+
+    def _look_up_grid_strategies(
+        self, stage: int, many: Sequence[PublicBeliefs]
+    ) -> dict[int, tuple[Array, float]]:
+        """Look up the precomputed strategies for a list of beliefs, skipping beliefs that are not grid
+        points.
+
+        The result maps an index into ``many`` to the stored action probabilities and their largest regret.
+        """
+        at, off = np.zeros(len(many), np.int64), np.zeros(len(many))
+        for j, axis in enumerate(self.grid.axes):
+            places, weights = axis.interpolation_weights(np.array([pi[j] for pi in many]).T)
+            nearest = np.argmax(weights, axis=0)
+            place = np.array(places)[nearest, np.arange(len(many))]
+            apart = np.abs(axis.points[place] - np.array([pi[j] for pi in many])).max(axis=1)
+            at, off = at + place * self.grid.strides[j], np.maximum(off, apart)
+        there = np.flatnonzero(off <= GRID_TOLERANCE).tolist()
+        if not there:
+            return {}
+        table = self.tables[0 if self.terms.endless else self.terms.stages - 1 - stage]
+        beliefs = [np.array([many[k][j] for k in there]).T for j in range(len(self.game.agents))]
+        theta = table.theta[at[there]]
+        _, regrets = payoffs_and_regret(self.stage_game(self.continuation_values(stage)), beliefs, theta)
+        return {k: (theta[n], float(regrets[n])) for n, k in enumerate(there)}
+
+
+def build_stage_game(
+    game: TypedGame, terms: SolverSettings, where: BeliefGrid, ahead: Array | None
+) -> StageGame:
+    """Build the one-stage game that the players face, given their expected payoffs from all later stages
+    (``ahead``).
+    """
+    unit = game.largest_reward if terms.relative and game.largest_reward else 1.0
+    return StageGame(game, where, ahead, 1.0 - game.delta if terms.endless else 1.0, terms.unexpected, unit)
+
+
+# The maximum number of beliefs whose equilibrium strategies are cached. All agents in a process share the
+# cache, because they visit the same beliefs.
+MAX_CACHED_BELIEFS = 20_000
+_STRATEGY_CACHE: dict[tuple[str, int, PublicBeliefs], tuple[Array, float]] = {}

@@ -1,0 +1,116 @@
+"""Broadcast the equilibrium strategies from the agent that solves the game to the others, which
+verify them.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from vicinal.mechanisms.dynamic._protocol.backward_recursion import PolicyTable
+from vicinal.mechanisms.dynamic._protocol.belief_grid import build_belief_grid
+from vicinal.mechanisms.dynamic._protocol.policy import EquilibriumPolicy, ExtraGridPoints
+from vicinal.node.protocol import Heard, Say
+from vicinal.node.protocol.shapes import many, real, row
+
+if TYPE_CHECKING:
+    from collections.abc import Generator
+
+    from vicinal.mechanisms.dynamic._protocol.solver import DynamicGameSolver
+    from vicinal.node.protocol.agent_config import AgentId
+    from vicinal.node.protocol.protocol import Accepts
+
+# A round number that no run reaches. Agents use it as the broadcast's final round until they learn the real
+# one, and as the upper limit when validating counters in messages.
+UNREACHABLE_COUNT = 2**62
+# The maximum number of points that a message may add to the grid of beliefs about one player.
+MAX_EXTRA_POINTS = 2000
+
+
+def broadcast_policy(
+    me: AgentId, teller: AgentId, solver: DynamicGameSolver, diameter: int
+) -> Generator[Say, Heard, tuple[EquilibriumPolicy, int]]:
+    """Distribute the tables of equilibrium strategies. The agent ``teller`` computes and sends them, and
+    every other agent receives and relays them.
+
+    The solving agent runs one sweep per round and then broadcasts one table per round. The others forward
+    each new table in the next round, so it reaches all agents within ``diameter`` rounds. The last table is
+    flagged and determines the final round.
+
+    On any strongly connected graph, all agents finish in the same round with the same tables.
+
+    Returns:
+        The policy tables and the number of sweeps.
+    """
+    game, terms = solver.game, solver.terms
+    many = 1 if terms.endless else terms.stages
+    tables: list[PolicyTable] = []
+    more: ExtraGridPoints = ()
+    round_, sweeps, newest, end = 0, 0, -1, UNREACHABLE_COUNT
+    fresh: Any = None
+    while round_ < end:
+        record = None
+        if me == teller and len(tables) < many:
+            swept = solver.run_to_sweep(sweeps)
+            if swept is None:
+                more = solver.solve_policy().more
+                tables.append(solver.solve_policy().tables[len(tables)])
+                fresh = (round_, len(tables) == many, sweeps, more, tables[-1].values, tables[-1].theta)
+                end = round_ + diameter if fresh[1] else end
+            else:
+                record, sweeps = {"change": swept.change, "residual": swept.residual}, sweeps + 1
+        if round_ == end:  # the diameter is 0, so there is no other agent to send the tables to
+            break
+        accepts = _policy_message_validator(solver)
+        heard = yield Say(fresh, kind="solving", accepts=accepts, record=record)
+        fresh = None
+        for body in heard.messages.values():
+            if body is not None and me != teller and body[0] > newest:
+                fresh, newest = body, body[0]
+        if fresh is not None:
+            _, last, sweeps, more, values, theta = fresh
+            tables.append(PolicyTable(np.array(values), np.array(theta)))
+            end = newest + diameter if last else end
+        round_ += 1
+    if len(tables) != many:
+        raise ValueError(f"agent {teller} sent {len(tables)} tables; expected {many}")
+    return EquilibriumPolicy(game, terms, more, tuple(tables)), sweeps
+
+
+def _policy_message_validator(solver: DynamicGameSolver) -> Accepts:
+    game, terms = solver.game, solver.terms
+    rules = sum(k * a for k, a in zip(game.types, game.actions, strict=True))
+
+    def accepts(body: object, src: AgentId) -> bool:
+        match body:
+            case None:
+                return True
+            case (
+                int(round_),
+                bool(),
+                int(sweeps),
+                tuple(more),
+                np.ndarray() as values,
+                np.ndarray() as theta,
+            ):
+                if not (
+                    0 <= round_ < UNREACHABLE_COUNT
+                    and 0 <= sweeps < UNREACHABLE_COUNT
+                    and _are_valid_grid_points(more, game.types)
+                ):
+                    return False
+                points = build_belief_grid(game.types, terms.grid, more).size
+                shapes = values.shape == (points, sum(game.types)) and theta.shape == (points, rules)
+                return shapes and bool((theta >= 0.0).all())
+            case _:
+                return False
+
+    return accepts
+
+
+def _are_valid_grid_points(more: tuple[object, ...], types: tuple[int, ...]) -> bool:
+    """Validate the extra points for the belief grid that arrived in a message. ``more`` must hold one list
+    of points per player.
+    """
+    return row(*(many(real(0.0, 1.0), 0, MAX_EXTRA_POINTS if k == 2 else 0) for k in types))(more)

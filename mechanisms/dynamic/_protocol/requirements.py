@@ -1,0 +1,64 @@
+"""Determine which agents play, and whether a solution is an equilibrium. Both the agents and the runner
+use this module.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from vicinal.mechanisms.dynamic._protocol.beliefs import KEEP
+from vicinal.node.protocol.errors import ComponentTooSmall
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from vicinal.mechanisms.dynamic._protocol.policy import EquilibriumPolicy, PolicyVerification
+    from vicinal.mechanisms.dynamic._protocol.schema import DynamicGameRules
+    from vicinal.node.protocol.agent_config import AgentId
+
+
+class NoEquilibrium(ValueError):
+    """No equilibrium was found at some beliefs, or the recursion did not converge."""
+
+
+def select_players(rules: DynamicGameRules, agents: Sequence[AgentId]) -> tuple[AgentId, ...]:
+    """Return the players among these agents, by ascending id. The other agents only relay.
+
+    Raises:
+        TooFew: if a required player is missing, or fewer than two remain.
+    """
+    game = rules["game"]
+    named = game.get("agents", game.get("players"))
+    players = tuple(sorted(i for i in agents if named is None or i in named))
+    if "agents" in game and (gone := sorted(set(game["agents"]) - set(players))):
+        raise ComponentTooSmall(f"{', '.join(gone)} left: the game is not defined without all its players")
+    if len(players) < 2:
+        raise ComponentTooSmall(
+            f"{len(players)} of the players left in its component; the game needs at least 2"
+        )
+    return players
+
+
+def why_not_equilibrium(book: EquilibriumPolicy, found: PolicyVerification) -> str | None:
+    """Return a message that says why the strategies in ``book`` are not an equilibrium, or None if
+    they are.
+    """
+    keeps = book.terms.unexpected == KEEP
+    most = book.terms.tolerance * book.terms.reward_scale(book.game)
+    where = ", ".join(
+        f"{i} ({' '.join(f'{p:.4g}' for p in pi)})" for i, pi in zip(book.game.agents, found.at, strict=True)
+    )
+    if found.bellman > most:
+        return (
+            f"the recursion has not converged: after {book.terms.sweeps} sweeps values are still "
+            f"{found.bellman:.3g} away from those of the prescriptions, and the largest residual is "
+            f"{found.residual:.3g}, at the beliefs {where}; expected at most {most:g}"
+        )
+    if found.residual > most:
+        binary = book.game.has_constant_types and {*book.game.types, *book.game.actions} == {2}
+        other = '; mechanism.unexpected = "intuitive2" may have one' if binary and keeps else ""
+        return (
+            f"no exact solution: at the beliefs {where} the best residual found is {found.residual:.3g}; "
+            f"expected at most {most:g} at every point of the grid{other}"
+        )
+    return None

@@ -1,0 +1,211 @@
+"""Compute a game's equilibrium strategies by backward recursion on a grid of beliefs. The grid is refined by
+adding the beliefs that play can reach.
+"""
+
+from __future__ import annotations
+
+import functools
+import json
+from dataclasses import asdict, dataclass
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from vicinal.mechanisms.dynamic._protocol import reachable_beliefs
+from vicinal.mechanisms.dynamic._protocol import typed_game as games
+from vicinal.mechanisms.dynamic._protocol.backward_recursion import BackwardStageSolver, PolicyTable
+from vicinal.mechanisms.dynamic._protocol.belief_grid import BeliefGrid, build_belief_grid
+from vicinal.mechanisms.dynamic._protocol.policy import (
+    GRID_TOLERANCE,
+    MAX_TABLE_BYTES,
+    EquilibriumPolicy,
+    ExtraGridPoints,
+    SolverSettings,
+    build_stage_game,
+)
+
+if TYPE_CHECKING:
+    from collections.abc import Generator, Sequence
+
+    from vicinal.mechanisms.dynamic._protocol.exact_arrays import Array
+    from vicinal.mechanisms.dynamic._protocol.schema import DynamicGameRules
+    from vicinal.mechanisms.dynamic._protocol.typed_game import TypedGame
+    from vicinal.node.protocol.agent_config import AgentId
+
+# The recursion for an infinite-horizon game has converged when no expected payoff changes by more than this
+# fraction of the largest reward.
+CONVERGENCE_TOLERANCE = 1e-8
+# The solver speeds up an infinite-horizon game by extrapolating the payoffs to their limit. It does so after
+# at least PATIENCE iterations, once the relative change per iteration is at most SLOW. Extrapolation works
+# because, once the set of played actions is stable, each change is about the previous one times the discount
+# factor.
+SWEEPS_BEFORE_EXTRAPOLATING, EXTRAPOLATION_THRESHOLD = 20, 0.1
+# An action whose probability is within this distance of 0 or 1 counts as never or always played.
+PURE_ACTION_TOLERANCE = 1e-6
+
+
+@dataclass(frozen=True, slots=True)
+class SweepSummary:
+    """The progress made by one sweep, which solves one stage at every belief on the grid.
+
+    Attributes:
+        change: the largest change of a value.
+        residual: the largest regret at any belief.
+    """
+
+    change: float
+    residual: float
+
+
+class DynamicGameSolver:
+    """An incremental solver for a dynamic game. Each step (sweep) solves one stage at every belief on the
+    grid.
+
+    The function ``cached_solver`` shares one instance per game within a process.
+
+    Attributes:
+        swept: the sweeps so far.
+    """
+
+    def __init__(self, game: TypedGame, terms: SolverSettings) -> None:
+        self.game, self.terms = game, terms
+        self.swept: list[SweepSummary] = []
+        self._work = _solve_with_grid_refinement(game, terms)
+        self._book: EquilibriumPolicy | None = None
+
+    def run_to_sweep(self, k: int) -> SweepSummary | None:
+        """Run the backward recursion through iteration k (from 0), and return that iteration's summary.
+        Return None if the solver needs fewer iterations.
+        """
+        while self._book is None and len(self.swept) <= k:
+            try:
+                self.swept.append(next(self._work))
+            except StopIteration as stop:
+                self._book = stop.value
+        return self.swept[k] if k < len(self.swept) else None
+
+    def solve_policy(self) -> EquilibriumPolicy:
+        """Finish solving the game, and return the strategies and expected payoffs of all stages."""
+        while self._book is None:
+            self.run_to_sweep(len(self.swept))
+        return self._book
+
+
+def cached_solver(rules: DynamicGameRules, agents: Sequence[AgentId]) -> DynamicGameSolver:
+    """Return the cached solver for the game with these rules and players."""
+    told = {"game": rules["game"], "terms": asdict(SolverSettings.from_rules(rules))}
+    return _solver_for_json(json.dumps(told, sort_keys=True), tuple(sorted(agents)))
+
+
+@functools.lru_cache(maxsize=8)
+def _solver_for_json(text: str, agents: tuple[AgentId, ...]) -> DynamicGameSolver:
+    told = json.loads(text)
+    return DynamicGameSolver(games.build_game(told, agents), SolverSettings(**told["terms"]))
+
+
+def _solve_with_grid_refinement(
+    game: TypedGame, terms: SolverSettings
+) -> Generator[SweepSummary, None, EquilibriumPolicy]:
+    """Solve the game on a grid of beliefs. Add the beliefs that play can reach to the grid, and solve again
+    until none is missing.
+
+    Values then need no interpolation, even after a deviation. If a refined grid has a point without an
+    equilibrium, the previous solution is returned.
+    """
+    more, last = _prior_grid_points(game), None
+    most = terms.tolerance * terms.reward_scale(game)
+    for turn in range(terms.refine + 1):
+        where = build_belief_grid(game.types, terms.grid, more)
+        sweeping = _solve_infinite_horizon if terms.endless else _solve_finite_horizon
+        tables = yield from sweeping(game, terms, where, last)
+        book = EquilibriumPolicy(game, terms, more, tuple(tables))
+        if book.measure_equilibrium_error().residual > most:
+            return last or book
+        if turn == terms.refine:
+            break
+        reached = _reachable_grid_points(book)
+        if (
+            reached is None
+            or build_belief_grid(game.types, terms.grid, reached).table_bytes(game.actions) > MAX_TABLE_BYTES
+        ):
+            break
+        more, last = reached, book
+    return book
+
+
+def _solve_finite_horizon(
+    game: TypedGame, terms: SolverSettings, where: BeliefGrid, last: EquilibriumPolicy | None
+) -> Generator[SweepSummary, None, list[PolicyTable]]:
+    sweep, ahead, tables = BackwardStageSolver(game, where, terms.tolerance), None, []
+    for _ in range(terms.stages):
+        table, residual = sweep.solve_stage(build_stage_game(game, terms, where, ahead))
+        yield SweepSummary(_largest_value_change(table.values, ahead), float(residual.max()))
+        ahead = table.values
+        tables.append(table)
+    return tables
+
+
+def _solve_infinite_horizon(
+    game: TypedGame, terms: SolverSettings, where: BeliefGrid, last: EquilibriumPolicy | None
+) -> Generator[SweepSummary, None, list[PolicyTable]]:
+    sweep, patience, since = BackwardStageSolver(game, where, terms.tolerance), SWEEPS_BEFORE_EXTRAPOLATING, 0
+    ahead: Array | None = None
+    if last is not None:
+        around = [
+            axis.interpolation_weights(pi) for axis, pi in zip(last.grid.axes, where.beliefs(), strict=True)
+        ]
+        ahead = last.grid.interpolate(last.tables[0].values, around)
+    before: Any = None
+    carried = np.inf
+    for _ in range(terms.sweeps):
+        table, residual = sweep.solve_stage(build_stage_game(game, terms, where, ahead))
+        change = _largest_value_change(table.values, ahead)
+        yield SweepSummary(change, float(residual.max()))
+        if change <= CONVERGENCE_TOLERANCE * terms.reward_scale(game):
+            break
+        pattern = (table.theta > PURE_ACTION_TOLERANCE) * 1 + (table.theta >= 1.0 - PURE_ACTION_TOLERANCE)
+        settled, since = before is not None and bool((pattern == before).all()), since + 1
+        step = table.values if ahead is None else table.values - ahead
+        ahead, before = table.values, pattern
+        if settled and since >= patience and change <= EXTRAPOLATION_THRESHOLD * terms.reward_scale(game):
+            # Extrapolate the payoffs less often if it does not speed up convergence. If the change per
+            # iteration has not halved since the previous extrapolation, double the wait before the next one.
+            patience = 2 * patience if change > 0.5 * carried else patience
+            ahead, carried, since = ahead + step * (game.delta / (1.0 - game.delta)), change, 0
+    return [table]
+
+
+def _largest_value_change(values: Array, before: Array | None) -> float:
+    return float(np.abs(values if before is None else values - before).max())
+
+
+def _prior_grid_points(game: TypedGame) -> ExtraGridPoints:
+    """Return the players' priors as extra points for the belief grid, since every game starts there. Only
+    players with exactly two types get an extra point.
+    """
+    return _merge_symmetric_points(game, [{p[0]} if len(p) == 2 else set() for p in game.prior])
+
+
+def _reachable_grid_points(book: EquilibriumPolicy) -> ExtraGridPoints | None:
+    """Return the beliefs that play can reach, as points to add to the grid. Return None if they are all on
+    the grid already, if there are too many, or if a player has more than two types.
+    """
+    everything = reachable_beliefs.enumerate_reachable_beliefs(book)
+    if (
+        everything is None
+        or everything.max_distance_from_grid <= GRID_TOLERANCE
+        or any(k > 2 for k in book.game.types)
+    ):
+        return None
+    every = everything.non_final_beliefs
+    own = [{pi[j][0] for pi in every} if k == 2 else set[float]() for j, k in enumerate(book.game.types)]
+    return _merge_symmetric_points(book.game, own)
+
+
+def _merge_symmetric_points(game: TypedGame, own: list[set[float]]) -> ExtraGridPoints:
+    """Return each player's extra points for the belief grid, sorted. In a symmetric game every player gets
+    the points of all players; otherwise each keeps its own.
+    """
+    if game.alike:
+        own = [set().union(*own)] * len(own)
+    return tuple(tuple(sorted(points)) for points in own)

@@ -1,0 +1,156 @@
+"""A game with private types in array form: types, actions, rewards and transitions.
+
+It is built from the public rules and the players' ids. Array axes follow the ids in ascending order.
+"""
+
+from __future__ import annotations
+
+import functools
+import itertools
+import json
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from vicinal.mechanisms.dynamic._protocol.exact_arrays import Array
+    from vicinal.mechanisms.dynamic._protocol.schema import DynamicGameRules, GameDescription
+    from vicinal.node.protocol.agent_config import AgentId
+
+CONTRIBUTION = "contribution"
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class TypedGame:
+    """A dynamic game with private types. Each tuple has one entry per agent.
+
+    Attributes:
+        agents: the ids, ascending.
+        types, actions: the numbers of types and actions.
+        rewards: arrays indexed by all agents' types and then all agents' actions.
+        kernels: Q(x' | x, a), indexed by all actions, the type and the next type; None if the type is
+            constant.
+        prior: the distributions of the initial types.
+        delta: the discount factor, in [0, 1).
+        tried: for each type, the order in which the solver tries its actions.
+        alone: whether every agent's reward is independent of the others' types.
+        alike: whether the game is symmetric, so that equal beliefs give equal strategies.
+    """
+
+    agents: tuple[AgentId, ...]
+    types: tuple[int, ...]
+    actions: tuple[int, ...]
+    rewards: tuple[Array, ...]
+    kernels: tuple[Array | None, ...]
+    prior: tuple[tuple[float, ...], ...]
+    delta: float
+    tried: tuple[tuple[tuple[int, ...], ...], ...]
+    alone: bool = field(init=False)
+    alike: bool = field(init=False)
+
+    def __post_init__(self) -> None:
+        object.__setattr__(self, "alone", all(map(self._alone, range(len(self.agents)))))
+        object.__setattr__(self, "alike", _is_symmetric(self))
+
+    def _alone(self, i: int) -> bool:
+        others = [j for j in range(len(self.agents)) if j != i]
+        first = self.rewards[i]
+        for j in others:
+            first = first.take([0], axis=j)
+        return bool((self.rewards[i] == first).all())
+
+    @property
+    def has_constant_types(self) -> bool:
+        """Whether all types are constant over time."""
+        return all(kernel is None for kernel in self.kernels)
+
+    def action_profiles(self) -> list[tuple[int, ...]]:
+        """Return all combinations of one action per player."""
+        return list(itertools.product(*map(range, self.actions)))
+
+    @property
+    def largest_reward(self) -> float:
+        """The largest absolute reward."""
+        return max(float(np.abs(reward).max()) for reward in self.rewards)
+
+
+def build_game(rules: DynamicGameRules, agents: Sequence[AgentId]) -> TypedGame:
+    """Build the game for these agents from the public rules."""
+    return _build_cached_game(json.dumps(rules["game"], sort_keys=True), tuple(sorted(agents)))
+
+
+@functools.lru_cache(maxsize=32)
+def _build_cached_game(text: str, agents: tuple[AgentId, ...]) -> TypedGame:
+    game = json.loads(text)
+    build = _build_contribution_game if game["kind"] == CONTRIBUTION else _build_tabulated_game
+    return build(game, agents)
+
+
+def _build_contribution_game(game: GameDescription, agents: tuple[AgentId, ...]) -> TypedGame:
+    """Build the contribution game (Sinha's thesis, equation 6.22).
+
+    All players get the good if at least one contributes, and each contributor pays its cost. Action 1 is to
+    contribute. Types are ordered by decreasing cost.
+    """
+    n, costs = len(agents), game["costs"]
+    types, rewards = len(costs), []
+    shape = (types,) * n + (2,) * n
+    for i in range(n):
+        reward = np.zeros(shape)
+        for at in np.ndindex(*shape):
+            given = at[n:]
+            reward[at] = 1.0 - costs[at[i]] if given[i] else float(any(given))
+        rewards.append(reward)
+    # Set the order in which the solver tries actions. It first assumes that the lowest-cost type contributes
+    # and that all other types do not.
+    tried = ((0, 1),) * (types - 1) + ((1, 0),)
+    priors = game.get("priors", {})
+    return TypedGame(
+        agents,
+        (types,) * n,
+        (2,) * n,
+        tuple(rewards),
+        (None,) * n,
+        tuple(tuple(map(float, priors.get(i, game["prior"]))) for i in agents),
+        game["delta"],
+        (tried,) * n,
+    )
+
+
+def _build_tabulated_game(game: GameDescription, agents: tuple[AgentId, ...]) -> TypedGame:
+    """Build a game from the rewards, priors and type transitions that the scenario lists for each player."""
+    own = [game["agents"][i] for i in agents]
+    return TypedGame(
+        agents,
+        tuple(len(o["types"]) for o in own),
+        tuple(len(o["actions"]) for o in own),
+        tuple(np.array(o["rewards"], float) for o in own),
+        tuple(np.array(o["moves"], float) if "moves" in o else None for o in own),
+        tuple(tuple(map(float, o["prior"])) for o in own),
+        game["delta"],
+        tuple((tuple(range(len(o["actions"]))),) * len(o["types"]) for o in own),
+    )
+
+
+def _is_symmetric(game: TypedGame) -> bool:
+    """Return whether the game is symmetric: swapping any two consecutive agents leaves it unchanged."""
+    n = len(game.agents)
+    if (
+        n < 2
+        or not game.has_constant_types
+        or len({*game.types}) > 1
+        or len({*game.actions}) > 1
+        or len({*game.tried}) > 1
+    ):
+        return False
+    for k in range(n - 1):
+        places = [*range(n)]
+        places[k], places[k + 1] = places[k + 1], places[k]
+        axes = [*places, *(n + j for j in places)]
+        for i in range(n):
+            if not (game.rewards[places[i]].transpose(axes) == game.rewards[i]).all():
+                return False
+    return True

@@ -1,0 +1,227 @@
+"""The environments of dynamic games: the public-good contribution game, and games given as tables."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, ClassVar
+
+import numpy as np
+
+from vicinal.interface.environment import Environment
+from vicinal.interface.errors import Invalid, Problem, format_for_error, format_name_list
+from vicinal.interface.suggestions import did_you_mean
+from vicinal.mechanisms.dynamic._evaluation.payoffs import discounted_rewards, welfare_maximising_actions
+from vicinal.mechanisms.dynamic._protocol import sampling
+from vicinal.mechanisms.dynamic._scenario.sections import (
+    ContributionSection,
+    DynamicMechanismSection,
+    TypedGameSection,
+    off_path_update_rule,
+)
+from vicinal.node.consensus.sealed import derive_secret
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Mapping, Sequence
+    from pathlib import Path
+
+    import networkx as nx
+
+    from vicinal.interface.game import Amounts, Game, PrivateInput, Rules
+    from vicinal.interface.legend import Legend
+    from vicinal.interface.section import Section
+    from vicinal.mechanisms.dynamic._protocol.exact_arrays import Array
+    from vicinal.mechanisms.dynamic._protocol.schema import NumberTable
+    from vicinal.mechanisms.dynamic._scenario.sections import TypedPlayerSection
+    from vicinal.topologies.model import Scenario
+
+
+class ExplicitGame(Environment):
+    """A game given by each player's types, actions, rewards and type transitions."""
+
+    kind = "typed-game"
+    standing_adapter_path = "vicinal.mechanisms.dynamic._standing:DynamicGameAdapter"
+    agent_table = "environment.players"
+    all_want = False
+    section: ClassVar[type[Section]] = TypedGameSection
+    mechanism = "dynamic-game"
+
+    def rules(self, environment: Any) -> Rules:
+        """Return the public description of the game, from which each agent builds its ``TypedGame`` (see
+        ``typed_game.build_game``).
+        """
+        players = {
+            i: player.model_dump(mode="json", exclude={"type"}, exclude_none=True)
+            for i, player in sorted(environment.players.items())
+        }
+        return {"kind": self.kind, "delta": environment.delta, "agents": players}
+
+    def build(self, spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, PrivateInput]:
+        """Return each agent's type (given or sampled) and its secret for random draws and commitments."""
+        environment, agents = spec.environment, tuple(graph)
+        _require_known_agents(environment.players, agents, "environment.players")
+        _check_player_tables(environment.players)
+        found: dict[str, PrivateInput] = {
+            i: {"family": "type", "secret": derive_secret(spec.seed, i)} for i in agents
+        }
+        for i, player in sorted(environment.players.items()):
+            if player.type is not None and player.type not in player.types:
+                got = f"got {format_for_error(player.type)}"
+                expected = f"one of {format_name_list(player.types)}{did_you_mean(player.type, player.types)}"
+                raise Invalid(Problem(f"environment.players.{i}.type", got, expected))
+            given = None if player.type is None else player.types.index(player.type)
+            kind = _sample_type(spec.seed, i, player.prior) if given is None else given
+            found[i] |= {"type": kind, "name": player.types[kind]}
+        return found
+
+    def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, object]:
+        """Return the scenario sections with every player's type listed explicitly."""
+        plain = spec.environment.model_dump(mode="json", exclude_none=True)
+        for i, player in plain["players"].items():
+            player["type"] = player["types"][own[i]["type"]]
+        return {"environment": plain, **_resolved_mechanism_section(spec)}
+
+    def optimum(self, game: Game) -> Amounts | None:
+        """Return the actions that maximise the total reward for the players' true types. Return None if types
+        can change between stages.
+        """
+        return welfare_maximising_actions(game)
+
+    def utilities_of_allocation(self, game: Game, amounts: Amounts) -> Mapping[str, float]:
+        """Return each agent's discounted reward, which depends on the actions of all players."""
+        return discounted_rewards(game, amounts)
+
+    def describe_private_input(self, own: PrivateInput) -> tuple[str, Mapping[str, object]]:
+        """Return a heading and the agent's initial type, for display."""
+        kind = {"type": own["name"]} if "type" in own else {"passes on": "the players' messages"}
+        return "[environment.players]  private: the initial type", kind
+
+    def legend(self, game: Game) -> Legend:
+        """Return a legend that says whether each agent plays the game or only forwards messages."""
+        from vicinal.interface.legend import Legend
+
+        others = "relay"
+        return Legend(roles={i: "player" if "type" in own else others for i, own in game.private.items()})
+
+
+class ContributionGame(ExplicitGame):
+    """The repeated public-good game with private costs (Sinha's thesis, section 6.5)."""
+
+    kind = "contribution"
+    agent_table = "environment.types"
+    section = ContributionSection
+
+    def rules(self, environment: Any) -> Rules:
+        """Return the public description of the game: costs, priors and any list of players."""
+        many = len(environment.costs)
+        players = {} if environment.players is None else {"players": sorted(environment.players)}
+        return {
+            "kind": self.kind,
+            "delta": environment.delta,
+            "costs": list(environment.costs),
+            "prior": list(environment.prior or (1.0 / many,) * many),
+            "priors": {i: list(pmf) for i, pmf in sorted(environment.priors.items())},
+            **players,
+        }
+
+    def build(self, spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, PrivateInput]:
+        """Return each agent's private input: a secret seed for its random draws and, if it is a player, its
+        cost of contributing (given or sampled).
+        """
+        environment, agents = spec.environment, tuple(graph)
+        players = agents if environment.players is None else tuple(sorted(environment.players))
+        _require_known_agents(players, agents, "environment.players")
+        if len(set(players)) < max(2, len(players)):
+            expected = "at least two agents, each once"
+            raise Invalid(Problem("environment.players", f"got {format_for_error(list(players))}", expected))
+        for key in ("types", "priors"):
+            _require_known_agents(getattr(environment, key), players, f"environment.{key}")
+        rules, many = self.rules(environment), len(environment.costs)
+        for key, pmf in {
+            "prior": rules["prior"],
+            **{f"priors.{i}": p for i, p in rules["priors"].items()},
+        }.items():
+            if len(pmf) != many:
+                expected = f"{many}, one for each of environment.costs"
+                raise Invalid(Problem(f"environment.{key}", f"got {len(pmf)} probabilities", expected))
+        found: dict[str, PrivateInput] = {
+            i: {"family": "type", "secret": derive_secret(spec.seed, i)} for i in agents
+        }
+        for i in players:
+            cost = environment.types.get(i)
+            if cost is not None and cost not in environment.costs:
+                expected = f"one of {format_for_error(list(environment.costs))}, as in environment.costs"
+                raise Invalid(Problem(f"environment.types.{i}", f"got {format_for_error(cost)}", expected))
+            prior = rules["priors"].get(i, rules["prior"])
+            kind = _sample_type(spec.seed, i, prior) if cost is None else environment.costs.index(cost)
+            found[i] |= {"type": kind, "cost": environment.costs[kind]}
+        return found
+
+    def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, object]:
+        """Return the scenario sections with every player's cost listed explicitly."""
+        plain = spec.environment.model_dump(mode="json", exclude_none=True)
+        types = {i: o["cost"] for i, o in own.items() if "cost" in o}
+        return {"environment": {**plain, "types": types}, **_resolved_mechanism_section(spec)}
+
+    def describe_private_input(self, own: PrivateInput) -> tuple[str, Mapping[str, object]]:
+        """Return a heading and the agent's cost, for display."""
+        kind = {"cost": own["cost"]} if "cost" in own else {"passes on": "the players' messages"}
+        return "[environment.types]  private: the cost of contributing", kind
+
+
+def _resolved_mechanism_section(spec: Scenario) -> dict[str, object]:
+    """Return the scenario's [mechanism] section, with the default for ``mechanism.unexpected`` filled in.
+
+    That key selects how beliefs are updated after an action of probability 0. Its default depends on the
+    game.
+    """
+    if not isinstance(spec.mechanism, DynamicMechanismSection):
+        return {}
+    plain = spec.mechanism.model_dump(mode="json", exclude_none=True)
+    return {"mechanism": {**plain, "unexpected": off_path_update_rule(spec)}}
+
+
+def _sample_type(seed: int, agent: str, prior: Sequence[float]) -> int:
+    return sampling.sample_index(prior, sampling.uniform_from_secret(derive_secret(seed, agent), "type"))
+
+
+def _require_known_agents(named: Collection[str], agents: Sequence[str], key: str) -> None:
+    """Raise ``Invalid`` if a name is not one of ``agents``."""
+    for i in sorted(named):
+        if i not in agents:
+            expected = f"one of {format_name_list(agents)}{did_you_mean(i, agents)}"
+            raise Invalid(Problem(key, f"names {format_for_error(i)}", expected))
+
+
+def _check_player_tables(players: Mapping[str, TypedPlayerSection]) -> None:
+    """Check that each player's prior, rewards and type transitions have the right shapes, and that its
+    transition probabilities are non-negative and sum to 1.
+    """
+    everybody = [player for _, player in sorted(players.items())]
+    types, actions = tuple(len(p.types) for p in everybody), tuple(len(p.actions) for p in everybody)
+    for i, player in sorted(players.items()):
+        key = f"environment.players.{i}"
+        if len(player.prior) != len(player.types):
+            expected = f"{len(player.types)}, one for each of its types"
+            raise Invalid(Problem(f"{key}.prior", f"got {len(player.prior)} probabilities", expected))
+        _require_shape(player.rewards, (*types, *actions), f"{key}.rewards")
+        if player.moves is not None:
+            own = len(player.types)
+            rows = _require_shape(player.moves, (*actions, own, own), f"{key}.moves")
+            off = np.abs(rows.sum(axis=-1) - 1.0)
+            if rows.min() < 0.0 or off.max() > 1e-12:
+                at = np.argwhere((off > 1e-12) | (rows.min(axis=-1) < 0.0))[0]
+                where = "".join(f"[{k}]" for k in at)
+                got = f"got {format_for_error(rows[tuple(at)].tolist())}"
+                raise Invalid(Problem(f"{key}.moves{where}", got, "numbers >= 0 whose sum is 1"))
+
+
+def _require_shape(value: NumberTable, shape: tuple[int, ...], key: str) -> Array:
+    expected = f"lists of {' by '.join(map(str, shape))} numbers: types of all players, then actions"
+    if key.endswith("moves"):
+        expected = f"lists of {' by '.join(map(str, shape))} numbers: actions of all players, type, next type"
+    try:
+        found = np.array(value, float)
+    except ValueError:
+        raise Invalid(Problem(key, "got lists of different lengths", expected)) from None
+    if found.shape != shape:
+        raise Invalid(Problem(key, f"got {' by '.join(map(str, found.shape)) or 'one number'}", expected))
+    return found

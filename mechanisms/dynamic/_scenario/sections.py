@@ -1,0 +1,167 @@
+"""Define the ``[environment]`` and ``[mechanism]`` sections of a scenario file for dynamic games."""
+
+from __future__ import annotations
+
+import math
+from typing import TYPE_CHECKING, Annotated, Any, Literal
+
+from pydantic import AfterValidator, BaseModel, Field, PlainValidator, model_validator
+from pydantic_core import PydanticCustomError
+
+from vicinal.interface.section import Section
+from vicinal.topologies._sections.value_types import AgentId, Number, conflicting_key_error, to_float
+
+if TYPE_CHECKING:
+    from vicinal.topologies.model import Scenario
+
+# The largest error allowed in a sum of probabilities.
+PROBABILITY_SUM_TOLERANCE = 1e-12
+
+
+def _require_sum_of_one(value: tuple[float, ...]) -> tuple[float, ...]:
+    if min(value) < 0.0 or abs(math.fsum(value) - 1.0) > PROBABILITY_SUM_TOLERANCE:
+        raise PydanticCustomError("pmf", "no probabilities")
+    return value
+
+
+def _validate_nested_numbers(value: object) -> object:
+    if isinstance(value, list | tuple):
+        if not value:
+            raise PydanticCustomError("nested", "empty")
+        return tuple(map(_validate_nested_numbers, value))
+    return to_float(value)
+
+
+Pmf = Annotated[tuple[Number, ...], Field(strict=False, min_length=1), AfterValidator(_require_sum_of_one)]
+NestedNumbers = Annotated[Any, PlainValidator(_validate_nested_numbers)]
+UniqueNames = Annotated[tuple[AgentId, ...], Field(strict=False, min_length=1)]
+PMF_DESCRIPTION = "a list of numbers >= 0 whose sum is 1, one for every type"
+
+
+class HorizonSection(Section):
+    """The keys shared by all dynamic games: the discount factor and the horizon."""
+
+    delta: float = Field(default=0.9, ge=0, lt=1, description="a number in [0, 1): the discount factor")
+    stages: int = Field(
+        default=10, ge=1, le=200, description="a whole number from 1 to 200: the number of stages to play"
+    )
+    endless: bool = Field(
+        default=False,
+        description="true or false: whether agents play as if the game continued forever",
+    )
+
+
+class ContributionSection(HorizonSection):
+    """A public good of value 1, provided if any player contributes. Each contributor pays its
+    private cost.
+    """
+
+    kind: Literal["contribution"] = Field(description="the name of an environment")
+    costs: Annotated[tuple[Number, ...], Field(strict=False, min_length=2, max_length=4)] = Field(
+        default=(1.2, 0.2),
+        description="a decreasing list of 2 to 4 numbers: the possible costs of contributing",
+    )
+    prior: Pmf | None = Field(default=None, description=f"{PMF_DESCRIPTION}; by default uniform")
+    priors: dict[AgentId, Pmf] = Field(
+        default_factory=dict, description=f"a table of priors for individual agents, each {PMF_DESCRIPTION}"
+    )
+    players: UniqueNames | None = Field(
+        default=None, description="a list of at least two agent ids, by default all; other agents only relay"
+    )
+    types: dict[AgentId, Number] = Field(
+        default_factory=dict,
+        description="a table of players and their costs, from environment.costs; other costs are sampled",
+    )
+
+    @model_validator(mode="after")
+    def _check_cost_order(self) -> ContributionSection:
+        if any(b >= a for a, b in zip(self.costs, self.costs[1:], strict=False)):
+            raise conflicting_key_error(
+                "costs", list(self.costs), "decreasing numbers, the highest cost first"
+            )
+        return self
+
+
+class TypedPlayerSection(Section):
+    """One player's types, actions, prior, rewards and type transitions in a ``typed-game`` environment."""
+
+    types: UniqueNames = Field(description="a list of names, at least one: the possible types")
+    actions: UniqueNames = Field(description="a list of names, at least one: the possible actions")
+    prior: Pmf = Field(description=PMF_DESCRIPTION)
+    rewards: NestedNumbers = Field(
+        description="nested lists of finite numbers: by the types of all players, ids ascending, then by "
+        "their actions"
+    )
+    moves: NestedNumbers | None = Field(
+        default=None,
+        description="nested lists of transition probabilities: by the actions of all players, "
+        "the current type and the next type; by default types are constant",
+    )
+    type: AgentId | None = Field(
+        default=None, description="one of the player's types; by default sampled from the prior"
+    )
+
+
+class TypedGameSection(HorizonSection):
+    """A game of two or more players whose types, actions and rewards are listed in the scenario."""
+
+    kind: Literal["typed-game"] = Field(description="the name of an environment")
+    players: Annotated[dict[AgentId, TypedPlayerSection], Field(min_length=2)] = Field(
+        description="a table of at least two agent ids, each with types, actions, prior and rewards"
+    )
+
+    @classmethod
+    def located(cls, rest: tuple[str | int, ...]) -> tuple[tuple[str | int, ...], type[BaseModel]]:
+        """Return the key path of a validation error and the model that defines the key. The model is
+        ``TypedPlayerSection`` for keys under ``players.<id>``, and this class otherwise.
+        """
+        return rest, TypedPlayerSection if len(rest) > 2 and rest[0] == "players" else cls
+
+
+class DynamicMechanismSection(Section):
+    """The solver settings for a structured perfect Bayesian equilibrium."""
+
+    name: Literal["dynamic-game"] = Field(description="the name of a mechanism")
+    grid: int = Field(
+        default=11, ge=2, le=201, description="a whole number from 2 to 201: grid points for each probability"
+    )
+    unexpected: Literal["keep", "intuitive2", "solved"] | None = Field(
+        default=None,
+        description='"keep", "intuitive2" or "solved": the belief update after an action of probability 0; '
+        'by default "intuitive2" for contributions with two costs, else "solved"',
+    )
+    tolerance: float = Field(
+        default=1e-6,
+        ge=1e-9,
+        le=1e-2,
+        description="a number from 1e-9 to 0.01: the largest regret allowed",
+    )
+    sweeps: int = Field(
+        default=1000, ge=1, le=100_000, description="a whole number >= 1: the sweep limit for an endless game"
+    )
+    refine: int | None = Field(
+        default=None,
+        ge=0,
+        le=20,
+        description="a whole number from 0 to 20: the limit on grid refinements at reachable beliefs; "
+        "by default 10, or 0 for an endless game",
+    )
+    unguaranteed: bool = Field(
+        default=False,
+        description="true or false: whether agents play although at some beliefs no exact solution was found",
+    )
+
+
+def off_path_update_rule(spec: Scenario) -> str:
+    """Return the name of the rule that updates beliefs after an action of probability 0. It is
+    ``mechanism.unexpected`` if that is set, and otherwise a default that depends on the game.
+
+    Under ``keep`` the usual contribution game has no equilibrium at some beliefs. ``intuitive2`` presumes an
+    order of types and actions, which other games need not have.
+    """
+    if spec.mechanism.unexpected is not None:
+        return str(spec.mechanism.unexpected)
+    ordered = isinstance(spec.environment, ContributionSection) and len(spec.environment.costs) == 2
+    if spec.defaults == 1:
+        return "keep"
+    return "intuitive2" if ordered else "solved"

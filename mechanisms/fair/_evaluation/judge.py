@@ -1,0 +1,310 @@
+"""Evaluate a fair-sharing run, and check that no misreport would have been profitable."""
+
+from __future__ import annotations
+
+import math
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any
+
+from vicinal.interface._comparison import relative_error
+from vicinal.interface.checks import (
+    DEVIATION,
+    EFFICIENCY,
+    FEASIBILITY,
+    RATIONALITY,
+    TAXES,
+    Check,
+    measured,
+    shown,
+    unchecked,
+)
+from vicinal.mechanisms.fair._evaluation.inequality import gini_index, sample_standard_deviation
+from vicinal.mechanisms.fair._protocol import unique_taxes
+from vicinal.mechanisms.fair._protocol.allocation import fair_shares_by_type
+from vicinal.mechanisms.fair._protocol.dominant_taxes import largest_truthful_eps
+from vicinal.mechanisms.fair._protocol.interim import counts_with_agent, interim_expectation
+from vicinal.mechanisms.fair._protocol.nudges import nudge_payment
+from vicinal.mechanisms.fair._protocol.outcome_rules import (
+    build_common_prior,
+    build_problem_with_reserve,
+    build_sharing_problem,
+    compute_shares_and_taxes,
+)
+from vicinal.mechanisms.fair._protocol.schema import fair_inputs, fair_results, fair_rules
+from vicinal.mechanisms.fair._protocol.strategies import reported_type_index, requested_nudge
+from vicinal.mechanisms.fair._scenario.environment import count_agents_by_type
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping, Sequence
+
+    from vicinal.interface.deviations import Payoff
+    from vicinal.interface.game import FinishedRun, Game
+    from vicinal.interface.strategies.strategy import Strategy
+    from vicinal.mechanisms.fair._protocol.beliefs import Counts
+    from vicinal.mechanisms.fair._protocol.schema import FairSharingRules, StoredSharingResult
+    from vicinal.runner._judge.result import Result
+
+# The relative rounding error that the checks allow. For amounts of the good it is relative to the largest
+# possible share, and for money to the value of a share.
+RELATIVE_TOLERANCE = 1e-9
+_PRESCRIBED = "prescribed-shares"
+
+
+def judge(run: FinishedRun) -> dict[str, object]:
+    """Compare the agents' shares and taxes with those that their true types should give. Each connected
+    component of the network is evaluated separately.
+
+    Returns:
+        allocation, due: each agent's actual share, and the share prescribed for the true types.
+        allocation_error: the largest difference between the two, in units of the good.
+        taxes, tax_sum: each agent's tax, and their sum.
+        gain: the largest gain from a different report, relative to the value of a share.
+        loss: the largest loss from taking part, on the same scale; 0 if no agent loses.
+        excess: the violation of the capacity or the minimum, in units of the good.
+        gini, gini_taxes: the Gini indices of valuations and of taxes; None unless the mean is positive.
+        efficient_gini: the Gini index of valuations under the efficient allocation.
+        tax_deviation: the sample standard deviation of the taxes.
+        peak, efficient_peak: the total of the actual shares, and of the efficient ones.
+        eps_max: the largest eps at which truth can be dominant; None if unlimited, or for other mechanisms.
+        compulsory: the reason why individual rationality is not guaranteed; empty if it is.
+        balanced: whether taxes must sum to zero.
+        minimum_holds: whether every agent must get the minimum.
+        supply_cost: the cost of supplying ``peak``.
+        welfare, optimal_welfare: the actual and the optimal sum of valuations minus the supply cost.
+        benchmark_welfare: the optimum under the constraints that the mechanism respects. It differs from
+            ``optimal_welfare`` for ``peak-price``, which ignores the minimum.
+        efficient: whether the mechanism guarantees the optimum.
+        amount_scale, tax_scale: the scales for relative errors of amounts and of money.
+    """
+    results = fair_results(run.results)
+    held = [
+        _evaluate_component(
+            run.game.among(part.agents), {i: results[i] for i in part.reported}, part.reported
+        )
+        for part in run.finished_components
+    ]
+    taxes = {i: float(results[i]["tax"]) for part in run.finished_components for i in part.reported}
+    first, rules = held[0], fair_rules(run.game)
+    return {
+        "allocation": {i: x for h in held for i, x in h["allocation"].items()},
+        "due": {i: x for h in held for i, x in h["due"].items()},
+        "taxes": taxes,
+        "tax_sum": math.fsum(taxes.values()),
+        "tax_scale": max(math.fsum(map(abs, taxes.values())), *(h["at_stake"] for h in held)),
+        "amount_scale": build_sharing_problem(rules).largest_share,
+        "efficient": rules["mechanism"] != "peak-price" and not (rules.get("eps") or rules.get("nudge")),
+        "benchmark_welfare": math.fsum(h["benchmark_welfare"] for h in held),
+        **{key: max(h[key] for h in held) for key in ("allocation_error", "gain", "loss", "excess")},
+        "eps_max": _largest_allowed_eps(run.game.among(run.finished_components[0].agents)),
+        "compulsory": _why_not_individually_rational(rules),
+        "balanced": rules["mechanism"] == "fair-bayesian" and rules["taxes"] in ("balanced", "unique"),
+        "minimum_holds": rules["mechanism"] != "peak-price",
+        "gini_taxes": _gini_if_defined([*taxes.values()]),
+        "tax_deviation": sample_standard_deviation([*taxes.values()]),
+        **{key: first[key] for key in ("gini", "efficient_gini", "peak", "efficient_peak")},
+        **{key: math.fsum(h[key] for h in held) for key in ("supply_cost", "welfare", "optimal_welfare")},
+    }
+
+
+def _largest_allowed_eps(game: Game) -> float | None:
+    rules = fair_rules(game)
+    if rules["mechanism"] != "fair":
+        return None
+    return largest_truthful_eps(build_sharing_problem(rules).with_fairness(0.0), len(game.private))
+
+
+def _why_not_individually_rational(rules: FairSharingRules) -> str:
+    """Return the reason why individual rationality is not guaranteed, or "" if it is."""
+    if rules["mechanism"] == "clarke" and rules["minimum"] > 0.0:
+        return "every agent must receive the minimum and pay for it"
+    if rules["mechanism"] == "fair-bayesian" and rules["taxes"] in ("balanced", "unique"):
+        return "subsidies to some agents are paid by the others"
+    if rules["mechanism"] == "fair-bayesian" and rules["taxes"] == "least":
+        return "taxes cover the supply cost regardless of the value of the shares"
+    if rules["mechanism"] == "fair-bayesian" and rules["rationality"] == "interim":
+        return "it holds only in expectation over the other agents' types"
+    return ""
+
+
+def _evaluate_component(
+    game: Game, results: Mapping[str, StoredSharingResult], heard: Sequence[str]
+) -> dict[str, Any]:
+    """Compute the errors, incentives and welfare in one connected component of the network. ``heard`` lists
+    the component's agents that returned a result.
+    """
+    rules = fair_rules(game)
+    setting, counts = build_sharing_problem(rules), count_agents_by_type(game)
+    kinds = {i: fair_inputs(game)[i]["kind"] for i in heard}
+    due = compute_shares_and_taxes(rules, counts, _agreed_tax_table({i: results[i] for i in heard})).shares
+    efficient = fair_shares_by_type(setting.with_fairness(0.0), counts)
+    got = {i: float(results[i]["allocation"][0]) for i in heard}
+    worth = {i: setting.value(x, kinds[i]) for i, x in got.items()}
+    at_stake = max(setting.value(x[k], k) for x in (due, efficient) for k, n in enumerate(counts) if n)
+    benchmark = replace(setting, minimum=0.0) if rules["mechanism"] == "peak-price" else setting
+    peak, numbers = math.fsum(got.values()), range(len(setting.types))
+    best = math.fsum(n * x for n, x in zip(counts, efficient, strict=True))
+    missing = max(0.0, setting.minimum - min(got.values()))
+    return {
+        "allocation": {i: [x] for i, x in got.items()},
+        "due": {i: [due[kinds[i]]] for i in heard},
+        "allocation_error": max(abs(x - due[kinds[i]]) for i, x in got.items()),
+        "at_stake": at_stake,
+        "benchmark_welfare": benchmark.optimal_welfare(counts),
+        "gain": relative_error(max(_misreport_gains(game, results, heard)), at_stake),
+        "loss": relative_error(max(0.0, *(float(results[i]["tax"]) - w for i, w in worth.items())), at_stake),
+        "excess": missing if setting.form == "grid" else max(0.0, peak - setting.capacity),
+        "gini": _gini_if_defined([*worth.values()]),
+        "efficient_gini": _gini_if_defined(
+            [setting.value(efficient[k], k) for k in numbers for _ in range(counts[k])]
+        ),
+        "peak": peak,
+        "efficient_peak": best,
+        "supply_cost": setting.supply_cost(peak),
+        "welfare": math.fsum(worth.values()) - setting.supply_cost(peak),
+        "optimal_welfare": math.fsum(n * setting.value(efficient[k], k) for k, n in enumerate(counts))
+        - setting.supply_cost(best),
+    }
+
+
+def _misreport_gains(
+    game: Game, results: Mapping[str, StoredSharingResult], heard: Sequence[str]
+) -> Iterator[float]:
+    """Yield, for each agent and each possible type, what the agent would have gained by reporting that
+    type instead.
+
+    If taxes are anonymous, agents with the same type and report are evaluated only once.
+    """
+    rules = fair_rules(game)
+    by_name = rules.get("taxes") == "unique"
+    places = {(fair_inputs(game)[i]["kind"], results[i]["kind"], i if by_name else ""): i for i in heard}
+    for (_, said, _), i in places.items():
+        paid = payoff_function(game, results, i)
+        yield from (paid(kind, 0) - paid(said, 0) for kind in range(len(rules["types"])))
+
+
+def payoff_function(game: Game, results: Mapping[str, StoredSharingResult], agent: str) -> Payoff:
+    """Return an agent's payoff as a function of its strategy or reported type index.
+
+    The other reports stay fixed. For the Bayesian mechanism, the payoff is the expectation over their types.
+    """
+    rules, own = fair_rules(game), int(fair_inputs(game)[agent]["kind"])
+    setting, others = build_sharing_problem(rules), [0] * len(rules["types"])
+    # Count the other agents' reported types. For an agent that returned no result, use its true type.
+    for i in game.private:
+        others[results[i]["kind"] if i in results else fair_inputs(game)[i]["kind"]] += i != agent
+    table, most = _agreed_tax_table(results), rules.get("nudge", 0.0)
+
+    def payoff_against(kind: int, nudge: float, others: Counts) -> float:
+        terms = compute_shares_and_taxes(rules, counts_with_agent(others, kind), table)
+        share = terms.shares[kind]
+        more = (
+            nudge_payment(build_problem_with_reserve(rules, sum(others) + 1), share, kind, nudge, most)
+            if nudge
+            else 0.0
+        )
+        return setting.value(share + nudge, own) - terms.taxes[kind] - more
+
+    def strategy_payoff(strategy: Strategy | int, round_: int) -> float:
+        kind = strategy if isinstance(strategy, int) else reported_type_index(strategy, own, rules["types"])
+        nudge = requested_nudge(strategy, own, kind, most)
+        if rules["mechanism"] != "fair-bayesian":
+            return payoff_against(kind, nudge, tuple(others))
+        if rules["taxes"] == "unique":
+            ids = sorted(game.private)
+            return unique_taxes.expected_report_payoff(
+                setting, build_common_prior(rules), len(ids), table, ids.index(agent), own, kind
+            )
+        return interim_expectation(
+            build_common_prior(rules), len(game.private), own, lambda n: payoff_against(kind, nudge, n)
+        )
+
+    return strategy_payoff
+
+
+def _agreed_tax_table(results: Mapping[str, StoredSharingResult]) -> tuple[float, ...]:
+    """Return the agents' agreed table of taxes for all possible type reports, or () if they use none."""
+    return next((tuple(r["table"]) for r in results.values()), ())
+
+
+def _gini_if_defined(values: Sequence[float]) -> float | None:
+    positive = math.fsum(values) > RELATIVE_TOLERANCE * math.fsum(map(abs, values))
+    return gini_index(values) if positive else None
+
+
+def guarantee_checks(found: Result) -> Iterator[Check]:
+    """Yield the checks of shares, truthfulness, individual rationality, budget balance and feasibility."""
+    yield _welfare_loss_check(found)
+    text = "largest distance from the share that the rule prescribes, relative to the largest possible share"
+    yield measured(
+        _PRESCRIBED, relative_error(found.allocation_error, found.amount_scale), RELATIVE_TOLERANCE, text
+    )
+    average = ", in expectation over the other agents' types" if found.mechanism == "fair-bayesian" else ""
+    text = f"largest gain from a misreport{average}, relative to the value of a share"
+    yield measured(DEVIATION, found.gain, RELATIVE_TOLERANCE, f"{text}; only rounding is allowed")
+    text = "largest loss from taking part, relative to the value of a share"
+    if found.compulsory:
+        yield _unguaranteed_check(RATIONALITY, found.loss, text, found.compulsory)
+    else:
+        yield measured(RATIONALITY, found.loss, RELATIVE_TOLERANCE, f"{text}; only rounding is allowed")
+    if found.balanced and any(part.unheard for part in found.components):
+        yield unchecked(TAXES, "some agents did not report, so the sum of all taxes is unknown")
+    elif found.balanced:
+        text = "sum of taxes, relative to total transfers or the value of a share; only rounding is allowed"
+        yield measured(TAXES, relative_error(found.tax_sum, found.tax_scale), RELATIVE_TOLERANCE, text)
+    if found.minimum_holds:
+        text = "violation of the capacity or the minimum, relative to the largest possible share"
+        yield measured(
+            FEASIBILITY,
+            relative_error(found.excess, found.amount_scale),
+            RELATIVE_TOLERANCE,
+            f"{text}; only rounding is allowed",
+        )
+    else:
+        text = "shortfall below the minimum, in units of the good"
+        yield _unguaranteed_check(FEASIBILITY, found.excess, text, "households choose their own amounts")
+    yield from _inequality_check(found)
+
+
+def _unguaranteed_check(name: str, number: float | None, text: str, why: str, value: str = "") -> Check:
+    """Return a check for a property that is not guaranteed, with its measured value."""
+    return Check(name, "does not apply", number, None, f"{text}; not guaranteed: {why}", value=value)
+
+
+def _welfare_loss_check(found: Result) -> Check:
+    """Return a check that reports what fraction of the optimal welfare the run lost."""
+    best = found.benchmark_welfare
+    why = "shares follow the mechanism's rule" if found.minimum_holds else "the price maximises profit"
+    if best is None:
+        return _unguaranteed_check(EFFICIENCY, None, "this result does not record the optimum", why)
+    reached = f"{100.0 * found.welfare / best:.1f} %" if best > 0.0 else f"{found.welfare:.6g}"
+    optimum = "the optimum" if found.minimum_holds else "the optimum without a minimum"
+    text = f"welfare is {reached} of {optimum}, {best:.6g}"
+    if found.efficient and not any(part.unheard for part in found.components):
+        lost = relative_error(best - found.welfare, best, found.tax_scale)
+        return measured(EFFICIENCY, lost, RELATIVE_TOLERANCE, text, value=reached)
+    return _unguaranteed_check(
+        EFFICIENCY, 1.0 - found.welfare / best if best > 0.0 else None, text, why, reached
+    )
+
+
+def _inequality_check(found: Result) -> Iterator[Check]:
+    group = "equality and its cost"
+    if found.gini is not None:
+        text = "of the agents' valuations; "
+        yield shown(
+            "Gini index", found.gini, f"{text}{found.efficient_gini:.4f} if shared efficiently", group=group
+        )
+    if found.gini_taxes is not None:
+        yield shown("Gini of taxes", found.gini_taxes, group=group)
+    yield shown("spread of taxes", found.tax_deviation, "sample standard deviation", group=group)
+    yield shown(
+        "peak",
+        found.peak,
+        f"total allocation; {found.efficient_peak:.6g} if shared efficiently",
+        group=group,
+    )
+    text = f"valuations less the cost of supply; {found.optimal_welfare:.6g} if shared efficiently"
+    if not found.minimum_holds:
+        text += " with the minimum for every agent"
+    yield shown("welfare", found.welfare, text, group=group)
+    yield shown("taxes", found.tax_sum, f"total; supply costs {found.supply_cost:.6g}", group=group)

@@ -1,0 +1,72 @@
+"""Recompute every agent's result from the true types, for ``vicinal check``."""
+
+from __future__ import annotations
+
+from collections import Counter
+from typing import TYPE_CHECKING
+
+from vicinal.mechanisms._result_fields import ExpectedField, compare_result_fields
+from vicinal.mechanisms.fair._evaluation.judge import guarantee_checks
+from vicinal.mechanisms.fair._protocol import unique_taxes
+from vicinal.mechanisms.fair._protocol.outcome_rules import (
+    build_common_prior,
+    build_sharing_problem,
+    compute_shares_and_taxes,
+    tax_table_solver,
+)
+from vicinal.mechanisms.fair._protocol.schema import fair_inputs, fair_results, fair_rules
+from vicinal.mechanisms.fair._scenario.environment import count_agents_by_type
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping
+
+    from vicinal.interface.checks import Check
+    from vicinal.interface.game import Game
+    from vicinal.mechanisms.fair._protocol.correlated_taxes import TaxTable
+    from vicinal.mechanisms.fair._protocol.schema import StoredSharingResult
+    from vicinal.runner._judge.recorded_run import RecordedRun
+
+
+def check_recorded_run(evidence: RecordedRun) -> Iterator[Check]:
+    """Yield a check that compares each agent's result with recomputed values, then the checks of the
+    mechanism's guarantees.
+    """
+    game, results = evidence.loaded.game(), fair_results(evidence.results)
+    table: TaxTable = ()
+    if (solver := tax_table_solver(fair_rules(game))) is not None:
+        # The linear program for the taxes has many solutions. Verify the tax table that most agents report
+        # instead of solving the program again.
+        table = Counter(tuple(result["table"]) for result in results.values()).most_common(1)[0][0]
+        if fault := solver.why_table_is_invalid(
+            build_sharing_problem(fair_rules(game)),
+            build_common_prior(fair_rules(game)),
+            len(game.private),
+            table,
+        ):
+            holder = next(i for i, result in results.items() if tuple(result["table"]) == table)
+            yield compare_result_fields(results, (), f"{holder} reports a table with {fault}")
+            return
+    yield compare_result_fields(results, _recompute_result_fields(game, table, results))
+    yield from guarantee_checks(evidence.judged())
+
+
+def _recompute_result_fields(
+    game: Game, table: TaxTable, results: Mapping[str, StoredSharingResult]
+) -> Iterator[ExpectedField]:
+    rules = fair_rules(game)
+    setting, counts, agents = build_sharing_problem(rules), count_agents_by_type(game), sorted(game.private)
+    terms, kinds = (
+        compute_shares_and_taxes(rules, counts, table),
+        [fair_inputs(game)[i]["kind"] for i in agents],
+    )
+    money = max(setting.value(terms.shares[kind], kind) for kind in kinds)
+    by_agent = tax_table_solver(rules) is unique_taxes
+    floods = 0 if rules["mechanism"] == "peak-price" else 3 if table else 1
+    for index, (i, kind) in enumerate(zip(agents, kinds, strict=True)):
+        tax = table[unique_taxes.tax_index(len(counts), kinds, index)] if by_agent else terms.taxes[kind]
+        yield ExpectedField(i, "kind", kind)
+        yield ExpectedField(i, "counts", () if rules["mechanism"] == "peak-price" else counts)
+        yield ExpectedField(i, "allocation", [terms.shares[kind]], setting.largest_share)
+        yield ExpectedField(i, "tax", tax, money)
+        yield ExpectedField(i, "table", table, money)
+        yield ExpectedField(i, "play_rounds", floods * results[i]["diameter"] + 1, source="its diameter")

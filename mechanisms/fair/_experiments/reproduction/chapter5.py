@@ -1,0 +1,56 @@
+"""The entry point of ``vicinal reproduce chapter5``."""
+
+from __future__ import annotations
+
+import json
+from typing import TYPE_CHECKING
+
+from vicinal.mechanisms.fair._experiments.reproduction import data_points, figures
+from vicinal.mechanisms.fair._experiments.reproduction.claims import compare_with_thesis
+from vicinal.runner._record import directory
+from vicinal.runner._record.parquet import RecordError
+from vicinal.runner._show.figures.canvas import PlotUnavailable
+from vicinal.runner.errors import UserError
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+    from pathlib import Path
+
+    from vicinal.interface.reproduction import Claim, ReproduceOptions
+
+POINTS_FILE = "points.json"
+
+
+class Chapter5:
+    """The reproduction of Table 2 and Figures 16 to 18 of Sinha's thesis."""
+
+    def play(self, wish: ReproduceOptions) -> None:
+        """Compute and save all data points of the figures."""
+        if wish.seeds is not None:
+            raise UserError(f"--seeds {wish.seeds} is not supported: chapter 5 uses no random numbers")
+        if wish.over is not None:
+            raise UserError(f"--over {wish.over} is not supported: chapter 5 runs only in lockstep")
+        found, cases = [], data_points.required_runs(quick=wish.quick)
+        for k, case in enumerate(cases, 1):
+            found.append(data_points.run_on_star_graph(*case))
+            if not wish.quiet and (k % 10 == 0 or k == len(cases)):
+                wish.told(f"finished {k} of {len(cases)}")
+        rooms = list(data_points.figure_17_points(quick=wish.quick))
+        directory.write_json(wish.out / POINTS_FILE, data_points.points_to_json(found, rooms))
+
+    def report(self, where: Path, warn: Callable[[str], None]) -> tuple[list[Claim], list[Path]]:
+        """Compare the saved data points with the values published in the thesis, and plot the figures."""
+        try:
+            found, rooms = data_points.points_from_json(
+                json.loads((where / POINTS_FILE).read_text(encoding="utf-8"))
+            )
+            claims = compare_with_thesis(found, rooms)
+        except (ValueError, TypeError, KeyError) as error:
+            raise RecordError(
+                f"{where / POINTS_FILE}: {error!r}; expected a file written by vicinal reproduce"
+            ) from error
+        try:
+            return claims, figures.plot_figures_16_to_18(found, rooms, where)
+        except PlotUnavailable as error:
+            warn(str(error))
+            return claims, []

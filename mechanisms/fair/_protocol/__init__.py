@@ -1,0 +1,1 @@
+"""The code of fair sharing that runs inside an agent."""

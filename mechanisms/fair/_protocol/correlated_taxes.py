@@ -1,0 +1,147 @@
+"""Compute a table of taxes for all possible type reports when the agents' types are correlated. One agent
+computes the table, and the others verify it.
+
+Agents are symmetric ex ante, so taxes by type counts are as good as taxes by identity. Solvers differ in
+rounding and in their choice among optimal tables, whereas verification needs only sums.
+"""
+
+from __future__ import annotations
+
+import functools
+import math
+from typing import TYPE_CHECKING
+
+from vicinal.mechanisms.fair._protocol.allocation import SharingProblem, fair_shares_by_type
+from vicinal.mechanisms.fair._protocol.beliefs import (
+    CommonPrior,
+    Counts,
+    multinomial_type_counts,
+    others_count_distribution,
+)
+from vicinal.mechanisms.fair._protocol.interim import (
+    counts_with_agent,
+    interim_expectation,
+    truthful_advantages,
+)
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+TaxTable = tuple[float, ...]
+# The tolerance for the taxes summing to zero, relative to the largest tax allowed.
+BALANCE_TOLERANCE = 1e-9
+# SOLVED is the accuracy of the linear-programming solver. ENOUGH is the expected loss that suffices to deter
+# a misreport, so the solver aims no higher. Both are fractions of the most that a share can be worth.
+SOLVER_TOLERANCE, SUFFICIENT_MARGIN = 1e-6, 0.1
+
+
+@functools.lru_cache(maxsize=16)
+def tax_indices(types: int, agents: int) -> Mapping[tuple[Counts, int], int]:
+    """Return the index of each entry in the flat tax table. An entry's key is (number of agents of each type,
+    type of the paying agent).
+    """
+    every = [(n, k) for n in multinomial_type_counts((1.0,) * types, agents) for k in range(types) if n[k]]
+    return {key: at for at, key in enumerate(every)}
+
+
+def table_size(types: int, agents: int) -> int:
+    """Return the number of entries in the tax table."""
+    return len(tax_indices(types, agents))
+
+
+@functools.lru_cache(maxsize=16)
+def largest_allowed_tax(setting: SharingProblem, agents: int) -> float:
+    """Return the largest absolute tax allowed, which is the highest value that any share can have."""
+    types = len(setting.types)
+    return max(setting.value(fair_shares_by_type(setting, n)[k], k) for n, k in tax_indices(types, agents))
+
+
+def tax_and_margin_limits(setting: SharingProblem, agents: int) -> tuple[float, float]:
+    """Return two limits for the linear program: the largest absolute tax, and the expected loss that is
+    enough to deter a misreport.
+
+    The tax limit is lowered slightly to allow for the solver's inaccuracy.
+    """
+    most = largest_allowed_tax(setting, agents)
+    return most * (1.0 - SOLVER_TOLERANCE), SUFFICIENT_MARGIN * most
+
+
+def solve_tax_table(setting: SharingProblem, beliefs: CommonPrior, agents: int) -> TaxTable:
+    """Return budget-balanced taxes that best deter agents from misreporting their types.
+
+    The taxes maximise the smallest expected loss from a misreport, up to the cap ``SUFFICIENT_MARGIN``. Among
+    such taxes, the smallest in magnitude are chosen.
+
+    Without the cap, the taxes would be maximal bets on the other agents' reports.
+
+    Raises:
+        vicinal.mechanisms.fair._protocol.tax_program.TaxProgramUnsolved: if the solver fails.
+    """
+    from vicinal.mechanisms.fair._protocol.tax_program import TaxProgram
+
+    types, at = len(setting.types), tax_indices(len(setting.types), agents)
+    program, bounds = (
+        TaxProgram(len(at), *tax_and_margin_limits(setting, agents)),
+        truthful_advantages(setting, beliefs, agents),
+    )
+    for k in range(types):
+        for j in range(types):
+            if j != k:
+                row: dict[int, float] = {}
+                for n, p in others_count_distribution(beliefs, agents, k).items():
+                    row[at[counts_with_agent(n, k), k]] = p
+                    row[at[counts_with_agent(n, j), j]] = -p
+                program.rows.append((row, bounds[k][j]))
+    every = sorted({n for n, _ in at})
+    program.sums = [{at[n, k]: float(m) for k, m in enumerate(n) if m} for n in every]
+    taxes = program.smallest_optimal_taxes(largest_allowed_tax(setting, agents) if setting.scaled else None)
+    # The solver's taxes sum to zero only approximately. Spread the remainder equally over the agents.
+    for n in every:
+        over = math.fsum(m * taxes[at[n, k]] for k, m in enumerate(n) if m) / agents
+        for k, m in enumerate(n):
+            if m:
+                taxes[at[n, k]] -= over
+    return tuple(taxes)
+
+
+def why_table_is_invalid(
+    setting: SharingProblem, beliefs: CommonPrior, agents: int, table: TaxTable
+) -> str | None:
+    """Describe why a tax table is invalid; return None if it is valid."""
+    _types, at, most = (
+        len(setting.types),
+        tax_indices(len(setting.types), agents),
+        largest_allowed_tax(setting, agents),
+    )
+    if len(table) != len(at):
+        return f"{len(table)} taxes; expected {len(at)}"
+    if (size := max(map(abs, table))) > most * (1.0 + BALANCE_TOLERANCE):
+        return f"a tax of {size:.6g}; expected at most {most:.6g}, the largest value of a share"
+    for n in {n for n, _ in at}:
+        total = math.fsum(m * table[at[n, k]] for k, m in enumerate(n) if m)
+        if abs(total) > BALANCE_TOLERANCE * most * agents:
+            return f"taxes that add up to {total:.6g} where {n} report each type; expected 0"
+
+    if (left := smallest_misreport_loss(setting, beliefs, agents, table)) < -BALANCE_TOLERANCE * most:
+        return f"taxes under which a misreport pays {-left:.6g} more than the truth"
+    return None
+
+
+def smallest_misreport_loss(
+    setting: SharingProblem, beliefs: CommonPrior, agents: int, table: TaxTable
+) -> float:
+    """Return the smallest expected loss from a misreport. It is negative if a misreport is profitable."""
+    types, at = range(len(setting.types)), tax_indices(len(setting.types), agents)
+    bounds = truthful_advantages(setting, beliefs, agents)
+
+    def expected_tax(k: int, j: int) -> float:
+        """Return the expected tax of type k when it reports j."""
+        return interim_expectation(beliefs, agents, k, lambda n: table[at[counts_with_agent(n, j), j]])
+
+    return min(bounds[k][j] - expected_tax(k, k) + expected_tax(k, j) for k in types for j in types if j != k)
+
+
+def look_up_taxes(table: TaxTable, counts: Counts) -> tuple[float, ...]:
+    """Look up the tax of each type. A type that no agent reports gets 0."""
+    at = tax_indices(len(counts), sum(counts))
+    return tuple(table[at[counts, k]] if n else 0.0 for k, n in enumerate(counts))

@@ -1,0 +1,139 @@
+"""Shared protocol steps: exchange type reports, and confirm that all agents computed the same outcome."""
+
+from __future__ import annotations
+
+import hashlib
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from vicinal.mechanisms.fair._protocol.schema import fair_input, fair_rules
+from vicinal.node.consensus.sealed import sealed, surveyed
+from vicinal.node.protocol import Heard, Say
+from vicinal.node.protocol.errors import AgentError
+from vicinal.node.protocol.shapes import integer, real, row
+
+if TYPE_CHECKING:
+    from collections.abc import Generator, Mapping
+
+    from vicinal.node.consensus.sealed import RevealedValues
+    from vicinal.node.protocol.agent_config import AgentConfig, AgentId
+    from vicinal.node.protocol.routes import Routes
+
+# Agents round shares and taxes to a resolution of 1 / GRAIN before comparing them, to ignore numerical noise
+# from solvers.
+HASH_ROUNDING_SCALE = 1e6
+
+
+class BrokenTypeCommitment(AgentError):
+    """An agent did not reveal a valid type matching its commitment. The error message names the agent and
+    says what was wrong.
+    """
+
+
+class OutcomeDisagreement(AgentError):
+    """A neighbour computed different shares or taxes from the same reported types."""
+
+
+class InvalidTaxTable(AgentError):
+    """The proposed tax table is not incentive compatible or not balanced."""
+
+
+@dataclass(frozen=True, slots=True)
+class ReportedTypes:
+    """The types that all agents reported. Every agent holds the same copy.
+
+    Attributes:
+        kinds: agent -> the index of its reported type, by ascending id.
+        nudges: agent -> the extra amount that it requests; empty if nudges are disabled.
+        counts: the number of agents that report each type.
+    """
+
+    kinds: Mapping[AgentId, int]
+    nudges: Mapping[AgentId, float]
+    counts: tuple[int, ...]
+
+
+def commit_and_reveal_type(
+    part: AgentConfig, routes: Routes | None, kind: int, nudge: float
+) -> Generator[Say, Heard, tuple[Routes, ReportedTypes]]:
+    """Commit to a type and reveal it. No agent sees another's report before committing to its own.
+
+    Args:
+        routes: the result of discovery; None runs discovery and sends the commitments with it.
+        kind: the index of the type to report.
+        nudge: the extra amount to request, if the rules allow one.
+
+    Raises:
+        BrokenSeal: at every agent in the same round.
+    """
+    rules = fair_rules(part)
+    types, most = len(rules["types"]), float(rules.get("nudge", 0.0))
+
+    accepts = row(integer(0, types - 1), real(-most, most)) if most else integer(0, types - 1)
+
+    value, secret = (kind, nudge) if most else kind, fair_input(part)["secret"]
+    context = part.context("types")
+    if routes is None:
+        routes, opening = yield from surveyed(part.agent, value, secret, context, accepts)
+    else:
+        agents, far = routes.agents, routes.diameter
+        opening = sealed(part.agent, value, agents, far, secret, context, accepts)
+    facts = {"N": float(len(routes.agents)), "diameter": float(routes.diameter)}
+    opened = yield from _exchange_and_record_progress(opening, facts)
+    if opened.broken:
+        agent, fault = next(iter(opened.broken.items()))
+        more = (
+            f" (and {len(opened.broken) - 1} others also broke their commitments)"
+            if len(opened.broken) > 1
+            else ""
+        )
+        asked = f" and a nudge of at most {most:g}" if most else ""
+        raise BrokenTypeCommitment(
+            f"agent {agent} {fault}{more}; expected one type of {types}{asked}, committed and revealed"
+        )
+    kinds = {i: value[0] if most else value for i, value in opened.values.items()}
+    said = [*kinds.values()]
+    nudges = {i: value[1] for i, value in opened.values.items()} if most else {}
+    return routes, ReportedTypes(kinds, nudges, tuple(said.count(k) for k in range(types)))
+
+
+def _exchange_and_record_progress(
+    sealing: Generator[Say, Heard, RevealedValues], facts: dict[str, float]
+) -> Generator[Say, Heard, RevealedValues]:
+    """Run the commit-and-reveal exchange, recording in each round how many agents' types are known."""
+    try:
+        say = next(sealing)
+        while True:
+            say.record = {**facts, "known": float(say.report if say.kind == "opening" else 0)}
+            facts = {}
+            say = sealing.send((yield say))
+    except StopIteration as end:  # raised immediately if the agent is alone
+        opened: RevealedValues = end.value
+        return opened
+
+
+def confirm_outcome_hash(
+    part: AgentConfig, computed: tuple[float, ...], record: Mapping[str, float]
+) -> Generator[Say, Heard, None]:
+    """Compare a hash of the computed shares and taxes with each neighbour. On a connected graph, agreement
+    between all neighbours implies that all agents agree.
+
+    Args:
+        computed: the amounts and taxes that every agent computes.
+        record: this agent's measurements.
+
+    Raises:
+        Disagreement: naming the neighbour.
+    """
+    own = hashlib.sha256(repr([round(x * HASH_ROUNDING_SCALE) for x in computed]).encode()).digest()
+
+    def accepts(body: object, src: AgentId) -> bool:
+        return type(body) is bytes and len(body) == len(own)
+
+    heard = yield Say(own, kind="settling", accepts=accepts, record=dict(record))
+    for j, theirs in heard.messages.items():
+        if theirs != own:
+            raise OutcomeDisagreement(
+                f"agent {part.agent} and its neighbour {j} computed different shares from the same "
+                "reports; expected agreement to six decimals"
+            )

@@ -1,0 +1,164 @@
+"""Budget-balanced taxes that make truthful reporting the unique equilibrium. Agents need to report nothing
+but their types.
+
+The agents are ordered. Truth is a dominant strategy for the first. For each later agent, truth is optimal in
+expectation over the earlier, truthful agents, regardless of the later agents' reports. Iterated elimination
+therefore removes all misreports. The taxes are not anonymous: the table has one entry per type profile and
+agent. One agent computes it, and the others verify it.
+"""
+
+from __future__ import annotations
+
+import functools
+import itertools
+import math
+from typing import TYPE_CHECKING
+
+from vicinal.mechanisms.fair._protocol.allocation import SharingProblem, fair_shares_by_type
+from vicinal.mechanisms.fair._protocol.valuations import QUADRATIC_VALUATIONS
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Sequence
+
+    from vicinal.mechanisms.fair._protocol.beliefs import CommonPrior
+    from vicinal.mechanisms.fair._protocol.correlated_taxes import TaxTable
+
+ConstraintRow = tuple[dict[int, float], float]
+# The maximum number of entries in a tax table. A table of this size easily fits in a message and takes about
+# a second to compute.
+MAX_TABLE_ENTRIES = 1 << 12
+# The tolerance for the taxes summing to zero, relative to the largest tax allowed.
+BALANCE_TOLERANCE = 1e-9
+
+
+def table_size(types: int, agents: int) -> int:
+    """Return the number of entries in the tax table."""
+    return int(types**agents * agents)
+
+
+def tax_index(types: int, kinds: Sequence[int], agent: int) -> int:
+    """Return the index of one agent's tax in the flat tax table. ``kinds`` holds all agents' reported types
+    in id order, and ``agent`` is a position in that order.
+    """
+    profile = functools.reduce(lambda at, kind: at * types + kind, kinds, 0)
+    return profile * len(kinds) + agent
+
+
+def largest_allowed_tax(setting: SharingProblem) -> float:
+    """Return the largest absolute tax allowed, which is the highest valuation that any agent can have."""
+    top = setting.types[-1]
+    return (
+        top * setting.capacity
+        if setting.form == "linear"
+        else QUADRATIC_VALUATIONS[setting.form].highest(top)
+    )
+
+
+def expected_report_payoff(
+    setting: SharingProblem,
+    beliefs: CommonPrior,
+    agents: int,
+    table: TaxTable,
+    agent: int,
+    own: int,
+    said: int,
+) -> float:
+    """Return the expected payoff of type ``own`` for reporting ``said`` when all others are truthful."""
+    types = len(setting.types)
+    paid = []
+    for kinds in itertools.product(range(types), repeat=agents - 1):
+        profile = (*kinds[:agent], said, *kinds[agent:])
+        share = fair_shares_by_type(setting, tuple(profile.count(k) for k in range(types)))[said]
+        worth = setting.value(share, own) - table[tax_index(types, profile, agent)]
+        paid.append(math.prod(beliefs.prior[k] for k in kinds) * worth)
+    return math.fsum(paid)
+
+
+@functools.lru_cache(maxsize=4)
+def incentive_constraints(
+    setting: SharingProblem, beliefs: CommonPrior, agents: int
+) -> tuple[ConstraintRow, ...]:
+    """Return the linear constraints on the taxes that make misreporting a type unprofitable. There is one per
+    misreport, given as (coefficients of the taxes, upper bound).
+    """
+    return tuple(_cached_incentive_constraints(setting, beliefs.prior, agents))
+
+
+def _cached_incentive_constraints(
+    setting: SharingProblem, prior: Sequence[float], agents: int
+) -> Iterator[ConstraintRow]:
+    types = len(setting.types)
+    every = range(types)
+
+    def worth(kinds: tuple[int, ...], agent: int, true: int) -> float:
+        shares = fair_shares_by_type(setting, tuple(kinds.count(k) for k in every))
+        return setting.value(shares[kinds[agent]], true)
+
+    for i in range(agents):
+        before = [(kinds, math.prod(prior[k] for k in kinds)) for kinds in itertools.product(every, repeat=i)]
+        for after in itertools.product(every, repeat=agents - i - 1):
+            for true, said in itertools.permutations(every, 2):
+                row: dict[int, float] = {}
+                more = []
+                for kinds, p in before:
+                    honest, lie = (*kinds, true, *after), (*kinds, said, *after)
+                    row[tax_index(types, honest, i)], row[tax_index(types, lie, i)] = p, -p
+                    more.append(p * (worth(honest, i, true) - worth(lie, i, true)))
+                yield row, math.fsum(more)
+
+
+def solve_tax_table(
+    setting: SharingProblem, beliefs: CommonPrior, agents: int, most: float | None = None
+) -> TaxTable:
+    """Return the tax table that best deters agents from misreporting their types.
+
+    The table maximises the smallest loss from a misreport. That loss is negative if no taxes make truthful
+    reporting optimal.
+
+    Args:
+        most: the limit on |tax|; None uses ``largest_allowed_tax``.
+
+    Raises:
+        vicinal.mechanisms.fair._protocol.tax_program.TaxProgramUnsolved: if the solver fails.
+    """
+    from vicinal.mechanisms.fair._protocol.tax_program import TaxProgram
+
+    numbers = table_size(len(setting.types), agents)
+    program = TaxProgram(numbers, size=largest_allowed_tax(setting) * (1.0 - 1e-6) if most is None else most)
+    program.rows = list(incentive_constraints(setting, beliefs, agents))
+    program.sums = [dict.fromkeys(range(at, at + agents), 1.0) for at in range(0, numbers, agents)]
+    taxes = program.smallest_optimal_taxes(largest_allowed_tax(setting) if setting.scaled else None)
+    # The solver's taxes sum to zero only approximately. Spread the remainder equally over the agents.
+    for at in range(0, numbers, agents):
+        over = math.fsum(taxes[at : at + agents]) / agents
+        taxes[at : at + agents] = [t - over for t in taxes[at : at + agents]]
+    return tuple(taxes)
+
+
+def smallest_misreport_loss(
+    setting: SharingProblem, beliefs: CommonPrior, agents: int, table: TaxTable
+) -> float:
+    """Return the smallest loss from misreporting a type under the taxes in ``table``. It is negative if a
+    misreport is profitable.
+    """
+    return min(
+        bound - math.fsum(p * table[at] for at, p in row.items())
+        for row, bound in incentive_constraints(setting, beliefs, agents)
+    )
+
+
+def why_table_is_invalid(
+    setting: SharingProblem, beliefs: CommonPrior, agents: int, table: TaxTable
+) -> str | None:
+    """Describe why a tax table is invalid; return None if it is valid."""
+    most = largest_allowed_tax(setting)
+    if len(table) != table_size(len(setting.types), agents):
+        return f"{len(table)} taxes; expected {table_size(len(setting.types), agents)}"
+    if (highest := max(map(abs, table))) > most * (1.0 + BALANCE_TOLERANCE):
+        return f"a tax of {highest:.6g}; expected at most {most:.6g}"
+    off = max(abs(math.fsum(table[at : at + agents])) for at in range(0, len(table), agents))
+    if off > BALANCE_TOLERANCE * most * agents:
+        return f"taxes that add up to {off:.6g}; expected 0"
+    if (left := smallest_misreport_loss(setting, beliefs, agents, table)) <= 0.0:
+        return f"taxes under which a misreport pays {-left:.6g} more than the truth"
+    return None

@@ -1,0 +1,188 @@
+"""Define the ``[environment]`` and ``[mechanism]`` sections of a scenario file for fair sharing."""
+
+from __future__ import annotations
+
+import itertools
+import math
+from typing import Annotated, Literal
+
+from pydantic import Field, field_validator, model_validator
+from pydantic_core import PydanticCustomError
+
+from vicinal.interface.section import Section
+from vicinal.topologies._sections.value_types import AgentId, Number, conflicting_key_error
+
+# The error allowed in a sum of probabilities, since decimals are not exact in float64.
+PROBABILITY_SUM_TOLERANCE = 1e-12
+
+
+def validate_probabilities(values: tuple[float, ...]) -> tuple[float, ...]:
+    """Return the values, or raise ``PydanticCustomError`` unless they are positive and sum to 1."""
+    if min(values, default=0.0) <= 0.0 or abs(math.fsum(values) - 1.0) > PROBABILITY_SUM_TOLERANCE:
+        raise PydanticCustomError("prior", "no probabilities")
+    return values
+
+
+Numbers = Annotated[tuple[Number, ...], Field(strict=False)]
+
+
+class CommonStateSection(Section):
+    """One hidden state common to all agents, with its probability and its distribution of types."""
+
+    likely: float = Field(gt=0, le=1, description="a probability > 0")
+    prior: Numbers = Field(description="a probability > 0 for each type, summing to 1")
+
+    @field_validator("prior")
+    @classmethod
+    def _validate_prior(cls, prior: tuple[float, ...]) -> tuple[float, ...]:
+        return validate_probabilities(prior)
+
+
+class TypesSection(Section):
+    """One divisible good, and agents whose private types come from a small public set."""
+
+    kind: Literal["types"] = Field(description="the name of an environment")
+    valuation: Literal["grid", "linear", "corn"] = Field(description='"grid", "linear" or "corn"')
+    types: Numbers = Field(description="a list of at least two numbers > 0, each larger than the one before")
+    prior: Numbers | None = Field(
+        default=None,
+        description="a probability > 0 for each type, summing to 1; by default all types are equally likely",
+    )
+    weather: Annotated[tuple[CommonStateSection, ...], Field(strict=False)] | None = Field(
+        default=None,
+        description="a list of tables { likely = P, prior = [...] } in place of environment.prior, each "
+        "P > 0, summing to 1",
+    )
+    counts: Annotated[tuple[int, ...], Field(strict=False)] | None = Field(
+        default=None,
+        description="the number of agents of each type, summing to the number of agents; "
+        "by default types are sampled from the prior",
+    )
+    values: dict[AgentId, Number] | None = Field(
+        default=None, description="for every agent id one of environment.types; by default they are sampled"
+    )
+    cost: float = Field(default=0.0, ge=0, description='a finite number >= 0, with valuation = "grid"')
+    minimum: float = Field(default=0.0, ge=0, description='a finite number >= 0, with valuation = "grid"')
+    capacity: float = Field(
+        default=1.0, gt=0, description='a finite number > 0, with valuation = "linear" or "corn"'
+    )
+    seed: int | None = Field(
+        default=None, ge=0, description="a whole number >= 0; by default the scenario's seed"
+    )
+
+    @field_validator("types")
+    @classmethod
+    def _require_ascending_types(cls, types: tuple[float, ...]) -> tuple[float, ...]:
+        if len(types) < 2 or types[0] <= 0.0 or any(b <= a for a, b in itertools.pairwise(types)):
+            raise PydanticCustomError("types", "not ascending")
+        return types
+
+    @field_validator("prior")
+    @classmethod
+    def _validate_prior(cls, prior: tuple[float, ...] | None) -> tuple[float, ...] | None:
+        return None if prior is None else validate_probabilities(prior)
+
+    @model_validator(mode="after")
+    def _check_key_combinations(self) -> TypesSection:
+        for key, of in (("prior", self.prior), ("counts", self.counts)):
+            if of is not None and len(of) != len(self.types):
+                raise conflicting_key_error(
+                    key, list(of), f"{len(self.types)} numbers, one for each of environment.types"
+                )
+        if self.weather is not None:
+            if self.prior is not None:
+                raise conflicting_key_error(
+                    "prior", list(self.prior), "no such key beside environment.weather"
+                )
+            if abs(math.fsum(w.likely for w in self.weather) - 1.0) > PROBABILITY_SUM_TOLERANCE:
+                raise conflicting_key_error(
+                    "weather", [w.likely for w in self.weather], "probabilities that sum to 1"
+                )
+            if any(len(w.prior) != len(self.types) for w in self.weather):
+                raise conflicting_key_error(
+                    "weather", "priors of other lengths", f"{len(self.types)} numbers in each prior"
+                )
+        if self.counts is not None and min(self.counts) < 0:
+            raise conflicting_key_error("counts", list(self.counts), "whole numbers >= 0")
+        if self.values is not None and self.counts is not None:
+            raise conflicting_key_error("counts", list(self.counts), "no such key beside environment.values")
+        if self.valuation == "grid":
+            if self.capacity != 1.0:
+                raise conflicting_key_error(
+                    "capacity", self.capacity, 'no such key, because valuation = "grid"'
+                )
+            return self
+        for key in ("cost", "minimum"):
+            if getattr(self, key):
+                raise conflicting_key_error(
+                    key, getattr(self, key), f'no such key, because valuation = "{self.valuation}"'
+                )
+        return self
+
+    @property
+    def beliefs(self) -> tuple[tuple[float, ...], tuple[tuple[float, ...], ...]]:
+        """The probability of each hidden state (``weather``), and the distribution of types in each state."""
+        if self.weather is not None:
+            return tuple(w.likely for w in self.weather), tuple(w.prior for w in self.weather)
+        return (1.0,), (self.prior or (1.0 / len(self.types),) * len(self.types),)
+
+
+class FairMechanismSection(Section):
+    """The settings of ``fair``: more equal shares, with taxes that make truthful reporting dominant."""
+
+    name: Literal["fair"] = Field(description="the name of a mechanism")
+    eps: float = Field(
+        default=0.0, ge=0, description="a finite number >= 0 and at most eps_max, which `vicinal show` prints"
+    )
+    taxes: Literal["highest", "strict"] = Field(default="highest", description='"highest" or "strict"')
+
+
+class BayesianMechanismSection(Section):
+    """The settings of ``fair-bayesian``: fair shares, with taxes that make truth optimal in expectation."""
+
+    name: Literal["fair-bayesian"] = Field(description="the name of a mechanism")
+    eps: float = Field(default=0.0, ge=0, description="a finite number >= 0")
+    taxes: Literal["balanced", "unique", "least", "most"] = Field(
+        default="balanced",
+        description='"balanced", "unique" (few agents with independent types), or "least" or "most" (two '
+        "independent types)",
+    )
+    nudge: float = Field(
+        default=0.0,
+        ge=0,
+        description="a finite number >= 0 and below the bound that `vicinal show` prints, with "
+        'taxes = "balanced", independent types and a valuation that is not linear',
+    )
+    margin: float = Field(
+        default=0.0, ge=0, description='a finite number >= 0 of money for the supplier, with taxes = "least"'
+    )
+    rationality: Literal["ex-post", "interim"] = Field(
+        default="ex-post", description='"ex-post" or "interim", with taxes = "most"'
+    )
+
+    @model_validator(mode="after")
+    def _check_key_combinations(self) -> BayesianMechanismSection:
+        if self.nudge and self.taxes != "balanced":
+            raise conflicting_key_error(
+                "nudge", self.nudge, f'no such key, because mechanism.taxes = "{self.taxes}"'
+            )
+        if self.margin and self.taxes != "least":
+            raise conflicting_key_error(
+                "margin", self.margin, f'no such key, because mechanism.taxes = "{self.taxes}"'
+            )
+        if self.rationality != "ex-post" and self.taxes != "most":
+            expected = f'no such key, because mechanism.taxes = "{self.taxes}"'
+            raise conflicting_key_error("rationality", self.rationality, expected)
+        return self
+
+
+class ClarkeMechanismSection(Section):
+    """The settings of ``clarke``: efficient shares with VCG taxes."""
+
+    name: Literal["clarke"] = Field(description="the name of a mechanism")
+
+
+class PeakPriceMechanismSection(Section):
+    """The settings of ``peak-price``: the supplier posts the price that maximises its expected profit."""
+
+    name: Literal["peak-price"] = Field(description="the name of a mechanism")

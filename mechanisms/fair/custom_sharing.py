@@ -1,0 +1,302 @@
+"""The protocol and the checks of fair sharing among agents with different type sets, priors or minimums."""
+
+from __future__ import annotations
+
+import functools
+import itertools
+import json
+import math
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any, Literal, cast
+
+import numpy as np
+
+from vicinal.interface._comparison import relative_error
+from vicinal.interface.checks import DEVIATION, FEASIBILITY, RATIONALITY, TAXES, measured
+from vicinal.interface.direct import MisreportDeviations, instantiate_mechanism
+from vicinal.interface.errors import Invalid, find_agent_entry_problems, invalid
+from vicinal.interface.outcome import Allocation
+from vicinal.interface.strategies import Strategy
+from vicinal.mechanisms._sealed_mechanism import SealedMechanism, require_matching_digests
+from vicinal.mechanisms.fair._protocol import valuations
+from vicinal.mechanisms.fair._protocol.heterogeneous.shares import (
+    MIN_EVALUATED_SHARE,
+    find_demand,
+    market_clearing_demands,
+    share_upper_bound,
+)
+from vicinal.mechanisms.fair._protocol.heterogeneous.taxes import (
+    find_best_misreport,
+    solve_bayesian_taxes,
+    solve_dominant_taxes,
+)
+from vicinal.node.protocol import Say, shapes
+from vicinal.node.protocol.errors import AgentError, ComponentTooSmall
+
+if TYPE_CHECKING:
+    from collections.abc import Generator, Iterator, Mapping, Sequence
+
+    from vicinal.interface.checks import Check
+    from vicinal.interface.game import FinishedRun, Game
+    from vicinal.node.protocol import Heard, Routes
+    from vicinal.node.protocol.numbers import Vector
+    from vicinal.runner._judge.result import Result
+
+_MAX_PROFILES = 512
+_TOLERANCE = 1e-7  # the feasibility tolerance of the linear-programming solver
+_CHECK_DESCRIPTIONS = {
+    DEVIATION: "largest gain of any type from a misreport, relative to the largest value",
+    FEASIBILITY: "largest relative violation of a minimum or the capacity",
+    RATIONALITY: "largest loss from taking part, relative to the largest value",
+    TAXES: "sum of the taxes, relative to the largest value",
+}
+
+
+@dataclass(frozen=True)
+class _SharingTable:
+    """Each agent's share and tax for every combination of reported types. ``scale`` is the most that any
+    share is worth. ``lie`` describes the most profitable misreport, and ``gain`` is the relative gain from
+    that misreport.
+    """
+
+    shares: Vector
+    taxes: Vector
+    scale: float
+    gain: float
+    lie: str
+
+
+class _TypeMisreports(MisreportDeviations):
+    """A deviation model in which one agent misreports its type. With Bayesian incentives, its payoff is the
+    expectation over the other agents' types.
+    """
+
+    @staticmethod
+    def _compute_payoff(game: Game, agent: str, strategy: Strategy, round_: int) -> float:
+        own, agents = cast("FairSharing", instantiate_mechanism(game.rules)), sorted(game.private)
+        if own.incentives == "dominant":
+            return MisreportDeviations._compute_payoff(game, agent, strategy, round_)
+        true, table = game.private[agent]["value"], own._tabulate_shares_and_taxes(agents)
+        said = (
+            true
+            if type(strategy) is Strategy
+            else own._nearest_type(agent, own.misreport(true, strategy.size))
+        )
+        payoffs, weights = [], []
+        for types in itertools.product(*([said] if i == agent else own.types[i] for i in agents)):
+            reports = dict(zip(agents, types, strict=True))
+            at = (agents.index(agent), *(own.types[i].index(x) for i, x in reports.items()))
+            payoffs.append(own.value(table.shares[at], true) - table.taxes[at])
+            weights.append(own.belief(agent, {**reports, agent: true}))
+        return float(np.average(payoffs, weights=weights))
+
+
+class FairSharing(SealedMechanism[float]):
+    """Fair sharing among agents that each have their own possible types, prior and minimum share. Override
+    ``value`` and ``slope`` for your own valuations.
+
+    Attributes:
+        types, priors, minimums: by agent, its possible types, their probabilities and its smallest share.
+        valuation: the built-in form of ``value`` and ``slope``.
+        eps: the fairness parameter.
+        cost, capacity: supplying X costs ``cost`` X^2, and X is at most ``capacity``.
+        incentives: whether truth is ``dominant``, or optimal in expectation with balanced taxes.
+    """
+
+    judge_accepts_sampled_record = True
+    outcome_keys = SealedMechanism.outcome_keys | {"taxes"}
+    standing_adapter_path = "vicinal.mechanisms.fair._standing:CustomSharingAdapter"
+    types: dict[str, list[float]]
+    priors: dict[str, list[float]] | None = None
+    minimums: dict[str, float] | None = None
+    valuation: Literal["grid", "linear", "corn"] = "grid"
+    eps: float = 0.0
+    cost: float = 0.0
+    capacity: float | None = None
+    incentives: Literal["dominant", "bayesian"] = "dominant"
+
+    deviations = _TypeMisreports()
+    says = "committed or revealed types"
+
+    def value(self, x: float, theta: float) -> float:
+        """Return what ``x`` units of the good are worth to an agent of type ``theta``. The function must be
+        concave in ``x``.
+        """
+        return valuations.value(self.valuation, x, theta)
+
+    def slope(self, x: float, theta: float) -> float:
+        """Return the derivative of ``value`` in x."""
+        return valuations.marginal_value(self.valuation, x, theta)
+
+    def belief(self, agent: str, profile: Mapping[str, float]) -> float:
+        """Return how likely ``agent`` considers this combination of all agents' types, as a positive weight.
+        The default is the product of the probabilities in ``priors``.
+        """
+        priors = self.priors or {}
+        return math.prod(priors[i][self.types[i].index(x)] for i, x in profile.items() if i in priors)
+
+    def utility(self, private: float, allocation: Sequence[float]) -> float:
+        """Return the value of a share."""
+        return self.value(allocation[0], private)
+
+    def _nearest_type(self, agent: str, theta: float) -> float:
+        return float(min(self.types[agent], key=lambda x: abs(x - theta)))
+
+    def _minimum(self, agent: str) -> float:
+        return (self.minimums or {}).get(agent, 0.0)
+
+    def _validate(self, values: Mapping[str, float]) -> None:
+        if problems := find_agent_entry_problems(
+            "mechanism.types", self.types, list(values), "a list of types"
+        ):
+            raise Invalid(*problems)
+        for key in ("priors", "minimums"):
+            unknown = sorted(set(getattr(self, key) or ()) - set(values))
+            self._require(key, not unknown, f"only agents of the topology, not {', '.join(unknown)}")
+        for key in ("eps", "cost"):
+            self._require(key, 0.0 <= getattr(self, key) < math.inf, "a finite number >= 0")
+        for i, types in self.types.items():
+            self._require("types", len(set(types)) == len(types), f"distinct types for agent {i}")
+            self._require("minimums", self._minimum(i) >= 0.0, f"a number >= 0 for agent {i}")
+            if isinstance(values[i], bool) or values[i] not in types:
+                raise invalid(f"environment.values.{i}", f"got {values[i]!r}", f"one of its types {types}")
+        for i, prior in (self.priors or {}).items():
+            valid = len(prior) == len(self.types[i]) and min(prior) > 0.0 and math.isclose(sum(prior), 1.0)
+            self._require("priors", valid, f"a probability > 0 for each type of agent {i}, summing to 1")
+        least = math.fsum(map(self._minimum, values))
+        bounded = (
+            self.cost > 0.0
+            if self.capacity is None
+            else self.capacity > 0.0 and (self.capacity >= least or math.isclose(self.capacity, least))
+        )
+        self._require(
+            "capacity", bounded, f"a number > 0 that covers the minimums ({least:g}), or only a cost"
+        )
+        if (count := math.prod(map(len, self.types.values()))) > _MAX_PROFILES:
+            raise invalid("mechanism.types", f"got {count} type profiles", f"at most {_MAX_PROFILES}")
+        try:
+            table = self._tabulate_shares_and_taxes(tuple(values))
+        except Exception as error:  # the user's code may raise anything
+            got = f"{type(error).__name__}: {error}"
+            raise invalid("mechanism.name", got, "finite, concave valuations and positive beliefs") from error
+        self._require(
+            "eps", table.gain <= _TOLERANCE, f"a smaller number: no taxes are truthful ({table.lie})"
+        )
+
+    def _marginal(self, theta: float, x: float) -> float:
+        return max(1.0 - 2.0 * self.eps * self.value(x, theta), 0.0) * self.slope(x, theta)
+
+    def _check_concavity_and_slope(self, agent: str, theta: float, most: float) -> None:
+        """Check at sample points that the user's ``value`` is concave and that ``slope`` is its derivative.
+
+        Raise ValueError unless, on each sampled interval, the secant's slope lies between the slopes at the
+        two ends.
+        """
+        for a, b in itertools.pairwise(
+            np.linspace(max(self._minimum(agent), MIN_EVALUATED_SHARE), most, 65).tolist()
+        ):
+            first, last = self.value(a, theta), self.value(b, theta)
+            low, high = ((b - a) * self.slope(x, theta) for x in (b, a))
+            if (
+                relative_error(max(low - last + first, last - first - high, 0.0), first, last, high)
+                > _TOLERANCE
+            ):
+                raise ValueError(
+                    f"agent {agent}, type {theta:g}: from {a:g} to {b:g}, value() is not a finite concave "
+                    "function with the derivative slope()"
+                )
+
+    def _tabulate_shares_and_taxes(self, agents: Sequence[str]) -> _SharingTable:
+        sets = [self.types[i] for i in agents]
+        shape, pairs = tuple(map(len, sets)), [(i, theta) for i in agents for theta in self.types[i]]
+        dearest = max(
+            0.0, *(self._marginal(theta, max(self._minimum(i), MIN_EVALUATED_SHARE)) for i, theta in pairs)
+        )
+        capacity = self.capacity or math.inf
+        most = max(
+            share_upper_bound(functools.partial(self._marginal, theta), self._minimum(i), self.cost, capacity)
+            for i, theta in pairs
+        )
+        demand = {}
+        for i, theta in pairs:
+            low, marginal = self._minimum(i), functools.partial(self._marginal, theta)
+            self._check_concavity_and_slope(i, theta, max(low, most))
+            demand[i, theta] = functools.cache(
+                functools.partial(find_demand, marginal, low=low, high=max(low, most))
+            )
+        profiles = [dict(zip(agents, types, strict=True)) for types in itertools.product(*sets)]
+        shares = np.array(
+            [
+                market_clearing_demands([demand[x] for x in p.items()], dearest, self.cost, capacity)
+                for p in profiles
+            ]
+        ).T
+        worth = [
+            np.reshape([self.value(x, theta) for theta in types for x in own], (-1, *shape))
+            for types, own in zip(sets, shares.tolist(), strict=True)
+        ]
+        scale, beliefs = max(float(np.abs(own).max()) for own in worth), []
+        for i in agents if self.incentives == "bayesian" else ():
+            beliefs.append(np.array([self.belief(i, p) for p in profiles], float).reshape(shape))
+            if not (np.isfinite(beliefs[-1]) & (beliefs[-1] > 0.0)).all():
+                raise ValueError(f"agent {i}: belief() returned a weight that is not finite and positive")
+        taxes = solve_bayesian_taxes(worth, beliefs, scale) if beliefs else solve_dominant_taxes(worth)
+        gain, k, true, said = find_best_misreport(worth, taxes, beliefs)
+        lie = f"agent {agents[k]} of type {sets[k][true]:g} would report {sets[k][said]:g}"
+        return _SharingTable(shares.reshape(taxes.shape), taxes, scale, relative_error(gain, scale), lie)
+
+    def protocol(self, agent: str, private: float, routes: Routes) -> Generator[Say, Heard, Allocation]:
+        """Run one agent. It reports whichever of its possible types is nearest to ``private``, then looks up
+        its share and tax for the types that all agents reported.
+        """
+        agents = sorted(routes.agents)
+        table = self._tabulate_shares_and_taxes(agents)
+        if table.gain > _TOLERANCE:
+            raise ComponentTooSmall(
+                f"{len(agents)} left in its component: no taxes are truthful ({table.lie})"
+            )
+        theta = self._nearest_type(agent, private)
+        reports = yield from self._exchange("types", theta, routes, shapes.REAL)
+        for i, report in reports.items():
+            if report not in self.types[i]:
+                raise AgentError(f"agent {i} reported {report}; expected one of {self.types[i]}")
+        at: Any = (slice(None), *(self.types[i].index(reports[i]) for i in agents))
+        shares, taxes = table.shares[at], table.taxes[at]
+        scaled = np.concatenate([shares / (shares.max() or 1.0), taxes / (table.scale or 1.0)])
+        digest = json.dumps([round(x * 1e6) for x in scaled.tolist()])
+        require_matching_digests(
+            (yield from self._exchange("outcome", digest, routes, shapes.exactly(str))), "the outcome"
+        )
+        share, tax = float(shares[agents.index(agent)]), float(taxes[agents.index(agent)])
+        record = {"allocation": share, "payment": tax}
+        yield Say(None, kind="settled", accepts=shapes.exactly(type(None)), record=record)
+        return Allocation([share], tax)
+
+    def judge(self, run: FinishedRun) -> dict[str, object]:
+        """Return the welfare and the violation of each guarantee."""
+        own = cast("FairSharing", instantiate_mechanism(run.game.rules))
+        tables = [own._tabulate_shares_and_taxes(sorted(part.agents)) for part in run.finished_components]
+        scales = [table.scale for table in tables]
+        shares = {i: result["allocation"][0] for i, result in run.results.items()}
+        taxes = {i: result["payment"] for i, result in run.results.items()}
+        values = {i: own.value(x, run.game.private[i]["value"]) for i, x in shares.items()}
+        total = math.fsum(shares.values())
+        excess = max(
+            0.0, total - (own.capacity or math.inf), *(own._minimum(i) - x for i, x in shares.items())
+        )
+        violations = {
+            DEVIATION: max((table.gain for table in tables), default=math.inf),
+            FEASIBILITY: relative_error(excess, own.capacity or total),
+        }
+        if own.incentives == "bayesian":
+            violations[TAXES] = relative_error(math.fsum(taxes.values()), *scales)
+        else:
+            violations[RATIONALITY] = relative_error(
+                max(0.0, *(taxes[i] - values[i] for i in taxes)), *scales
+            )
+        return {"welfare": math.fsum(values.values()) - own.cost * total**2, "violations": violations}
+
+    def checks(self, found: Result) -> Iterator[Check]:
+        """Check incentives, feasibility, and either budget balance or individual rationality."""
+        for name, number in found.numbers["violations"].items():
+            yield measured(name, number, _TOLERANCE, _CHECK_DESCRIPTIONS[name])

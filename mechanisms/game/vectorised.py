@@ -1,0 +1,226 @@
+"""Vectorised repeated play for a group of agents, called members.
+
+Messages, records and results are bit-identical to running ``repeated_play`` with stop counters for each
+member. A mechanism supplies a ``ContractBatch``. Only Cournot dynamics (best response to the last round) are
+supported.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from functools import cached_property, partial
+from typing import TYPE_CHECKING, Any, Generic, TypeVar
+from typing import Protocol as Interface
+
+import numpy as np
+
+from vicinal.interface.contract import Outcome
+from vicinal.mechanisms.game._schema import goods_rules
+from vicinal.mechanisms.game.play import DIVERGED, ROUNDING, PlayResult, measurements
+from vicinal.node.consensus.counters import is_counter_message
+from vicinal.node.protocol import Say
+from vicinal.node.protocol.block import BlockMessages, MemberMessages
+from vicinal.node.protocol.errors import Diverged
+from vicinal.node.protocol.protocol import pair_validator
+
+if TYPE_CHECKING:
+    from collections.abc import Generator, Mapping
+
+    from numpy.typing import NDArray
+
+    from vicinal.mechanisms.game.play import ConvergenceTest
+    from vicinal.node.protocol import Accepts, AgentConfig, AgentId
+    from vicinal.node.protocol.block import ExternalMessages
+    from vicinal.node.protocol.numbers import Matrix, Vector
+
+View = TypeVar("View")
+Counted = tuple[int, int]
+
+
+class ContractBatch(Interface[View]):
+    """The interface for evaluating the allocation and tax rules of a group of n agents (the members) at once.
+    Each method is the vectorised form of a ``Contract`` method.
+
+    The argument ``said`` holds all members' messages in one array, whose shape the mechanism chooses.
+    """
+
+    def opening(self) -> Matrix:
+        """Return the initial messages of all agents in the group, as one array."""
+        ...
+
+    def of(self, said: Matrix, k: int) -> Matrix:
+        """Extract the message of the group's k-th agent from ``said``, the array of all messages."""
+        ...
+
+    def accepts(self, k: int) -> Accepts:
+        """Return the validator for messages that the group's k-th agent receives."""
+        ...
+
+    def view(self, said: Matrix, outside: Mapping[AgentId, Matrix]) -> View:
+        """Decode, for every agent in the group, the messages of that agent's neighbours."""
+        ...
+
+    def best_response(self, view: View) -> Matrix:
+        """Return the best response of every agent in the group to its neighbours' messages."""
+        ...
+
+    def residual(self, reply: Matrix, said: Matrix, view: View) -> Vector:
+        """Return the distance between each agent's message and its best response, as one number per agent."""
+        ...
+
+    def size(self, said: Matrix) -> Vector:
+        """Return the norm of each agent's message, as one number per agent."""
+        ...
+
+    def outcomes(self, said: Matrix, view: View) -> tuple[Matrix, Matrix, Vector]:
+        """Return the allocations, prices and taxes of the group's agents. Allocations and prices have the
+        shape (agents, goods), and taxes have one entry per agent.
+        """
+        ...
+
+
+class StopCounters(Interface):
+    """The counters by which a group of agents detects that the whole network has converged. See
+    ``vicinal.node.consensus._vectorised.stopping_rules``.
+    """
+
+    def message_of(self, k: int) -> Counted:
+        """Return the stopping rule's message that the group's k-th agent sends in this round."""
+        ...
+
+    def process_round(self, quiet: NDArray[np.bool_], said: Mapping[AgentId, Counted], round_: int) -> bool:
+        """Update the convergence counters for one round, and return whether all agents stop after that
+        round.
+        """
+        ...
+
+
+@dataclass(frozen=True, slots=True)
+class VectorisedPlaySetup:
+    """The settings for running repeated play on arrays, for many agents (the members) at once. The
+    settings are known once the agents have discovered the network and agreed on parameters.
+
+    Attributes:
+        members: agent ids in ascending order.
+        kind: the message kind.
+        rest: the convergence test.
+        facts: values to record with the first message.
+        measured: the members that record allocation, price and tax. The others record only the residual.
+        max_rounds: the limit on rounds of play, or None.
+        index: member -> its position in ``members``.
+    """
+
+    members: tuple[AgentId, ...]
+    kind: str
+    rest: ConvergenceTest
+    facts: dict[str, float]
+    measured: frozenset[AgentId]
+    max_rounds: int | None
+    index: dict[AgentId, int] = field(init=False)
+
+    def __post_init__(self) -> None:
+        object.__setattr__(self, "index", {i: k for k, i in enumerate(self.members)})
+
+
+def play_vectorised(
+    setting: VectorisedPlaySetup, crowd: ContractBatch[View], counters: StopCounters
+) -> Generator[BlockMessages, ExternalMessages, dict[AgentId, PlayResult]]:
+    """Play best responses for a group of agents at once, and return each agent's result. Play ends at the
+    round limit, or when ``counters`` detects a round in which all agents had converged.
+
+    Raises:
+        Diverged: if messages grow without bound; a note names an agent.
+    """
+    members, rest = setting.members, setting.rest
+    said = crowd.opening()
+    quiet, residual = np.zeros(len(members), dtype=bool), np.full(len(members), np.inf)
+    measured: _GroupMeasurements[Any] | None = None
+    round_ = 0
+    while True:
+        says = MemberMessages(
+            setting.index, partial(_build_outgoing_message, setting, crowd, said, counters, measured)
+        )
+        outside = yield BlockMessages(setting.kind, says, _measure=measured.columns if measured else None)
+        heard = {j: say.body for j, say in outside.items()}
+        over = counters.process_round(quiet, {j: counted for j, (_, counted) in heard.items()}, round_)
+        view = crowd.view(said, {j: message for j, (message, _) in heard.items()})
+        round_ += 1
+        if over or round_ == setting.max_rounds:
+            last = _GroupMeasurements(crowd, said, view, residual)
+            return {
+                i: PlayResult(
+                    last.outcome(k), round_, float(residual[k]), over or bool(quiet[k]), crowd.of(said, k)
+                )
+                for k, i in enumerate(members)
+            }
+        reply = crowd.best_response(view)
+        residual = crowd.residual(reply, said, view)
+        if not (residual < DIVERGED).all():
+            worst = int(np.argmin(residual < DIVERGED))
+            diverged = Diverged(f"the residual has grown to {residual[worst]:g}")
+            diverged.add_note(f"agent {members[worst]}, round {round_ - 1} of play")
+            raise diverged
+        quiet = residual <= rest.threshold
+        if not quiet.all():
+            quiet |= residual <= ROUNDING * crowd.size(reply)
+        measured = _GroupMeasurements(crowd, said, view, residual)
+        said = reply
+
+
+class _GroupMeasurements(Generic[View]):
+    """The allocations, prices and taxes of a group of agents in one round, computed on first use."""
+
+    def __init__(self, crowd: ContractBatch[View], said: Matrix, view: View, residual: Vector) -> None:
+        self.residual = residual
+        self._crowd, self._said, self._view = crowd, said, view
+
+    def outcome(self, k: int) -> Outcome:
+        """Return the allocation, price and tax of the group's k-th agent."""
+        allocation, price, tax = self._all
+        return Outcome(allocation[k], price[k], float(tax[k]))
+
+    def columns(self) -> dict[str, Vector]:
+        """Return the values of ``measurements`` for the whole group, as one array per name."""
+        allocation, price, tax = self._all
+        columns, goods = {"residual": self.residual, "tax": tax}, price.shape[1]
+        for k in range(goods):
+            suffix = f".{k}" if goods > 1 else ""
+            columns[f"allocation{suffix}"], columns[f"price{suffix}"] = allocation[:, k], price[:, k]
+        return columns
+
+    @cached_property
+    def _all(self) -> tuple[Matrix, Matrix, Vector]:
+        return self._crowd.outcomes(self._said, self._view)
+
+
+def _build_outgoing_message(
+    setting: VectorisedPlaySetup,
+    crowd: ContractBatch[View],
+    said: Matrix,
+    counters: StopCounters,
+    measured: _GroupMeasurements[View] | None,
+    k: int,
+) -> Say:
+    """Build this round's outgoing message for the group's k-th agent, and attach that agent's
+    measurements.
+    """
+    if measured is None:
+        record = setting.facts
+    elif setting.members[k] in setting.measured:
+        record = measurements(measured.outcome(k), float(measured.residual[k]))
+    else:
+        record = {"residual": float(measured.residual[k])}
+    body = (crowd.of(said, k), counters.message_of(k))
+    return Say(
+        body, kind=setting.kind, accepts=pair_validator(crowd.accepts(k), is_counter_message), record=record
+    )
+
+
+def estimate_message_bytes(part: AgentConfig, others: int) -> int:
+    """Estimate the maximum size of a message in bytes, if the message holds data about ``others`` agents.
+
+    The constants are twice the measured sizes.
+    """
+    rules = goods_rules(part.rules)
+    numbers = len(rules.get("capacities", ())) or int(rules.get("features", 1))
+    return 600 + others * (len(part.agent) + 16 + 16 * numbers)

@@ -1,0 +1,417 @@
+"""The checks of ``vicinal check`` for the private-goods, public-goods and summary mechanisms."""
+
+from __future__ import annotations
+
+import math
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from vicinal.interface.checks import (
+    DEVIATION,
+    EFFICIENCY,
+    FEASIBILITY,
+    NASH,
+    RATIONALITY,
+    TAXES,
+    Check,
+    inapplicable,
+    measured,
+    unchecked,
+)
+from vicinal.mechanisms.game._schema import goods_rules
+from vicinal.mechanisms.game.outcome import allocation_error_scale
+from vicinal.mechanisms.goods._evaluation.checking import (
+    convex_planner,
+    error_bounds,
+    price_search_checks,
+    reported_outcomes,
+)
+from vicinal.mechanisms.goods._evaluation.checking.contraction_rate import check_contraction_rate
+from vicinal.mechanisms.goods._evaluation.checking.deviation_search import STEP_SIZES, find_best_deviation
+from vicinal.mechanisms.goods._evaluation.checking.rebuilt_contracts import (
+    RebuiltContracts,
+    message_rounding_error,
+    rebuild_contracts,
+)
+from vicinal.mechanisms.goods._evaluation.judge import build_welfare_problem, error_scale_and_tolerance
+from vicinal.mechanisms.goods._protocol.scales import compute_scales_centrally, why_price_search
+from vicinal.node.utilities import Utility, UtilityError
+from vicinal.runner.errors import UserError
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from vicinal.mechanisms.goods._evaluation.optimum import Optimum
+    from vicinal.node.protocol.numbers import Matrix, Vector
+    from vicinal.runner._judge.recorded_run import RecordedRun
+
+# A relative gain from deviating up to this value is treated as rounding error. A payoff has terms that
+# cancel, and the check adds them in a different order than the agents do, which causes tiny apparent gains. A
+# faulty tax rule would allow far larger gains.
+MAX_RELATIVE_GAIN = 1e-9
+# The numerical search for profitable deviations covers at most this many agents, evenly spread over the ids.
+# The closed-form best response is tried for all agents.
+MAX_SEARCHED_AGENTS = 2000
+
+
+def list_goods_checks(evidence: RecordedRun) -> list[Check]:
+    """Return the checks that are specific to goods mechanisms.
+
+    Raises:
+        UserError: if the final reports do not describe an allocation, or cvxpy is missing.
+    """
+    return list(check_recorded_run(evidence))
+
+
+def check_recorded_run(evidence: RecordedRun) -> Iterator[Check]:
+    """Run the checks of a recorded run one at a time and yield their results, the fastest check first."""
+    try:
+        if why_price_search(goods_rules(evidence.rules), evidence.loaded.utilities.values()):
+            yield from price_search_checks.check_price_search_run(evidence)
+        else:
+            yield from _BestResponseChecks(evidence).run_checks()
+    except UtilityError as error:
+        raise UserError(f"{evidence.loaded.path}: utilities: {error}") from None
+
+
+@dataclass
+class _BestResponseChecks:
+    """A recorded run with the contracts, optimum and scales that its checks share."""
+
+    evidence: RecordedRun
+
+    def __post_init__(self) -> None:
+        evidence = self.evidence
+        self.rules, self.agents, self.results = goods_rules(evidence.rules), evidence.agents, evidence.results
+        self.private = "capacities" in self.rules
+        try:
+            self.rebuilt: RebuiltContracts = rebuild_contracts(evidence.loaded.game())
+        except ValueError as error:
+            raise UserError(f"{evidence.loaded.path}: the agents would refuse to run: {error}") from None
+        self.messages, self.allocation, self.taxes = reported_outcomes.read_reported_outcomes(
+            evidence, self.rebuilt.contracts
+        )
+        self.environment = build_welfare_problem(self.rules, evidence.loaded.utilities)
+        self.utilities: dict[str, Utility] = self.environment.utilities
+        try:
+            self.optimum: Optimum = self.environment.optimum()
+        except UtilityError as error:
+            raise UserError(f"{evidence.loaded.path}: utilities: there is no optimum: {error}") from None
+        self.scales = compute_scales_centrally(self.rules, evidence.loaded.utilities.values())
+        completed = self.scales.fill_stopping_scale(self.rules)
+        largest = max(float(np.abs(x).max()) for x in self.optimum.allocation.values())
+        self.largest, self.promised = error_scale_and_tolerance(completed, len(self.agents), largest)
+        self.scale = allocation_error_scale(completed, len(self.agents))
+        self.asked = float(self.rules["stopping"]["tolerance"])
+        self.word = "guaranteed accuracy" if self.rebuilt.guaranteed else "requested (unproved) accuracy"
+
+    def run_checks(self) -> Iterator[Check]:
+        # The check recomputes outcomes from the final messages, but an asynchronous agent may have computed
+        # its outcome from older ones. Widen the tolerance to cover the difference between the older and the
+        # final messages.
+        drift = 2.0 * self.rebuilt.reach if self.evidence.free else 0.0
+        yield reported_outcomes.check_recomputed_outcomes(
+            self.evidence, self.rebuilt.contracts, self.messages, self.scales, drift
+        )
+        yield check_contraction_rate(self.evidence, self.rebuilt, self.messages)
+        for check in (
+            self.check_equilibrium,
+            self.check_feasibility,
+            self.check_budget_balance,
+            self.check_individual_rationality,
+            self.check_efficiency,
+            self.check_deviations,
+        ):
+            yield check()
+
+    # -- the optimum ---------------------------------------------------------------------------------
+
+    def check_efficiency(self) -> Check:
+        """Compare the reported shares with the solution of a convex program."""
+        loaded = self.evidence.loaded
+        try:
+            if self.private:
+                capacities = np.array(self.rules["capacities"], dtype=np.float64)
+                best = convex_planner.solve_private_goods(loaded.utilities, capacities)
+                off = error_bounds.private_goods_error_bound(best, self.utilities, capacities)
+            else:
+                best = convex_planner.solve_public_good(loaded.utilities, self.rules["features"])
+                off = error_bounds.public_good_error_bound(best[self.agents[0]], self.utilities)
+        except convex_planner.UtilityNotExpressible as error:
+            return self._check_optimum_without_cvxpy(str(error))
+        except convex_planner.OptimumNotFound as error:
+            return self._check_optimum_without_cvxpy(f"there is no optimum to compare with: {error}")
+        size = self.largest
+        # The comparison with cvxpy adds the solver's error to the tolerance, which could hide a wrong
+        # allocation. So also compare with vicinal's exact optimum at the original tolerance.
+        exact = max(float(np.abs(self.allocation[i] - x).max()) for i, x in self.optimum.allocation.items())
+        missed = max(float(np.abs(self.allocation[i] - best[i]).max()) for i in self.agents) / size
+        if missed <= self.promised + off / size and exact / size > self.promised:
+            return measured(
+                EFFICIENCY, exact / size, self.promised, "largest |x - x*|, x* by the exact planner"
+            )
+        short = self.environment.welfare(best) - self.environment.welfare(self.allocation)
+        return measured(
+            EFFICIENCY,
+            missed,
+            self.promised + off / size,
+            f"largest |x - x*| relative to the largest |x*|, x* by cvxpy and Clarabel; "
+            f"{self.word} {self.promised:.3g}, solver error at most {off / size:.1e}; "
+            f"welfare {short:.1e} below the optimum",
+        )
+
+    def _check_optimum_without_cvxpy(self, why: str) -> Check:
+        """Check that the allocation is optimal when cvxpy gives no solution. This fallback never reports a
+        pass, because it relies on the same gradient code as the agents.
+
+        The verdict is either "fail" or "not checked".
+        """
+        if self.private:
+            capacities = np.array(self.rules["capacities"], dtype=np.float64)
+            bound = error_bounds.private_goods_error_bound(self.allocation, self.utilities, capacities)
+        else:
+            bound = max(
+                error_bounds.public_good_error_bound(x, self.utilities) for x in self.allocation.values()
+            )
+        bound /= self.largest
+        off = max(float(np.abs(self.allocation[i] - self.optimum.allocation[i]).max()) for i in self.agents)
+        if off / self.largest > self.promised:
+            return measured(
+                EFFICIENCY,
+                off / self.largest,
+                self.promised,
+                f"{why}; error of x according to the utilities' gradients",
+            )
+        reason = f"{why}; the gradients and declared curvature put x within {bound:.1e} of the optimum"
+        return unchecked(EFFICIENCY, reason, bound, self.promised)
+
+    # -- the game ------------------------------------------------------------------------------------
+
+    def check_equilibrium(self) -> Check:
+        """Compare the agents' final messages with the closed-form equilibrium."""
+        rebuilt = self.rebuilt
+        if self.rules.get("bounded"):
+            return unchecked(
+                NASH, "with floors or ceilings the accuracy is proved for allocations, not for messages"
+            )
+        equilibrium = rebuilt.nash(self.optimum)
+        distance = rebuilt.size({i: self.messages[i] - equilibrium[i] for i in self.agents})
+        slack = message_rounding_error(rebuilt, equilibrium)
+        tolerance = rebuilt.reach * max(1.0, slack / rebuilt.threshold) + slack
+        return measured(
+            NASH,
+            distance,
+            tolerance,
+            f"distance of the final messages from the closed-form Nash message in the {rebuilt.norm}; "
+            f"the limit follows from the agents' residual threshold {rebuilt.threshold:.2e}",
+        )
+
+    def check_deviations(self) -> Check:
+        """Compare each agent's payoff with the best it could get while the other messages stay fixed."""
+        every = len(self.agents)
+        searched = {
+            self.agents[k * every // min(every, MAX_SEARCHED_AGENTS)]
+            for k in range(min(every, MAX_SEARCHED_AGENTS))
+        }
+        worst, tried, flaw = -math.inf, 0, None
+        words, tolerance = "", self._allowed_gain()
+        for k, i in enumerate(self.agents):
+            contract = self.rebuilt.contracts[i]
+            view = self.rebuilt.view(i, self.messages)
+            near: list[Matrix] = [self.messages[j] for j in self.rebuilt.hears[i]]
+            best = find_best_deviation(
+                contract,
+                view,
+                self.messages[i],
+                near,
+                [k, every],
+                search=i in searched,
+                amount=self.scale,
+                money=self.scales.tax_error_floor,
+            )
+            has = self.utilities[i].value(self.allocation[i]) - self.taxes[i]
+            tried += best.tried
+            gain = (best.payoff - has) / best.scale
+            if gain > worst:
+                worst = gain
+                words = f"{i} has payoff {has:.9g} and would gain {best.payoff - has:.1e} by {best.how}"
+            if flaw is None and -gain > tolerance:
+                flaw = (
+                    f"agent {i} reports a payoff of {has:.9g}, {has - best.payoff:.1e} more than the best "
+                    "message found gives"
+                )
+        whom = "every agent" if len(searched) == every else f"{len(searched)} agents, the closed form for all"
+        return measured(
+            DEVIATION,
+            worst,
+            tolerance,
+            f"largest gain relative to the terms of the payoff: {words}; best responses in closed form and "
+            f"{tried:,} messages searched, sizes {STEP_SIZES[0]:g} to {STEP_SIZES[-1]:g}, for {whom}; "
+            f"{self._explain_allowed_gain()}",
+            flaw,
+        )
+
+    def _allowed_gain(self) -> float:
+        if self.evidence.free or self.rules.get("bounded"):
+            return MAX_RELATIVE_GAIN + 2.0 * self.promised
+        # Agents stop at a small distance r from their best responses, so a deviation can still gain up to
+        # c * r^2 / 2, where c is the payoff's curvature. Tolerate that gain. The utility contributes to c,
+        # and so do two parts of the tax. These are the penalties for inaccurate relaying (curvature 2 each),
+        # and the penalty on the gap between an agent's demand and a neighbour's copy of it.
+        first = self.rebuilt.contracts[self.agents[0]]
+        delta, penalty = np.asarray(first.delta), np.max(first.penalty)  # type: ignore[attr-defined]
+        stiffness = float(np.max(1.0 / delta if self.private else delta) + 4.0 * penalty)
+        steep = max(float(u.curvature[1].max()) for u in self.utilities.values()) + stiffness
+        numbers = max(message.size for message in self.messages.values())
+        return (
+            MAX_RELATIVE_GAIN
+            + 0.5 * steep * numbers * self.rebuilt.threshold**2 / self.scales.tax_error_floor
+        )
+
+    def _explain_allowed_gain(self) -> str:
+        if self.evidence.free:
+            return "the limit allows for final messages from different ticks in asynchronous mode"
+        if self.rules.get("bounded"):
+            return "the limit allows a share to exceed its bound by the run's tolerance"
+        return "the limit allows for rounding and for a residual within the threshold"
+
+    # -- money and goods -----------------------------------------------------------------------------
+
+    def check_feasibility(self) -> Check:
+        """Check that shares add up to the capacities, or that all agents get the same public good."""
+        ends = [np.array([self.allocation[i] for i in self.agents])]
+        told = "not guaranteed before convergence"
+        if self.evidence.free:
+            where = "at the end (asynchronous mode has no common rounds)"
+        elif missing := self.evidence.missing_rounds():
+            where = f"at the end; {missing}"
+        else:
+            restful, worst = self._split_converged_rounds()
+            ends += restful
+            where = f"at the end and in {len(restful)} recorded rounds in which all had converged"
+            told = f"not guaranteed before convergence, when it reached {worst:.2g}"
+        off = max(self._relative_infeasibility(x) for x in ends)
+        if self.private:
+            what = "|sum x - c| relative to the largest capacity"
+            tolerance = self.asked * self.scale * len(self.agents) / self._capacity_scale()
+        else:
+            what = "spread of x among agents, relative to the largest x*"
+            tolerance = 2.0 * self.promised
+        return measured(
+            FEASIBILITY,
+            off,
+            tolerance,
+            f"largest {what}, {where}; {told}; the limit follows from the {self.word}",
+        )
+
+    def _split_converged_rounds(self) -> tuple[list[Matrix], float]:
+        """Separate the recorded rounds in which all agents had converged from the other rounds. The
+        feasibility check treats the two groups differently.
+
+        Return the allocations of the converged rounds, and the largest relative violation of feasibility in
+        the other rounds.
+        """
+        rounds, residuals = self.evidence.complete("residual")
+        at, values = self.evidence.complete("allocation")
+        enough = max(self.rebuilt.threshold, message_rounding_error(self.rebuilt, self.messages))
+        quiet = {int(r) for r, row in zip(rounds, residuals, strict=True) if row.max() <= enough}
+        restful = [x for r, x in zip(at, values, strict=True) if int(r) in quiet]
+        others = [
+            self._relative_infeasibility(x) for r, x in zip(at, values, strict=True) if int(r) not in quiet
+        ]
+        return restful, max(others, default=0.0)
+
+    def _relative_infeasibility(self, x: Matrix) -> float:
+        """Return the relative difference between the total allocation and the capacities. For a public good,
+        return how much the agents' levels differ instead. ``x`` has shape (agents, goods).
+        """
+        if not self.private:
+            return float((x.max(axis=0) - x.min(axis=0)).max()) / self.largest
+        capacities = np.array(self.rules["capacities"], dtype=np.float64)
+        total = np.array([math.fsum(column) for column in x.T.tolist()])
+        return float(np.abs(total - capacities).max()) / self._capacity_scale()
+
+    def _capacity_scale(self) -> float:
+        """Return the largest absolute capacity. If all capacities are 0, return a typical share times the
+        number of agents instead.
+        """
+        return max(map(abs, self.rules["capacities"])) or self.scale * len(self.agents)
+
+    def _final_values(self, name: str) -> list[dict[str, float]]:
+        """Return the agents' final values of the quantity ``name``, both as reported in their results and as
+        recorded during the run.
+
+        The result is a list of dicts keyed by agent. The first comes from the agents' results, and the second
+        from the last recorded round, if available.
+        """
+        ends = [{i: float(self.results[i][name]) for i in self.agents}]
+        if not self.evidence.free and self.evidence.missing_rounds() is None:
+            _, values = self.evidence.complete(name)
+            if len(values):
+                ends.append(dict(zip(self.agents, values[-1, :, 0].tolist(), strict=True)))
+        return ends
+
+    def check_budget_balance(self) -> Check:
+        """Check that taxes sum to zero, as they must in the Nash equilibrium (strong budget balance)."""
+        worst, told = 0.0, 0.0
+        for taxes in self._final_values("tax"):
+            total, size = math.fsum(taxes[i] for i in self.agents), math.fsum(map(abs, taxes.values()))
+            off = abs(total) / max(size, self._payments_at_optimum(), self.scales.tax_error_floor)
+            if off >= worst:
+                worst, told = off, total
+        return measured(
+            TAXES,
+            worst,
+            self.promised,
+            f"|sum of taxes| ({told:.2e}) relative to total payments, at the end and in the last "
+            f"recorded round; taxes balance only at the equilibrium, so the limit is the {self.word}",
+        )
+
+    def _payments_at_optimum(self) -> float:
+        """Return the money that changes hands at the optimum: |price * share|, summed over agents
+        and goods.
+        """
+        prices, x = self.optimum.prices, self.optimum.allocation
+        return math.fsum(float(np.abs(prices[i] * x[i]).sum()) for i in self.agents)
+
+    def check_individual_rationality(self) -> Check:
+        """Check individual rationality: no agent is worse off than with its outside option.
+
+        That option is a free equal share of the private goods, or no public good.
+        """
+        worst, who = -math.inf, ""
+        share = (
+            np.array(self.rules["capacities"], dtype=np.float64) / len(self.agents)
+            if self.private
+            else np.zeros(self.rules["features"])
+        )
+        able = [i for i in self.agents if reported_outcomes.is_within_bounds(self.utilities[i], share)]
+        if not able:
+            return inapplicable(RATIONALITY, reported_outcomes.NO_OUTSIDE_OPTION)
+        recorded = self._final_values("tax")
+        shares: list[dict[str, Vector]] = [self.allocation]
+        if len(recorded) > 1:
+            _, values = self.evidence.complete("allocation")
+            shares.append(dict(zip(self.agents, values[-1], strict=True)))
+        for taxes, x in zip(recorded, shares, strict=True):
+            for i in able:
+                alone = self.utilities[i].value(share)
+                has = self.utilities[i].value(x[i]) - taxes[i]
+                size = max(
+                    self.scales.tax_error_floor,
+                    abs(alone),
+                    abs(has),
+                    float(np.abs(self.optimum.prices[i] * x[i]).sum()),
+                )
+                if (alone - has) / size > worst:
+                    worst, who = (alone - has) / size, f"{i} gets {has:.6g} instead of {alone:.6g}"
+        outside = "a free equal share" if self.private else "no public good"
+        return measured(
+            RATIONALITY,
+            worst,
+            self.promised,
+            f"largest loss against {outside}, relative to the payoff ({who}); "
+            f"no agent loses at the equilibrium, so the limit is the {self.word}",
+        )

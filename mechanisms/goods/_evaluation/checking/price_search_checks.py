@@ -1,0 +1,211 @@
+"""The checks of ``vicinal check`` for a run that used the price search. The checks defined here allow a
+relative error of the run's ``stopping.tolerance``.
+"""
+
+from __future__ import annotations
+
+import copy
+import math
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from vicinal.interface import checks
+from vicinal.interface._comparison import relative_error
+from vicinal.interface.checks import Check, inapplicable, measured
+from vicinal.mechanisms.game._schema import goods_rules
+from vicinal.mechanisms.goods._evaluation.checking import convex_planner, reported_outcomes
+from vicinal.mechanisms.goods._evaluation.checking.deviation_search import find_best_deviation
+from vicinal.mechanisms.goods._evaluation.checking.rebuilt_contracts import rebuildable_mechanism
+from vicinal.mechanisms.goods._evaluation.judge import no_contraction_check
+from vicinal.mechanisms.goods._evaluation.searched_optimum import PriceSearchProblem
+from vicinal.mechanisms.goods._protocol import agent as tables
+from vicinal.mechanisms.goods._protocol.price_search.participant import NO_NORM_LABEL
+from vicinal.mechanisms.goods._protocol.scales import share_bounds
+from vicinal.mechanisms.goods._protocol.schema import goods_results
+from vicinal.node.protocol import lockstep
+from vicinal.node.utilities import BoundedUtility
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping
+
+    from vicinal.interface.contract import Contract
+    from vicinal.interface.game import Game
+    from vicinal.mechanisms.goods._protocol.price_search.participant import SearchParticipant
+    from vicinal.mechanisms.goods._protocol.schema import StoredAllocationResult
+    from vicinal.runner._judge.recorded_run import RecordedRun
+
+# An agent with a linear utility and no bound could demand an infinite amount. When deviations are tested, its
+# demand is limited to this multiple of the size of its share.
+_MAX_DEMAND_RATIO = 100.0
+# The numerical search for profitable deviations covers at most this many agents. The closed-form best
+# response is tried for all agents.
+_MAX_SEARCHED_AGENTS = 200
+
+
+def rebuild_search_participants(game: Game) -> dict[str, SearchParticipant]:
+    """Rebuild each agent's data for the price search by simulating the run's set-up phase."""
+    parts = game.parts("check")
+    prepare = rebuildable_mechanism(game)._prepare
+    utilities = {i: tables.utility_of(part) for i, part in parts.items()}
+    hears = {i: part.in_neighbours for i, part in parts.items()}
+    prepared = lockstep.run({i: prepare(parts[i], utilities[i]) for i in parts}, hears).results
+    return {i: prepared[i]._seat(parts[i], utilities[i]) for i in parts}
+
+
+def contracts_with_finite_responses(
+    seats: Mapping[str, SearchParticipant], results: Mapping[str, StoredAllocationResult]
+) -> Mapping[str, Contract[Any]]:
+    """Return copies of the agents' contracts in which every best response is finite. An agent with a linear
+    utility gets an artificial floor and ceiling, far from the share that it received.
+    """
+    contracts = {i: copy.copy(seat.contract) for i, seat in seats.items()}
+    for i, contract in contracts.items():
+        utility = contract.utility
+        if not seats[i].public and not utility.curvature[0].all():
+            reach = _MAX_DEMAND_RATIO * np.maximum(np.abs(results[i]["allocation"]), seats[i].scales.amount)
+            low, high = share_bounds(utility)
+            contract.utility = BoundedUtility(utility, np.maximum(low, -reach), np.minimum(high, reach))
+    return contracts
+
+
+def check_price_search_run(evidence: RecordedRun) -> Iterator[Check]:
+    """Yield the result of each check of a run that used the price search, the fastest check first."""
+    run = _PriceSearchChecks(evidence)
+    yield reported_outcomes.check_recomputed_outcomes(evidence, run.contracts, run.messages, run.scales)
+    for check in (
+        run.check_equilibrium,
+        run.check_feasibility,
+        run.check_budget_balance,
+        run.check_individual_rationality,
+        run.check_efficiency,
+        run.check_deviations,
+    ):
+        yield check()
+    yield no_contraction_check(str(run.scales.search))
+
+
+class _PriceSearchChecks:
+    def __init__(self, evidence: RecordedRun) -> None:
+        self.rules, self.results, self.game = (
+            goods_rules(evidence.rules),
+            goods_results(evidence.results),
+            evidence.loaded.game(),
+        )
+        self.seats = rebuild_search_participants(self.game)
+        self.first = self.seats[evidence.agents[0]]
+        self.scales, self.limit = self.first.scales, self.rules["stopping"]["tolerance"]
+        self.contracts: dict[str, Contract[Any]] = {i: seat.contract for i, seat in self.seats.items()}
+        self.utilities = {i: contract.utility for i, contract in self.contracts.items()}
+        self.messages, self.allocation, self.taxes = reported_outcomes.read_reported_outcomes(
+            evidence, self.contracts
+        )
+        self.views = {
+            i: contract.view({j: self.messages[j] for j in self.game.graph.successors(i)})
+            for i, contract in self.contracts.items()
+        }
+        self.environment = PriceSearchProblem(self.rules, self.utilities, self.scales)
+        self.optimum = optimum = self.environment.optimum()
+        self.amount = np.abs([self.scales.amount, *optimum.allocation.values()]).max(axis=0)
+        price = np.abs([self.scales.price_error_floor, *optimum.prices.values()]).max(axis=0)
+        self.money = float((price * self.amount).sum())
+
+    def payoff(self, agent: str) -> float:
+        return self.utilities[agent].value(self.allocation[agent]) - self.taxes[agent]
+
+    def check_equilibrium(self) -> Check:
+        worst, flaw = self.environment.optimality_violation(self.results), None
+        for i, seat in self.seats.items():
+            message = self.messages[i]
+            error = float(np.abs((message - seat.message(message[0], self.views[i])) / self.amount).max())
+            worst = max(worst, error)
+            if error > self.limit:
+                flaw = flaw or f"the message of agent {i} does not relay its neighbours' messages"
+            agreed = {
+                "parameters": seat.parameters,
+                "diameter": seat.diameter,
+                "bound": 1.0,
+                "norm": NO_NORM_LABEL,
+                "guaranteed": True,
+            }
+            for key, due in agreed.items():
+                if (got := self.results[i].get(key)) != due:
+                    flaw = flaw or f"agent {i} reports {key} = {got!r}; the scenario gives {due!r}"
+        reason = "largest relative error in relayed demands, marginal values, prices and totals"
+        return measured(checks.NASH, worst, self.limit, reason, flaw)
+
+    def check_feasibility(self) -> Check:
+        x = np.array([self.allocation[i] for i in self.utilities])
+        if self.first.public:
+            errors, reason = np.ptp(x, axis=0), "spread of the level among agents"
+        else:
+            low, high = np.swapaxes([share_bounds(utility) for utility in self.utilities.values()], 0, 1)
+            excess = x.sum(axis=0) - self.rules["capacities"]
+            excess = np.maximum(excess, 0.0) if self.rules.get("at_most") else np.abs(excess)
+            errors, reason = np.vstack([excess, low - x, x - high]), "violation of a capacity or bound"
+        worst = float((errors / self.amount).max())
+        return measured(checks.FEASIBILITY, worst, self.limit, f"{reason}, relative to the largest share")
+
+    def check_budget_balance(self) -> Check:
+        total = math.fsum(self.taxes.values())
+        reason = f"|sum of taxes| ({total:.2e}) relative to the cost of the largest share"
+        return measured(checks.TAXES, relative_error(total, self.money), self.limit, reason)
+
+    def check_individual_rationality(self) -> Check:
+        losses = []
+        for i, utility in self.utilities.items():
+            share = self.first.share
+            if self.rules.get("at_most"):
+                share = np.minimum(share, utility.demand(np.zeros(utility.goods)))
+            if reported_outcomes.is_within_bounds(utility, share):
+                losses.append(((utility.value(share) - self.payoff(i)) / self.money, i))
+        if not losses:
+            return inapplicable(checks.RATIONALITY, reported_outcomes.NO_OUTSIDE_OPTION)
+        worst, agent = max(losses)
+        outside = "no public good" if self.first.public else "a free equal share"
+        reason = f"largest relative loss against {outside} ({agent})"
+        if excluded := len(self.utilities) - len(losses):
+            reason += f"; not guaranteed for {excluded} agents whose bounds exclude that share"
+        return measured(checks.RATIONALITY, worst, self.limit, reason)
+
+    def check_efficiency(self) -> Check:
+        """Check that the reported allocation is optimal. Optimal shares need not be unique, so the comparison
+        with cvxpy's solution uses total welfare instead of shares.
+        """
+        errors = [(self.allocation[i] - x) / self.amount for i, x in self.optimum.allocation.items()]
+        worst, reason = float(np.abs(errors).max()), "largest |x - x*| relative to the largest share"
+        try:
+            if self.first.public:
+                best = convex_planner.solve_public_good(self.game.private, self.rules["features"])
+            else:
+                capacities = np.array(self.rules["capacities"], dtype=np.float64)
+                best = convex_planner.solve_private_goods(
+                    self.game.private, capacities, at_most="at_most" in self.rules
+                )
+        except (convex_planner.UtilityNotExpressible, convex_planner.OptimumNotFound) as error:
+            worst = max(worst, self.environment.optimality_violation(self.results))
+            reason += f", or error in the optimality conditions; no convex program: {error}"
+        else:
+            shortfall = self.environment.welfare(best) - self.environment.welfare(self.allocation)
+            worst = max(worst, shortfall / self.money)
+            reason += f", or relative shortfall of welfare against cvxpy and Clarabel ({shortfall:.1e})"
+        return measured(checks.EFFICIENCY, worst, self.limit, reason)
+
+    def check_deviations(self) -> Check:
+        gains, tried, stride = [], 0, math.ceil(len(self.seats) / _MAX_SEARCHED_AGENTS)
+        for k, (i, contract) in enumerate(contracts_with_finite_responses(self.seats, self.results).items()):
+            best = find_best_deviation(
+                contract,
+                self.views[i],
+                self.messages[i],
+                [self.messages[j] for j in self.game.graph.successors(i)],
+                [k],
+                search=k % stride == 0,
+                amount=float(self.amount.max()),
+                money=self.money,
+            )
+            gains.append(((best.payoff - self.payoff(i)) / best.scale, i, best.how))
+            tried += best.tried
+        worst, agent, how = max(gains)
+        reason = f"largest relative gain from another final message ({agent}, by {how}); {tried:,} tried"
+        return measured(checks.DEVIATION, worst, self.limit, reason)

@@ -1,0 +1,96 @@
+"""Read the agents' reported outcomes, and recompute them from their final messages."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from vicinal.interface.checks import Check, measured
+from vicinal.mechanisms.goods._evaluation.checking.deviation_search import final_messages
+from vicinal.mechanisms.goods._protocol.schema import goods_results
+from vicinal.node.utilities import BoundedUtility
+from vicinal.runner.errors import UserError
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from vicinal.interface.contract import Contract, View
+    from vicinal.mechanisms.goods._evaluation.checking.rebuilt_contracts import MessageProfile
+    from vicinal.mechanisms.goods._protocol.scales import ProblemScales
+    from vicinal.node.protocol.numbers import Vector
+    from vicinal.node.utilities import Utility
+    from vicinal.runner._judge.recorded_run import RecordedRun
+
+OUTCOME = "outcome"
+NO_OUTSIDE_OPTION = "an equal share, the outside option, is outside every agent's bounds"
+# The relative tolerance for recomputed outcomes. The check applies the agents' formulas to the agents'
+# messages, so results differ only by the order in which a platform adds numbers.
+_RECOMPUTATION_TOLERANCE = 1e-10
+
+
+def is_within_bounds(utility: Utility, share: Vector) -> bool:
+    """Return whether a share is within the agent's bounds."""
+    return not isinstance(utility, BoundedUtility) or utility.allows(share)
+
+
+def read_reported_outcomes(
+    evidence: RecordedRun, contracts: Mapping[str, Contract[View]]
+) -> tuple[MessageProfile, dict[str, Vector], dict[str, float]]:
+    """Return the final message, allocation and tax that each agent reported in a recorded run.
+
+    Raises:
+        UserError: if a field is missing or has the wrong shape.
+    """
+    results = goods_results(evidence.results)
+    try:
+        messages = final_messages(results)
+        for i, message in messages.items():
+            _check_shapes(i, results[i], message.shape, contracts[i].opening().shape)
+        allocation = {i: np.array(result["allocation"], dtype=np.float64) for i, result in results.items()}
+        return messages, allocation, {i: float(result["tax"]) for i, result in results.items()}
+    except (KeyError, TypeError, ValueError) as error:
+        raise UserError(
+            f"{evidence.directory}: the final reports do not describe an allocation: {error}"
+        ) from None
+
+
+def _check_shapes(
+    agent: str, result: Mapping[str, object], shape: tuple[int, ...], due: tuple[int, ...]
+) -> None:
+    for key in ("allocation", "price"):
+        numbers = np.array(result[key], dtype=np.float64)
+        if numbers.shape != due[1:] or not np.isfinite(numbers).all():
+            raise ValueError(f"agent {agent}: {key} is {result[key]}; expected {due[1]} numbers")
+    if shape != due:
+        raise ValueError(f"agent {agent}: its last message has shape {shape}; expected {due}")
+
+
+def check_recomputed_outcomes(
+    evidence: RecordedRun,
+    contracts: Mapping[str, Contract[View]],
+    messages: MessageProfile,
+    scales: ProblemScales,
+    drift: float = 0.0,
+) -> Check:
+    """Check every reported allocation, price and tax by recomputing it from the agents' final messages.
+
+    ``drift`` is how far the messages that an agent last received may be from the stored ones.
+    """
+    results, worst, flaw = evidence.results, 0.0, None
+    limit = _RECOMPUTATION_TOLERANCE + len(contracts) * drift / float(scales.amount.min())
+    for i, contract in contracts.items():
+        view = contract.view({j: messages[j] for j in evidence.loaded.graph.successors(i)})
+        due = contract.outcome(messages[i], view)
+        amount = np.maximum(np.abs(due.allocation), scales.amount)
+        price = np.maximum(np.abs(due.price), scales.price)
+        for key, scale in (("allocation", amount), ("price", price), ("tax", (amount * price).sum())):
+            expected = np.asarray(getattr(due, key))
+            error = float(np.max(np.abs(np.asarray(results[i][key], float) - expected) / scale))
+            worst = max(worst, error)
+            if flaw is None and not error <= limit:
+                flaw = f"agent {i} reports {key} = {results[i][key]}; the messages give {expected.tolist()}"
+    reason = (
+        "largest relative error of a reported allocation, price or tax, recomputed from the final messages"
+    )
+    return measured(OUTCOME, worst, limit, reason, flaw)

@@ -1,0 +1,121 @@
+"""The entry point of ``vicinal reproduce chapter4``, which covers section 5.2 of the thesis."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import asdict
+from typing import TYPE_CHECKING
+
+from vicinal.mechanisms.goods._experiments.reproduction import figures, over_broker
+from vicinal.mechanisms.goods._experiments.reproduction.cases import (
+    MAX_ROUNDS,
+    SEEDS,
+    figure_cases,
+    table_1_cases,
+)
+from vicinal.mechanisms.goods._experiments.reproduction.claims import (
+    AgreedParameters,
+    check_broker_matches_lockstep,
+    check_thesis_claims,
+)
+from vicinal.mechanisms.goods._experiments.reproduction.curve import ConvergenceCurve, load_curve
+from vicinal.mechanisms.goods._experiments.reproduction.lockstep_run import run_case
+from vicinal.mechanisms.goods._experiments.reproduction.pool import CaseProgressDisplay, run_and_save_cases
+from vicinal.runner._load_scenario import parse_seed_range
+from vicinal.runner._record import directory
+from vicinal.runner._record.parquet import RecordError
+from vicinal.runner._show.figures.canvas import PlotUnavailable
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+    from pathlib import Path
+
+    from vicinal.interface.reproduction import Claim, ReproduceOptions
+    from vicinal.mechanisms.goods._experiments.reproduction.cases import GoodsCase
+
+AGREED_PARAMETERS_FILE = "agreed.json"
+BROKER_DIRECTORY = "broker"
+
+
+class Chapter4:
+    """The reproduction of Table 1 and Figures 12 to 15 of the thesis."""
+
+    bars = True  # this reproduction shows a progress bar per curve
+
+    def play(self, wish: ReproduceOptions) -> None:
+        """Run all cases. Save their convergence curves and the parameters that the agents agreed on."""
+        from rich.console import Console
+
+        errors = Console(stderr=True, emoji=False)
+        seeds = parse_seed_range(wish.seeds or "0")
+        only = [over_broker.BROKER_CASE] if wish.over else figure_cases(seeds, quick=wish.quick)
+        save_agreed_parameters(wish.out, [] if wish.over else table_1_cases({*SEEDS, *seeds}))
+        with CaseProgressDisplay(errors, only, quiet=wish.quiet) as display:
+            run_and_save_cases(only, wish.out, min(wish.jobs, len(only)), MAX_ROUNDS, display.update)
+        if wish.over:
+            _run_broker_case(wish.out, wish.told)
+
+    def report(self, where: Path, warn: Callable[[str], None]) -> tuple[list[Claim], list[Path]]:
+        """Compare the saved convergence curves with the thesis' claims. Return the result of each
+        comparison and the paths of the figures.
+        """
+        return compare_and_plot(where, warn)
+
+
+def compare_and_plot(where: Path, warn: Callable[[str], None]) -> tuple[list[Claim], list[Path]]:
+    """Compare the curves in a directory with the published values, and draw the figures.
+
+    Args:
+        where: the output directory of a reproduction, which may be incomplete.
+        warn: called if figures cannot be drawn. The verdicts are still returned.
+
+    Raises:
+        RecordError, OSError: if a file cannot be read or written.
+    """
+    curves = [load_curve(path) for path in sorted(where.glob("*.parquet"))]
+    try:
+        agreed = [
+            AgreedParameters(**row)
+            for row in json.loads((where / AGREED_PARAMETERS_FILE).read_text(encoding="utf-8"))
+        ]
+    except (ValueError, TypeError) as error:
+        raise RecordError(f"{where / AGREED_PARAMETERS_FILE}: {error}") from error
+    in_lockstep = {curve.case: curve for curve in curves if curve.over == "lockstep"}
+    pair = next(
+        ((c, in_lockstep[c.case]) for c in curves if c.over == "broker" and c.case in in_lockstep), None
+    )
+    lines = (
+        check_thesis_claims(in_lockstep.values(), agreed)
+        if pair is None
+        else [check_broker_matches_lockstep(*pair)]
+    )
+    try:
+        if pair is None:
+            first = min((case.seed for case in in_lockstep), default=0)
+            return lines, figures.plot_all_figures(in_lockstep, first, where)
+        figures.plot_broker_comparison(*pair, where / "figure-15-over-broker.png")
+        return lines, [where / "figure-15-over-broker.png"]
+    except PlotUnavailable as error:
+        warn(str(error))
+        return lines, []
+
+
+def save_agreed_parameters(out: Path, graphs: list[GoodsCase]) -> None:
+    """Let the agents of each graph agree on the damping xi and the price scale delta, and save the values."""
+    rows = []
+    for case in graphs:
+        curve = run_case(case, limit=0)
+        rows.append(asdict(AgreedParameters(case.mechanism, case.graph, case.seed, curve.xi, curve.delta)))
+    directory.write_json(out / AGREED_PARAMETERS_FILE, rows)
+
+
+def _run_broker_case(out: Path, told: Callable[[str], None]) -> ConvergenceCurve:
+    (path,) = out.glob(f"{over_broker.BROKER_CASE.name}-lockstep.parquet")
+    (out / BROKER_DIRECTORY).mkdir(mode=0o700)
+    curve = over_broker.repeat_over_broker(
+        load_curve(path),
+        out / BROKER_DIRECTORY,
+        warn=lambda text: told(f"warning: {text}"),
+    )
+    curve.save(out)
+    return curve

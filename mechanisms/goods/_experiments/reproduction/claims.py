@@ -1,0 +1,355 @@
+"""Comparison of each claim in section 5.2 of the thesis with the recorded runs."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from statistics import median
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from vicinal.interface.reproduction import Line, Verdict
+from vicinal.mechanisms.goods._experiments.reproduction import published
+from vicinal.mechanisms.goods._experiments.reproduction.cases import (
+    DYNAMICS,
+    GRAPHS,
+    MECHANISMS,
+    SEEDS,
+    TABLE_1_SEED,
+    THESIS_DYNAMICS,
+    GoodsCase,
+)
+
+if TYPE_CHECKING:
+    from numpy.typing import NDArray
+
+    from vicinal.mechanisms.goods._experiments.reproduction.cases import (
+        DynamicsName,
+        GraphName,
+        MechanismName,
+    )
+    from vicinal.mechanisms.goods._experiments.reproduction.curve import ConvergenceCurve
+    from vicinal.mechanisms.goods._experiments.reproduction.published import PublishedNumber
+
+GOODS_LABELS = {"private-goods": "private", "public-goods": "public"}
+GRAPH_LABELS = {"tree": "tree", "er": "ER"}
+DYNAMICS_LABELS = {"cournot": "Cournot", "exponential": "exponential", "k10": "k = 10"}
+FIGURE_LABELS = {"private-goods": "Fig. 12", "public-goods": "Fig. 15"}
+# The test for a straight line in a semi-log plot skips this initial fraction of a curve's rounds.
+SKIPPED_HEAD_FRACTION = 0.5
+
+
+@dataclass(frozen=True, slots=True)
+class AgreedParameters:
+    """The damping factor xi and the price scale delta that the agents agreed on for one graph. The agents
+    compute both values as the thesis' convergence proof prescribes.
+    """
+
+    mechanism: MechanismName
+    graph: GraphName
+    seed: int
+    xi: float
+    delta: float
+
+
+Curves = Mapping[GoodsCase, "ConvergenceCurve"]
+
+
+def check_thesis_claims(curves: Iterable[ConvergenceCurve], agreed: Sequence[AgreedParameters]) -> list[Line]:
+    """Check each of the thesis' claims against the runs, and return the results in the thesis' order.
+
+    Args:
+        curves: the curves of lockstep runs.
+        agreed: the parameters for the tree and all random graphs.
+    """
+    known = {curve.case: curve for curve in curves}
+    lines = compare_table_1(agreed)
+    for mechanism in MECHANISMS:
+        lines += [
+            *check_straight_tails(known, mechanism),
+            *check_speed_ordering(known, mechanism),
+            check_relative_distance(known, mechanism),
+        ]
+    for mechanism in MECHANISMS:
+        for graph in GRAPHS:
+            lines += [compare_median_rounds(known, mechanism, graph, dynamics) for dynamics in DYNAMICS]
+    return [*lines, check_tuning_speedup(known)]
+
+
+# Table 1 -------------------------------------------------------------------------------------------------
+
+
+def compare_table_1(agreed: Sequence[AgreedParameters]) -> list[Line]:
+    """Compare the damping and price scale that the agents agreed on with Table 1 of the thesis, for both
+    mechanisms on both kinds of graph.
+    """
+    lines = []
+    for graph in GRAPHS:
+        for mechanism in MECHANISMS:
+            ours = [one for one in agreed if (one.mechanism, one.graph) == (mechanism, graph)]
+            for name, printed, values in zip(
+                ("1 - xi", "delta"),
+                published.TABLE_ONE[mechanism, graph],
+                ({one.seed: 1.0 - one.xi for one in ours}, {one.seed: one.delta for one in ours}),
+                strict=True,
+            ):
+                lines.append(_compare_table_cell(mechanism, graph, name, printed, values))
+    return lines
+
+
+def _compare_table_cell(
+    mechanism: MechanismName,
+    graph: GraphName,
+    name: str,
+    printed: PublishedNumber,
+    values: Mapping[int, float],
+) -> Line:
+    what = f"{GOODS_LABELS[mechanism]}, {GRAPH_LABELS[graph]}: {name}"
+    if not values:
+        return Line("Table 1", what, printed.text, "-", "open", "not recorded")
+    texts = {seed: format(value, printed.format) for seed, value in values.items()}
+    if all(printed.matches_when_rounded(value) for value in values.values()):
+        note = f"all {len(values)} random graphs; the thesis' graph is unknown" if graph == "er" else ""
+        return Line("Table 1", what, printed.text, printed.text, "same", note)
+    if graph == "tree":
+        return Line("Table 1", what, printed.text, ", ".join(sorted(set(texts.values()))), "differs")
+    drawn = [value for seed, value in values.items() if seed != TABLE_1_SEED]
+    ours = f"{format(min(drawn), printed.format)} to {format(max(drawn), printed.format)}" if drawn else "-"
+    if TABLE_1_SEED in values:
+        ours += f"; {texts[TABLE_1_SEED]}"
+        if printed.matches_when_rounded(values[TABLE_1_SEED]):
+            note = f"{len(drawn)} sampled graphs; seed {TABLE_1_SEED} gives the printed number; "
+            note += "the thesis' graph is unknown"
+            return Line("Table 1", what, printed.text, ours, "same", note)
+    return Line("Table 1", what, printed.text, ours, "differs", "the thesis' graph is unknown")
+
+
+# Figures 12 and 15: shape ---------------------------------------------------------------------------------
+
+
+def fit_log_tail(rounds: NDArray[np.int64], values: NDArray[np.float64]) -> tuple[float, float]:
+    """Fit a line to the tail of a convergence curve on a logarithmic scale. Return the fit's R^2 and the
+    factor by which the distance from the equilibrium shrinks per round.
+
+    Later rounds are stored more sparsely, so each point is weighted by the rounds that it represents.
+    """
+    n, y = rounds.astype(float), np.log10(values)
+    weight = np.gradient(n)
+    tail = n >= SKIPPED_HEAD_FRACTION * n[-1]
+    n, y, weight = n[tail], y[tail], weight[tail]
+    slope, offset = np.polyfit(n, y, 1, w=np.sqrt(weight))
+    left = np.average((y - slope * n - offset) ** 2, weights=weight)
+    total = np.average((y - np.average(y, weights=weight)) ** 2, weights=weight)
+    return (float(1.0 - left / total) if total > 0 else 0.0), float(10.0**slope)
+
+
+def check_straight_tails(curves: Curves, mechanism: MechanismName) -> list[Line]:
+    """Check for each graph the claim that the curves are straight lines in a semi-log plot."""
+    lines = []
+    for graph in GRAPHS:
+        fits = [
+            (fit_log_tail(curve.rounds, curve.message), case)
+            for case, curve in curves.items()
+            if (case.mechanism, case.graph, case.parameters) == (mechanism, graph, "proof")
+        ]
+        what = f"{GRAPH_LABELS[graph]}: straight in semi-log"
+        expected = f"R² ≥ {published.MIN_STRAIGHT_R_SQUARED}"
+        if not fits:
+            lines.append(Line(FIGURE_LABELS[mechanism], what, expected, "-", "open", "not run"))
+            continue
+        (worst, _), case = min(fits, key=lambda fit: fit[0][0])
+        falls = all(factor < 1 for (_, factor), _ in fits)
+        note = f"the least straight of {len(fits)} is {DYNAMICS_LABELS[case.dynamics]}, seed {case.seed}"
+        verdict: Verdict = "same" if worst >= published.MIN_STRAIGHT_R_SQUARED and falls else "differs"
+        lines.append(
+            Line(
+                FIGURE_LABELS[mechanism], what, expected, f"R² ≥ {_format_rounded_down(worst)}", verdict, note
+            )
+        )
+    return lines
+
+
+def _format_rounded_down(value: float) -> str:
+    """Format a value with six decimals, rounded down and at most 0.999999."""
+    return f"{min(math.floor(value * 1e6) / 1e6, 0.999999):.6f}"
+
+
+# Figures 12 and 15: order of speeds -----------------------------------------------------------------------
+
+
+def check_speed_ordering(curves: Curves, mechanism: MechanismName) -> list[Line]:
+    """Check the claims about which graphs and dynamics converge faster."""
+    where = FIGURE_LABELS[mechanism]
+
+    def line(
+        claim: str,
+        pairs: Sequence[tuple[GraphName, DynamicsName, GraphName, DynamicsName]],
+        *,
+        known: str = "",
+    ) -> Line:
+        return _check_ordering_claim(curves, mechanism, where, claim, pairs, known)
+
+    return [
+        line("ER before tree, each dynamic", [("er", d, "tree", d) for d in THESIS_DYNAMICS]),
+        line("exponential before k = 10", [(g, "exponential", g, "k10") for g in GRAPHS]),
+        line(
+            "any on ER before any on tree",
+            [("er", d, "tree", e) for d in THESIS_DYNAMICS for e in THESIS_DYNAMICS],
+            known="does not hold on these instances for any seed: docs/reproduce.md",
+        ),
+    ]
+
+
+def _check_ordering_claim(
+    curves: Curves,
+    mechanism: MechanismName,
+    where: str,
+    claim: str,
+    pairs: Sequence[tuple[GraphName, DynamicsName, GraphName, DynamicsName]],
+    known: str,
+) -> Line:
+    shown, told, broken, undecided = [], set(), [], 0
+    for seed in sorted({case.seed for case in curves}):
+        for graph, dynamics, other_graph, other in pairs:
+            fast = curves.get(GoodsCase(mechanism, graph, dynamics, seed, agents=_agents(curves)))
+            slow = curves.get(GoodsCase(mechanism, other_graph, other, seed, agents=_agents(curves)))
+            if fast is None or slow is None or (fast.reached is None and slow.reached is None):
+                undecided += 1
+                continue
+            text = f"{_until(fast)} < {_until(slow)}"
+            if not _converges_sooner(fast, slow):
+                broken.append(f"{_until(fast)} > {_until(slow)}")
+            elif (graph, dynamics, other_graph, other) not in told:
+                told.add((graph, dynamics, other_graph, other))
+                shown.append(text)
+    seeds = len({case.seed for case in curves})
+    if broken:
+        return Line(where, claim, "sooner", "; ".join(broken[:2]), "differs", known, known=bool(known))
+    if undecided or not shown:
+        return Line(
+            where, claim, "sooner", "; ".join(shown) or "-", "open", "some runs are missing or were cut off"
+        )
+    note = f"rounds; holds for all {seeds} seeds" if seeds > 1 else "rounds"
+    return Line(where, claim, "sooner", "; ".join(shown), "same", note)
+
+
+def _agents(curves: Curves) -> int:
+    return next((case.agents for case in curves), 31)
+
+
+def _converges_sooner(a: ConvergenceCurve, b: ConvergenceCurve) -> bool:
+    return (math.inf if a.reached is None else a.reached) < (math.inf if b.reached is None else b.reached)
+
+
+def _until(curve: ConvergenceCurve) -> str:
+    return f"> {curve.played:,}" if curve.reached is None else f"{curve.reached:,}"
+
+
+# Relative distance ----------------------------------------------------------------------------------------
+
+
+def check_relative_distance(curves: Curves, mechanism: MechanismName) -> Line:
+    """Check the thesis' claim about the relative distance from the equilibrium when a run reaches its
+    tolerance. Only the order of magnitude must match.
+    """
+    power = published.RELATIVE_DISTANCE_EXPONENTS[mechanism]
+    ours = [
+        curve.final_relative_distance
+        for case, curve in curves.items()
+        if case.mechanism == mechanism
+        and case.parameters == "proof"
+        and case.dynamics in THESIS_DYNAMICS
+        and curve.final_relative_distance is not None
+    ]
+    claim = f"relative distance at {'1e-3' if mechanism == 'private-goods' else '1e-5'}"
+    expected = f"order 1e{power}"
+    if not ours:
+        return Line(FIGURE_LABELS[mechanism], claim, expected, "-", "open", "no run reached the tolerance")
+    same = all(round(math.log10(value)) == power for value in ours)
+    note = f"nearest power of ten, in each of {len(ours)} runs"
+    return Line(
+        FIGURE_LABELS[mechanism],
+        claim,
+        expected,
+        f"{min(ours):.1e} to {max(ours):.1e}",
+        "same" if same else "differs",
+        note,
+    )
+
+
+# Rounds ---------------------------------------------------------------------------------------------------
+
+
+def compare_median_rounds(
+    curves: Curves, mechanism: MechanismName, graph: GraphName, dynamics: DynamicsName
+) -> Line:
+    """Compare the median number of rounds to convergence with the reference value. The claim is reported
+    as "open" (undecided) if some seeds were not run.
+    """
+    expected = published.MEDIAN_ROUNDS[mechanism, graph, dynamics]
+    claim = f"{GOODS_LABELS[mechanism]}, {GRAPH_LABELS[graph]}, {DYNAMICS_LABELS[dynamics]}"
+    played = {seed: curves.get(GoodsCase(mechanism, graph, dynamics, seed)) for seed in SEEDS}
+    there = {seed: curve for seed, curve in played.items() if curve is not None}
+    texts = ", ".join(f"{_until(curve)}" for curve in there.values())
+    if len(there) < len(SEEDS):
+        what = f"seed {', '.join(map(str, there))}: {texts}" if there else "-"
+        return Line("rounds", claim, f"{expected:,}", what, "open", "a median needs --seeds 0-4")
+    ours = median(math.inf if curve.reached is None else curve.reached for curve in there.values())
+    text = f"{ours:,.0f}" if math.isfinite(ours) else "none"
+    verdict: Verdict = "same" if ours == expected else "differs"
+    return Line("rounds", claim, f"{expected:,}", text, verdict, f"seeds 0-4: {texts}")
+
+
+def check_tuning_speedup(curves: Curves) -> Line:
+    """Check that tuning the price scale cuts the number of rounds at least sevenfold.
+
+    The baseline is the price scale from the convergence proof. The runs use private goods, the tree and
+    Cournot dynamics.
+    """
+    claim = "private, tree: tuned / proof"
+    expected = "at most 1/7"
+    shares, texts = [], []
+    for case, fast in curves.items():
+        if case.parameters == "tuned":
+            slow = curves.get(
+                GoodsCase(case.mechanism, case.graph, case.dynamics, case.seed, agents=case.agents)
+            )
+            if slow is not None and slow.reached is not None and fast.reached is not None:
+                shares.append((slow.reached / fast.reached, fast.reached, slow.reached))
+                texts.append(f"{fast.reached:,}/{slow.reached:,}")
+    if not shares:
+        return Line("rounds", claim, expected, "-", "open", "not run")
+    middle = median(slow for _, _, slow in shares) / median(fast for _, fast, _ in shares)
+    verdict: Verdict = "same" if 1.0 / middle <= published.MAX_TUNED_ROUND_RATIO else "differs"
+    note = f"rounds {', '.join(texts)}" + ("; of the medians" if len(texts) > 1 else "")
+    return Line("rounds", claim, expected, f"1/{middle:.1f}", verdict, note)
+
+
+# Over a broker --------------------------------------------------------------------------------------------
+
+
+def check_broker_matches_lockstep(broker: ConvergenceCurve, lockstep: ConvergenceCurve) -> Line:
+    """Check that a case gives bit-identical distances over a broker and in lockstep."""
+    case = broker.case
+    claim = f"{GOODS_LABELS[case.mechanism]}, {GRAPH_LABELS[case.graph]}, {DYNAMICS_LABELS[case.dynamics]}"
+    both, at, there = np.intersect1d(broker.rounds, lockstep.rounds, return_indices=True)
+    off = max(
+        float(np.abs(getattr(broker, name)[at] - getattr(lockstep, name)[there]).max(initial=0.0))
+        for name in ("message", "allocation", "price")
+    )
+    whole = both.size > 0 and (broker.reached, broker.xi, broker.delta) == (
+        lockstep.reached,
+        lockstep.xi,
+        lockstep.delta,
+    )
+    ours = f"{_until(broker)} rounds, largest difference {off:g}"
+    verdict: Verdict = "same" if whole and off == 0.0 else "differs"
+    note = f"distances of {both.size} rounds, computed from the record"
+    return Line("broker", claim, f"{_until(lockstep)} rounds, the same bits", ours, verdict, note)
+
+
+def unexpected_differences(lines: Iterable[Line]) -> list[Line]:
+    """Return the claims that differ from the thesis, except for known differences."""
+    return [line for line in lines if line.verdict == "differs" and not line.known]

@@ -1,0 +1,125 @@
+"""Reproduction of one curve over an MQTT broker, with one process per agent.
+
+Each agent records its messages as well as its outcome, so no observer needs access to the agents' topics. The
+recorder collects the rows over the same broker, and the distances are computed from the record.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from typing import TYPE_CHECKING, Any, cast
+
+import numpy as np
+
+from vicinal.broker.transport import parse_url
+from vicinal.interface.registry import protocol_of
+from vicinal.mechanisms.goods._experiments.reproduction.cases import GoodsCase
+from vicinal.mechanisms.goods._experiments.reproduction.curve import ConvergenceCurve
+from vicinal.mechanisms.goods._experiments.reproduction.lockstep_run import ReferenceEquilibrium
+from vicinal.runner._launch.broker_run import LaunchSettings, run_processes
+from vicinal.runner._record import parquet as record
+from vicinal.runner.errors import RunFailed
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Generator
+    from pathlib import Path
+
+    from vicinal.mechanisms.game.outcome import AllocationResult
+    from vicinal.node.protocol import AgentConfig, Heard, Say
+    from vicinal.topologies import LoadedScenario
+
+# The experiment that is repeated over an MQTT broker. It needs 31 processes and about 230 rounds.
+BROKER_CASE = GoodsCase("public-goods", "tree", "exponential", 0)
+PROTOCOL = "vicinal.mechanisms.goods._experiments.reproduction.over_broker:traced"
+_SAID = "said"
+
+
+def traced(part: AgentConfig, resume: Any = None) -> Generator[Say, Heard, AllocationResult]:
+    """Run the agent's usual protocol, and also record each message that it sends while playing the game.
+
+    Row k of a message is recorded as ``said.k``. The record's column limit allows one good and at most 59
+    agents.
+    """
+    protocol = protocol_of(part, resume)
+    say: Say = next(protocol)
+    before: Say | None = None
+    while True:
+        # Record the previous message, not the current one. The measurements sent with a message describe the
+        # round before it.
+        if say.record is not None and before is not None and before.kind.startswith("play"):
+            said = before.body[0][:, 0].tolist()
+            say.record = {**say.record, **{f"{_SAID}.{k}": value for k, value in enumerate(said)}}
+        before = say
+        heard = yield say
+        try:
+            say = protocol.send(heard)
+        except StopIteration as stop:
+            return cast("AllocationResult", stop.value)
+
+
+def repeat_over_broker(
+    lockstep: ConvergenceCurve,
+    directory: Path,
+    *,
+    broker: str | None = None,
+    hosts: int | None = None,
+    watch: Callable[[str, dict[str, object]], None] = lambda agent, info: None,
+    warn: Callable[[str], None] = lambda text: None,
+) -> ConvergenceCurve:
+    """Repeat an in-process (lockstep) run over an MQTT broker, for the same number of rounds.
+
+    Args:
+        lockstep: the run to repeat.
+        directory: an existing directory for the record.
+        broker: the broker's URL, or None to start the embedded broker.
+        hosts: the number of agent processes, or None for one per agent.
+        watch: called with (agent, progress).
+        warn: called with each warning for the user.
+
+    Raises:
+        RunFailed, UserError: as for any run.
+        RecordError: if the record is incomplete.
+    """
+    # Allow two extra rounds: one to deliver the last round's measurements, and one for the agents to stop.
+    loaded = lockstep.case.scenario(f"stopping.max_rounds={lockstep.played + 2}", "record.every=1")
+    run = f"reproduce-{lockstep.case.name}"
+    address = None if broker is None else parse_url(broker)
+    settings = LaunchSettings(hosts, address, directory, watch, warn, protocol=PROTOCOL)
+    asyncio.run(run_processes(loaded, loaded.parts(run), run, settings))
+    record.merge_chunks(directory)
+    return curve_from_recorded_messages(record.read_record(directory), lockstep.case, loaded)
+
+
+def curve_from_recorded_messages(
+    recorded: record.Record, case: GoodsCase, loaded: LoadedScenario
+) -> ConvergenceCurve:
+    """Compute each round's distances from the equilibrium, using the messages that ``traced`` recorded.
+
+    Raises:
+        RunFailed: if some agent's row of some round is missing.
+    """
+    agreed = {name: set(recorded.latest(name).values()) for name in ("xi", "delta")}
+    if any(len(values) != 1 for values in agreed.values()):
+        raise RunFailed(f"{case.name}: expected one xi and one delta at all agents, got {agreed}")
+    (xi,), (delta,) = agreed["xi"], agreed["delta"]
+    yardstick = ReferenceEquilibrium.from_scenario(loaded, xi, delta)
+    rounds, messages, _ = recorded.goods(_SAID)
+    _, allocation, _ = recorded.goods("allocation")
+    _, price, _ = recorded.goods("price")
+    if not rounds.size or any(np.isnan(part).any() for part in (messages, allocation, price)):
+        raise RunFailed(f"{case.name}: the record is incomplete: {rounds.size} rounds, some with gaps")
+    off = np.array([yardstick.message_distance(message[:, :, None]) for message in messages])
+    close = np.flatnonzero(off <= case.tolerance)
+    return ConvergenceCurve(
+        case=case,
+        xi=xi,
+        delta=delta,
+        nash_norm1=float(np.abs(yardstick.message).sum()),
+        reached=int(close[0]) if close.size else None,
+        played=rounds.size - 1,
+        over="broker",
+        rounds=rounds - rounds[0],
+        message=off,
+        allocation=np.array([yardstick.allocation_distance(x) for x in allocation]),
+        price=np.array([yardstick.price_distance(p) for p in price]),
+    )

@@ -1,0 +1,161 @@
+"""A process pool for the reproduction's runs. It saves each run's convergence curve and displays progress."""
+
+from __future__ import annotations
+
+import math
+import multiprocessing
+import queue
+from concurrent.futures import FIRST_COMPLETED, ProcessPoolExecutor, wait
+from concurrent.futures.process import BrokenProcessPool
+from typing import TYPE_CHECKING, Any
+
+from vicinal.broker._system.portability import limit_pool_size
+from vicinal.mechanisms.goods._experiments.reproduction.lockstep_run import run_case
+from vicinal.runner import _pool_worker as workers
+from vicinal.runner.errors import Interrupted, RunFailed
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+    from multiprocessing.queues import Queue
+    from multiprocessing.synchronize import Event
+    from pathlib import Path
+
+    from rich.console import Console
+
+    from vicinal.mechanisms.goods._experiments.reproduction.cases import GoodsCase
+
+# Seconds between polls of the workers' progress queue.
+POLL_INTERVAL = 0.25
+
+_said: Any = None
+_stop: Any = None
+
+
+def run_and_save_cases(
+    cases: Sequence[GoodsCase],
+    directory: Path,
+    jobs: int,
+    limit: int,
+    progress: Callable[[str, int, float], None],
+) -> None:
+    """Run every case and save its curve in ``directory``.
+
+    Args:
+        cases: the cases, in the order in which to start them.
+        directory: an existing directory. Finished curves stay there even if other cases fail.
+        jobs: the number of processes. With 1 the cases run in this process.
+        limit: the limit on rounds per case.
+        progress: called with (name, round, completed fraction).
+
+    Raises:
+        RunFailed: if a case fails or a worker is killed.
+    """
+    if jobs == 1:
+        for case in cases:
+
+            def report_progress(round_: int, first: float, off: float, case: GoodsCase = case) -> None:
+                progress(case.name, round_, _completed_fraction(case, first, off))
+
+            curve = run_case(case, report_progress, limit)
+            curve.save(directory)
+            progress(case.name, curve.played, 1.0)
+        return
+    context = multiprocessing.get_context("spawn")
+    said, stop = context.Queue(), context.Event()
+    with ProcessPoolExecutor(limit_pool_size(jobs), context, _initialise_worker, (said, stop)) as executor:
+        try:
+            waiting = {executor.submit(_run_case_in_worker, case, directory, limit) for case in cases}
+            while waiting:
+                ended, waiting = wait(waiting, POLL_INTERVAL, FIRST_COMPLETED)
+                _forward_progress(said, progress)
+                for future in ended:
+                    progress(*future.result())
+        except BrokenProcessPool as error:
+            raise RunFailed("a worker process was killed; the runs that had finished are saved") from error
+        finally:
+            # Stop the workers on Ctrl-C or a failure too, or they would run on for minutes.
+            stop.set()
+            executor.shutdown(cancel_futures=True)
+
+
+def _initialise_worker(said: Queue[tuple[str, int, float]], stop: Event) -> None:
+    global _said, _stop
+    _said, _stop = said, stop
+    workers.initialise_pool_worker()
+
+
+def _run_case_in_worker(case: GoodsCase, directory: Path, limit: int) -> tuple[str, int, float]:
+    def watch(round_: int, first: float, off: float) -> None:
+        if _stop.is_set():
+            raise Interrupted("stopped")
+        if round_ % 512 == 0:
+            _said.put((case.name, round_, _completed_fraction(case, first, off)))
+
+    curve = run_case(case, watch, limit)
+    curve.save(directory)
+    return case.name, curve.played, 1.0
+
+
+def _completed_fraction(case: GoodsCase, first: float, off: float) -> float:
+    """Estimate the completed fraction of a run, assuming that the distance falls geometrically."""
+    way = math.log(first / case.tolerance)
+    return min(1.0, max(0.0, math.log(first / off) / way)) if way > 0 and off > 0 else 0.0
+
+
+def _forward_progress(
+    said: Queue[tuple[str, int, float]], progress: Callable[[str, int, float], None]
+) -> None:
+    while True:
+        try:
+            progress(*said.get_nowait())
+        except queue.Empty:
+            return
+
+
+class CaseProgressDisplay:
+    """A context manager that shows progress bars on a terminal, and otherwise one line per finished case.
+
+    Args:
+        console: the console to write to, normally on stderr.
+        cases: all cases that will run.
+        quiet: whether to suppress all output.
+    """
+
+    def __init__(self, console: Console, cases: Sequence[GoodsCase], *, quiet: bool = False) -> None:
+        from rich.progress import BarColumn, Progress, TextColumn, TimeElapsedColumn
+
+        self._console, self._quiet = console, quiet
+        self._left = {case.name for case in cases}
+        self._bars = Progress(
+            TextColumn("{task.description}"),
+            BarColumn(),
+            TextColumn("{task.percentage:3.0f} %  round {task.fields[round]:,}"),
+            TimeElapsedColumn(),
+            console=console,
+            disable=quiet or not console.is_terminal,
+        )
+        self._all = self._bars.add_task(f"{len(self._left)} runs", total=len(self._left), round=0)
+        self._tasks: dict[str, Any] = {}
+
+    def __enter__(self) -> CaseProgressDisplay:
+        self._bars.start()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._bars.stop()
+
+    def update(self, name: str, round_: int, share: float) -> None:
+        """Update the progress display of the named run with its current round and completed fraction."""
+        if share >= 1.0 and name in self._left:
+            self._left.remove(name)
+            self._bars.update(self._all, advance=1)
+            if name in self._tasks:
+                self._bars.remove_task(self._tasks.pop(name))
+            if not self._quiet and not self._console.is_terminal:
+                self._console.print(
+                    f"{name}: {round_:,} rounds, {len(self._left)} runs to go", highlight=False
+                )
+        elif name in self._left:
+            if name not in self._tasks:
+                self._tasks[name] = self._bars.add_task(name, total=1.0, round=round_)
+            self._bars.update(self._tasks[name], completed=share, round=round_)

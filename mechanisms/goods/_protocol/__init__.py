@@ -1,0 +1,1 @@
+"""The code of private and public goods that runs inside an agent."""

@@ -1,0 +1,138 @@
+"""The data that one agent needs for the price search: its allocation and tax rule and its network position.
+
+The equilibrium outcome does not depend on xi, delta or the weights. They are chosen so that the amount and
+the price contribute about equally to a demand, which preserves the digits of both.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+from functools import partial
+from typing import TYPE_CHECKING, Any, cast
+
+import numpy as np
+
+from vicinal.mechanisms.game._schema import goods_rules
+from vicinal.mechanisms.goods._protocol.price_search.network_sums import sum_by_routes
+from vicinal.mechanisms.goods._protocol.private_goods import PrivateGoods
+from vicinal.mechanisms.goods._protocol.proxies import Proxies
+from vicinal.mechanisms.goods._protocol.public_goods import PublicGoods
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Generator
+
+    from vicinal.interface.contract import Outcome
+    from vicinal.mechanisms.game._schema import GoodsRules
+    from vicinal.mechanisms.goods._protocol.contract import GoodsContract
+    from vicinal.mechanisms.goods._protocol.scales import ProblemScales
+    from vicinal.node.protocol import AgentConfig, Heard, Routes, Say
+    from vicinal.node.protocol.numbers import Matrix, Vector
+    from vicinal.node.utilities import Utility
+
+NO_NORM_LABEL = "none: price search"
+
+
+class _PrivateSearchContract(PrivateGoods):
+    # Two agents are enough for the price search. Only best-response play needs three in order to converge.
+    _least_agents = 2
+
+
+class _PublicSearchContract(PublicGoods):
+    _least_agents = 2
+
+
+@dataclass(frozen=True, slots=True)
+class SearchParticipant:
+    """The data that one agent needs for the price search: the public rules, its allocation and tax rule,
+    and facts about the network.
+
+    Attributes:
+        total: the protocol that sums an array over all agents.
+    """
+
+    rules: GoodsRules
+    scales: ProblemScales
+    contract: GoodsContract
+    agents: int
+    diameter: int
+    total: Callable[[Matrix], Generator[Say, Heard, Matrix]]
+
+    @property
+    def public(self) -> bool:
+        """Whether the good is public."""
+        return "features" in self.rules
+
+    @property
+    def share(self) -> Vector:
+        """The quantity of each good that an agent gets free of charge. It is an equal share of the capacity
+        for private goods, and zero for a public good.
+        """
+        return equal_share(self.rules, self.agents)
+
+    @property
+    def parameters(self) -> dict[str, float]:
+        """The parameters of the allocation and tax rule by name: the price scale delta and any damping xi."""
+        deltas = np.ravel(self.contract.delta).tolist()
+        named = {"delta": deltas[0]} if len(deltas) == 1 else {f"delta.{k}": d for k, d in enumerate(deltas)}
+        return {"xi": self.contract.xi, **named} if isinstance(self.contract, Proxies) else named
+
+    def equilibrium_demand(self, amount: Vector, price: Vector, used: Vector) -> Vector:
+        """Return the demand that the agent must announce to get ``amount`` at ``price`` in equilibrium.
+
+        ``used`` is the total amount allocated to all agents.
+        """
+        n, delta, tables = self.agents, self.contract.delta, isinstance(self.contract, Proxies)
+        if self.public:
+            return amount + price / (delta * n) if tables else amount / n + price / delta
+        return ((n - 1) / n if tables else 1.0) * (amount - used / n) + delta * price / n
+
+    def message(self, demand: Vector, view: Any) -> Matrix:
+        """Build a message from this agent's ``demand`` and accurate copies of the other agents' demands."""
+        if isinstance(self.contract, Proxies):
+            return self.contract.repeating(demand, view)
+        return np.vstack([demand, view.targets[1:]])
+
+
+class FreeDisposalMixin:
+    """A contract mixin for capacities that need not be used up. It limits an agent's share to the amount that
+    the agent would want if the good were free.
+
+    The allocation rule always allocates the whole capacity. At price 0 every agent is granted an equal
+    fraction of the spare capacity on top of its demand, and leaves that extra amount unused.
+    """
+
+    utility: Utility
+
+    def outcome(self, message: Matrix, view: object) -> Outcome:
+        granted: Outcome = super().outcome(message, view)  # type: ignore[misc]  # a mixin
+        satiation = self.utility.demand(np.zeros(self.utility.goods))
+        return replace(granted, allocation=np.minimum(granted.allocation, satiation))
+
+
+class _CappedSearchContract(FreeDisposalMixin, _PrivateSearchContract):
+    pass
+
+
+def build_full_table_participant(
+    part: AgentConfig, utility: Utility, routes: Routes, scales: ProblemScales
+) -> SearchParticipant:
+    """Prepare one agent for the price search in a mechanism whose messages relay every agent's demand."""
+    rules, n = goods_rules(part.rules), len(routes.agents)
+    xi = 1.0 - 0.5 / n
+    # The price scale delta holds one value per good here. The contracts declare it as a float, but an array
+    # works too because of NumPy broadcasting.
+    delta = cast("float", scales.penalty / n if "features" in rules else n / scales.penalty)
+    contract: Proxies
+    if "features" in rules:
+        contract = _PublicSearchContract(routes, part.in_neighbours, utility, rules["features"], xi, delta)
+    else:
+        kind = _CappedSearchContract if rules.get("at_most") else _PrivateSearchContract
+        contract = kind(routes, part.in_neighbours, utility, rules["capacities"], xi, delta)
+    contract.penalty = scales.penalty
+    return SearchParticipant(rules, scales, contract, n, routes.diameter, partial(sum_by_routes, routes))
+
+
+def equal_share(rules: GoodsRules, agents: int) -> Vector:
+    if "features" in rules:
+        return np.zeros(rules["features"])
+    return np.asarray(rules["capacities"], dtype=np.float64) / agents

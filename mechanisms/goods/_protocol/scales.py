@@ -1,0 +1,201 @@
+"""Estimation of the typical share and price in an allocation problem. Default settings that have a unit of
+goods or money are derived from these two scales.
+
+Every agent contributes a few numbers per good. Their maxima travel with the messages that explore the
+network, so agreeing on them takes no extra round.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from vicinal.node.protocol import Say, together
+from vicinal.node.protocol.shapes import AMOUNT, many
+from vicinal.node.utilities import BoundedUtility, build
+from vicinal.node.utilities.batch import join_quadratics
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Generator, Mapping
+
+    from vicinal.mechanisms.game._schema import GoodsRules
+    from vicinal.node.consensus.extremes import Numbers
+    from vicinal.node.protocol import Heard, Protocol
+    from vicinal.node.protocol.numbers import Matrix, Vector
+    from vicinal.node.utilities import Utility
+
+# Best-response play counts as too slow if the ratio of the largest to the smallest utility curvature exceeds
+# this value. This applies to the mechanisms that relay each agent's demand separately. They use one step size
+# for all agents and goods, and no single step size suits very different curvatures.
+MAX_CURVATURE_RATIO = 1000.0
+# An optimal amount or price counts as zero if it is below this fraction of its typical value. Relative errors
+# are then computed from the typical value, to avoid dividing by almost 0.
+NEGLIGIBLE_FRACTION = 1e-4
+# If a share has no lower bound, this large number stands in for infinity. Messages may contain only finite
+# numbers.
+_UNLIMITED = 1e300
+
+
+@dataclass(frozen=True, slots=True)
+class ProblemScales:
+    """The typical magnitudes of an allocation problem, identical at all agents. Arrays have one entry per
+    good.
+
+    Attributes:
+        amount, price: a typical share and marginal value, both positive.
+        curvature: the smallest positive curvature, or 0 if all utilities are linear.
+        search: why the agents use the price search, or None if they play best responses.
+    """
+
+    amount: Vector
+    price: Vector
+    curvature: Vector
+    search: str | None
+
+    @property
+    def penalty(self) -> Vector:
+        """The coefficient of the penalty that an agent pays for relaying demands inaccurately.
+
+        The penalty is part of the tax. The coefficient is in money per squared unit of each good.
+        """
+        return self.price / self.amount
+
+    @property
+    def price_error_floor(self) -> Vector:
+        """The denominator of relative price errors when the optimal price is about zero."""
+        return np.asarray(np.maximum(self.curvature * self.amount, NEGLIGIBLE_FRACTION * self.price))
+
+    @property
+    def tax_error_floor(self) -> float:
+        """The denominator of relative tax errors when almost no money changes hands."""
+        return float((self.price_error_floor * self.amount).sum())
+
+    def fill_stopping_scale(self, rules: GoodsRules) -> GoodsRules:
+        """Return the public rules with a default for ``stopping.scale``, the quantity to which allocation
+        errors are compared. The default is the largest typical share of any good.
+
+        Rules that already have a scale, or that have no ``solver`` key, are returned unchanged.
+        """
+        if "solver" not in rules or rules["stopping"].get("scale") is not None:
+            return rules
+        return {**rules, "stopping": {**rules["stopping"], "scale": float(self.amount.max())}}
+
+
+def share_bounds(utility: Utility) -> tuple[Vector, Vector]:
+    """Return the lower and upper bounds on an agent's share of each good. A missing bound is infinite."""
+    if isinstance(utility, BoundedUtility):
+        return utility.low, utility.high
+    return np.full(utility.goods, -np.inf), np.full(utility.goods, np.inf)
+
+
+def local_scale_inputs(utility: Utility) -> Numbers:
+    """Return one agent's input to the estimate of the problem's typical share and price.
+
+    The input describes the slopes, curvatures and bounds of its utility as non-negative numbers.
+    ``derive_scales`` computes the estimate from the maxima of these numbers over all agents.
+    """
+    flags = float(not utility.separable), float(not utility.curvature[0].all())
+    return (*flags, *_utility_magnitudes(utility).ravel().tolist())
+
+
+def _utility_magnitudes(utility: Utility) -> Matrix:
+    """Return the absolute values of a utility's slopes, curvatures and bounds, with shape (6, goods)."""
+    low, high = share_bounds(utility)
+    smallest = np.clip(0.0, low, high)
+    flattest, steepest = utility.curvature
+    columns = (
+        utility.gradient(smallest),
+        steepest,
+        1.0 / np.where(flattest > 0.0, flattest, np.inf),
+        smallest,
+        np.clip(-low, 0.0, _UNLIMITED),
+        np.where(np.isfinite(high), high, np.where(np.isfinite(low), low, 0.0)),
+    )
+    return np.asarray(np.abs(columns))
+
+
+def derive_scales(maxima: Numbers, rules: GoodsRules, agents: int) -> ProblemScales:
+    """Compute the problem's typical share and price, and choose between best response and the price search.
+
+    ``maxima`` is the element-wise maximum of ``local_scale_inputs`` over all agents.
+    """
+    coupled, linear = maxima[:2]
+    slope, steepest, response, forced, supply, bound = np.reshape(maxima[2:], (6, -1))
+    flattest = 1.0 / np.where(response > 0.0, response, np.inf)
+    wanted = slope / np.where(steepest > 0.0, steepest, np.inf)
+    share = np.abs(rules.get("capacities", 0.0)) / agents
+    # If the capacity is only an upper limit, it may far exceed demand, and an equal split would overestimate
+    # an agent's typical share. Cap the estimate by the agents' demand at price 0 and by the bounds on their
+    # shares.
+    if rules.get("at_most"):
+        satiation = slope * response * (not linear)
+        share = np.minimum(share, _first_positive(np.minimum(bound, satiation), bound, satiation, share))
+    # A capacity can be almost 0 (for example 0.1 + 0.2 - 0.3) even though agents trade large amounts with
+    # each other. Put a lower bound on the typical share, so that it does not become almost 0 as well.
+    share = np.where(share > 0.0, np.maximum(share, 1e-6 * np.minimum(wanted, supply)), 0.0)
+    # The typical share falls back to 1 only if all estimates of it are 0. The optimum is then 0, so this
+    # arbitrary value does no harm.
+    amount = _first_positive(np.maximum(share, forced), np.minimum(wanted, bound), wanted, bound, 1.0)
+    price = _first_positive(np.maximum(slope, flattest * amount), 1.0)
+    tables = "variant" not in rules
+    reasons = {
+        "the scenario asks for the price search": rules.get("solver") == "price-search",
+        "a utility is linear": linear,
+        "capacities are upper limits": rules.get("at_most"),
+        "shares have floors or ceilings": rules.get("bounded"),
+        "there are only two agents": tables and agents == 2,
+        "curvatures differ too much": tables
+        and steepest.max() * response.max() > MAX_CURVATURE_RATIO * (1 + 1e-9),
+    }
+    search = next((reason for reason, holds in reasons.items() if holds), None)
+    return ProblemScales(
+        amount, price, flattest, search if allows_price_search(rules) and not coupled else None
+    )
+
+
+def allows_price_search(rules: GoodsRules) -> bool:
+    """Return whether the rules allow the price search."""
+    return rules.get("solver") in ("auto", "price-search")
+
+
+def compute_scales_centrally(rules: GoodsRules, own: Collection[Mapping[str, object]]) -> ProblemScales:
+    """Compute centrally the typical share and price on which agents with these utility functions
+    will agree.
+    """
+    if (joined := join_quadratics(own)) is not None:
+        maxima = np.append([0.0, 0.0], _utility_magnitudes(joined).reshape(6, len(own), -1).max(axis=1))
+    else:
+        maxima = np.max([local_scale_inputs(build(spec)) for spec in own], axis=0)
+    return derive_scales(tuple(maxima.tolist()), rules, len(own))
+
+
+def why_price_search(rules: GoodsRules, own: Collection[Mapping[str, object]]) -> str | None:
+    """Return why agents with these utilities use the price search, or None if they do not."""
+    return compute_scales_centrally(rules, own).search if allows_price_search(rules) else None
+
+
+def piggyback_maxima(main: Protocol, values: Numbers) -> Generator[Say, Heard, tuple[Any, Numbers]]:
+    """Compute the network-wide maxima of ``values`` by piggybacking them on the messages of the protocol
+    ``main``. Return that protocol's result and the maxima.
+
+    ``main`` must last as many rounds as the graph's diameter, so that the values reach every agent.
+    """
+    accepts = many(AMOUNT, len(values), len(values))
+
+    def flood(resume: None) -> Protocol:
+        nonlocal values
+        while True:
+            heard = yield Say(values, kind="maximum", accepts=accepts)
+            for other in heard.messages.values():
+                values = tuple(map(max, values, other))
+
+    result = yield from together(lambda resume: main, flood)
+    return result, values
+
+
+def _first_positive(first: Vector, *others: Vector | float) -> Vector:
+    for other in others:
+        first = np.where(first > 0.0, first, other)
+    return first

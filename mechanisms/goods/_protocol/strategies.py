@@ -1,0 +1,143 @@
+"""Strategies for agents that deviate from playing best responses. They apply to the private-goods,
+public-goods and "summary" mechanisms.
+"""
+
+from __future__ import annotations
+
+import copy
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from vicinal.interface.strategies.reported_utility import ReportedUtility
+from vicinal.interface.strategies.strategy import StrategyContext, validate_strategy_output
+from vicinal.mechanisms.goods._protocol.price_search.protocol import HonestSearchBehaviour
+from vicinal.mechanisms.goods._protocol.proxies import Proxies
+from vicinal.mechanisms.goods._protocol.scales import share_bounds
+
+if TYPE_CHECKING:
+    from vicinal.interface.contract import Outcome
+    from vicinal.interface.strategies.strategy import Strategy
+    from vicinal.mechanisms.game.play import Answer, Answering
+    from vicinal.mechanisms.goods._protocol.contract import GoodsContract
+    from vicinal.mechanisms.goods._protocol.price_search.participant import SearchParticipant
+    from vicinal.node.protocol import AgentConfig, AgentId, Protocol
+    from vicinal.node.protocol.numbers import Matrix, Vector
+
+
+def adapt_deviating_strategy(agent: AgentId, strategy: Strategy) -> Answering:
+    """Adapt a deviating strategy so that an agent follows it instead of playing best responses.
+
+    Pass the result as the ``adapt_deviating_strategy`` argument of the protocol ``allocate`` or ``scalable``.
+    """
+    return _StrategyAdapter(agent, strategy)
+
+
+class _StrategyAdapter(HonestSearchBehaviour):
+    """An adapter that makes an agent follow a deviating strategy. It works both when agents play best
+    responses and when they search for the clearing prices.
+    """
+
+    def __init__(self, agent: AgentId, strategy: Strategy) -> None:
+        self.agent, self.strategy = agent, strategy
+
+    def __call__(self, contract: Any) -> Answer:
+        side = misreported_contract(contract, self.strategy)
+        return lambda round_, view: strategic_message(self.agent, self.strategy, contract, side, view, round_)
+
+    def respond(self, seat: SearchParticipant, round_: int, candidate: Vector) -> Vector:
+        true, claimed = seat.contract.utility, misreported_contract(seat.contract, self.strategy).utility
+        price = claimed.gradient(candidate) if seat.public else candidate
+        wanted = candidate if seat.public else claimed.demand(candidate)
+        finite = np.where(np.isfinite(wanted), wanted, 0.0)
+        seen = StrategyContext(self.agent, round_, price, true, seat.public)
+        extra = validate_strategy_output(self.strategy.ask(finite.copy(), seen), finite, "ask") - finite
+        # For a public good, an agent asks for more by overstating its marginal value instead of its demand.
+        # Marginal value falls with quantity, so the agent overstates it by evaluating it at a smaller
+        # quantity than the proposed one.
+        return np.asarray(
+            claimed.gradient(candidate - extra)
+            if seat.public
+            else np.clip(wanted + extra, *share_bounds(true))
+        )
+
+    def announce(self, seat: SearchParticipant, round_: int, found: Outcome, message: Matrix) -> Matrix:
+        seen = StrategyContext(self.agent, round_, found.price, seat.contract.utility, seat.public)
+        owed = message[seat.contract.repeated]
+        message[seat.contract.repeated] = validate_strategy_output(
+            self.strategy.repeat(owed.copy(), seen), owed, "repeat"
+        )
+        return message
+
+
+def allocating(part: AgentConfig, resume: Any, strategy: Strategy) -> Protocol:
+    """Return the protocol of an agent that follows ``strategy`` in the private-goods or public-goods
+    mechanism.
+    """
+    from vicinal.mechanisms.goods._protocol.agent import allocate
+
+    return allocate(part, resume, adapt_deviating_strategy(part.agent, strategy))
+
+
+def is_public_good(contract: GoodsContract) -> bool:
+    """Return whether the contract is for a public good."""
+    return bool(getattr(contract, "_public", False))
+
+
+def misreported_contract(contract: GoodsContract, strategy: Strategy) -> GoodsContract:
+    """Return the agent's contract (allocation and tax rule), with its true utility replaced by the strategy's
+    misreported one.
+
+    Raises:
+        ValueError: if the contract has no best response to such a utility.
+    """
+    public = is_public_good(contract)
+    lie = strategy.lie(public)
+    if lie.truth:
+        return contract
+    if not (lie.scale > 0.0 or public):
+        raise ValueError("a utility of scale 0 demands a private good without bound; expected a scale > 0")
+    side = copy.copy(contract)
+    side.utility = ReportedUtility(contract.utility, lie)
+    return side
+
+
+def strategic_message(
+    agent: AgentId,
+    strategy: Strategy,
+    contract: GoodsContract,
+    side: GoodsContract,
+    view: object,
+    round_: int,
+) -> Matrix:
+    """Return the message that the agent sends under its strategy.
+
+    The allocation of each good is affine in the agent's demand, so the slope gives the demand for any amount.
+    The agent's proxy of its own demand stays consistent with that demand.
+
+    Args:
+        contract: the agent's contract with its true utility.
+        side: the same contract with the claimed utility.
+        view: the decoded messages of its neighbours.
+        round_: the round of play, from 1.
+    """
+    reply = side.best_response(view)
+    outcome = side.outcome(reply, view)
+    seen = StrategyContext(agent, round_, outcome.price, contract.utility, is_public_good(contract))
+    asked = validate_strategy_output(strategy.ask(outcome.allocation.copy(), seen), outcome.allocation, "ask")
+    if not np.array_equal(asked, outcome.allocation):
+        # The utility is undefined outside the agent's floor and ceiling, so keep the request between them.
+        asked = np.clip(asked, *share_bounds(contract.utility))
+        demand = reply[0] + (asked - outcome.allocation) / side.slope
+        reply = _with_demand(side, reply, demand, view)
+    owed = reply[side.repeated]
+    reply[side.repeated] = validate_strategy_output(strategy.repeat(owed.copy(), seen), owed, "repeat")
+    return reply
+
+
+def _with_demand(side: GoodsContract, reply: Matrix, demand: Matrix, view: Any) -> Matrix:
+    if isinstance(side, Proxies):
+        return side.repeating(demand, view)
+    changed = reply.copy()
+    changed[0] = demand
+    return changed

@@ -1,0 +1,133 @@
+"""The environments for private and public goods, which define the agents' utilities and the optimal
+allocation.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, ClassVar
+
+from vicinal.interface.environment import Environment
+from vicinal.interface.errors import format_name_list, invalid
+from vicinal.interface.mechanism import lazy_method
+from vicinal.mechanisms.game._schema import goods_rules
+from vicinal.mechanisms.goods._scenario import sections, share_bounds, solver_settings
+from vicinal.topologies._utility_sampling import build_utility_specs, explicit_utilities_section
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+    from pathlib import Path
+
+    import networkx as nx
+
+    from vicinal.interface.game import Amounts, Game, PrivateInput
+    from vicinal.interface.section import Section
+    from vicinal.topologies.model import Scenario
+
+
+_UTILITY_HEADINGS = {
+    "quadratic": "[utilities]  private; v(x) = sum over goods of theta x^2 + sigma x",
+    "quadratic-form": "[utilities]  private; v(x) = x'Hx/2 + sigma'x, H the Hessian, row by row",
+    "log-cosh": "[utilities]  private; v(x) = sum over goods of sigma x - low x^2/2"
+    " - (high - low) width^2 log cosh((x - centre)/width)",
+    "custom": "[utilities]  private; arguments of {}",
+}
+
+
+class PrivateGoodsEnvironment(Environment):
+    """Divisible goods with fixed capacities that are allocated among the agents."""
+
+    kind = "private-goods"
+    standing_adapter_path = "vicinal.mechanisms.goods._standing:GoodsAdapter"
+    section: ClassVar[type[Section]] = sections.PrivateGoodsSection
+    mechanism = "private-goods"
+    takes_utilities = True
+    agent_table = "utilities.agents"
+    capacity_rule = "capacities"
+    capacity_sharing_settings: ClassVar[Mapping[str, Any] | None] = {"floor": 0.0, "at_most": True}
+    capacity_use = lazy_method("vicinal.mechanisms.goods._evaluation.partitions:capacity_use")
+    why_indivisible = lazy_method("vicinal.mechanisms.goods._evaluation.partitions:why_indivisible")
+    estimate_problem_size = lazy_method(
+        "vicinal.mechanisms.goods._scenario.footprint:count_utility_parameters"
+    )
+
+    def build(self, spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, PrivateInput]:
+        """Return each agent's utility description, including its bounds."""
+        environment = spec.environment.model_copy(update={"eta": solver_settings.curvature_bound(spec)})
+        names = getattr(environment, "names", None)
+        if names is not None and not len(names) == len(set(names) - {""}) == environment.goods:
+            expected = f"{environment.goods} different names, one for each of environment.capacities"
+            raise invalid("environment.names", f"got {format_name_list(names)}", expected)
+        own = build_utility_specs(spec.utilities, environment, tuple(graph), spec.seed, folder)
+        if getattr(environment, "bounded", False):
+            own = share_bounds.add_share_bounds(environment, own)
+        solver_settings.check_problem_is_solvable(spec, own)
+        return own
+
+    def shared_capacity_settings(
+        self, capacities: Mapping[str, float], agents: Sequence[str]
+    ) -> dict[str, object]:
+        """Return the ``[environment]`` settings for a problem with the given capacities. If the user named
+        the goods, the settings include those names.
+        """
+        names = [str(name) for name in capacities]
+        named = "names" in self.section.model_fields and names != [f"good-{k}" for k in range(len(names))]
+        return {**super().shared_capacity_settings(capacities, agents), **({"names": names} if named else {})}
+
+    def name_outcome_entries(self, spec: Scenario) -> dict[str, list[str]]:
+        names = getattr(spec.environment, "names", None)
+        return {"good": list(names)} if names else {}
+
+    def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, object]:
+        """Return the scenario's sections in explicit form: ``utilities`` lists every agent's utility, and
+        ``environment`` includes the curvature bound eta that applies.
+        """
+        environment = spec.environment.model_copy(update={"eta": solver_settings.curvature_bound(spec)})
+        return {
+            "environment": environment.model_dump(mode="json", exclude_none=True),
+            "utilities": explicit_utilities_section(spec.utilities, share_bounds.strip_share_bounds(own)),
+        }
+
+    def optimum(self, game: Game) -> Amounts:
+        """Return the allocation that maximises welfare, or raise UtilityError if there is none."""
+        from vicinal.mechanisms.goods._evaluation.judge import build_welfare_problem
+
+        best = build_welfare_problem(goods_rules(game.rules), game.private).optimum()
+        return {i: x.tolist() for i, x in best.allocation.items()}
+
+    def value(self, own: PrivateInput, amounts: Sequence[float]) -> float:
+        """Return the agent's utility from receiving these quantities of the goods."""
+        import numpy as np
+
+        from vicinal.node.utilities import build
+
+        return build(own).value(np.asarray(amounts, float))
+
+    def utilities_of_allocation(self, game: Game, amounts: Amounts) -> Mapping[str, float]:
+        """Return each agent's utility for its allocation."""
+        from vicinal.mechanisms.goods._evaluation.quadratic_optimum import QuadraticProblem
+
+        # The vectorised formula for quadratic utilities is valid only for goods mechanisms, and only if no
+        # subclass overrides ``value``.
+        usual = type(self).value is PrivateGoodsEnvironment.value and game.rules.keys() & {
+            "capacities",
+            "features",
+        }
+        if usual and (
+            problem := QuadraticProblem.build(goods_rules(game.rules), {i: game.private[i] for i in amounts})
+        ):
+            return dict(zip(amounts, problem.utilities_of(amounts), strict=True))
+        return super().utilities_of_allocation(game, amounts)
+
+    def describe_private_input(self, own: PrivateInput) -> tuple[str, Mapping[str, object]]:
+        """Return the utility's formula and parameters for display."""
+        given = {key: value for key, value in own.items() if key != "family"}
+        return _UTILITY_HEADINGS[own["family"]].format(own.get("class")), own.get("parameters", given)
+
+
+class PublicGoodsEnvironment(PrivateGoodsEnvironment):
+    """A public good with one or more features, whose level is the same for all agents."""
+
+    kind = "public-goods"
+    capacity_sharing_settings = None
+    section = sections.PublicGoodsSection
+    mechanism = "public-goods"

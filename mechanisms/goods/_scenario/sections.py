@@ -1,0 +1,106 @@
+"""The scenario sections for private and public goods."""
+
+from __future__ import annotations
+
+from typing import Annotated, ClassVar, Literal
+
+from pydantic import Field, model_validator
+
+from vicinal.interface.section import Section, absent_reads_as
+from vicinal.topologies._sections.utility_families import EXPECTED_NUMBERS
+from vicinal.topologies._sections.value_types import AgentId, Number, PerGood, conflicting_key_error
+
+ETA_DESCRIPTION = "a finite number > 1; curvatures lie between 1/eta and eta"
+SolverName = Literal["auto", "best-response", "price-search"]
+SOLVER_DESCRIPTION = '"auto", "best-response" or "price-search"'
+
+
+@absent_reads_as(eta=25.0)
+class PrivateGoodsSection(Section):
+    """The ``[environment]`` section for private goods: capacities, bounds on shares and on curvature."""
+
+    kind: Literal["private-goods"] = Field(default="private-goods", description="the name of an environment")
+    capacities: Annotated[tuple[Number, ...], Field(strict=False, min_length=1)] = Field(
+        description="a list of finite numbers, one per good, at least one"
+    )
+    names: Annotated[tuple[str, ...], Field(strict=False)] | None = Field(
+        default=None, description="a list of different names, one per good"
+    )
+    eta: float | None = Field(default=None, gt=1, description=ETA_DESCRIPTION)
+    floor: PerGood | None = Field(
+        default=None, description=f"{EXPECTED_NUMBERS}; without it shares may be negative"
+    )
+    ceiling: PerGood | None = Field(
+        default=None, description=f"{EXPECTED_NUMBERS}; by default there is no ceiling"
+    )
+    floors: dict[AgentId, PerGood] | None = Field(
+        default=None, description=f"a table: agent id = its floor, {EXPECTED_NUMBERS}"
+    )
+    ceilings: dict[AgentId, PerGood] | None = Field(
+        default=None, description=f"a table: agent id = its ceiling, {EXPECTED_NUMBERS}"
+    )
+    at_most: bool | None = Field(
+        default=None, description="true or false; without it the capacities must be used up"
+    )
+    each: ClassVar[str] = "good of environment.capacities"
+
+    @property
+    def goods(self) -> int:
+        """The number of goods, K."""
+        return len(self.capacities)
+
+    @property
+    def bounded(self) -> bool:
+        """Whether any agent has a floor or a ceiling."""
+        return any(b is not None for b in (self.floor, self.ceiling, self.floors, self.ceilings))
+
+
+@absent_reads_as(eta=25.0)
+class PublicGoodsSection(Section):
+    """The ``[environment]`` section for a public good with P features."""
+
+    kind: Literal["public-goods"] = Field(description="the name of an environment")
+    features: int = Field(default=1, ge=1, le=100_000, description="a whole number >= 1, at most 100000")
+    eta: float | None = Field(default=None, gt=1, description=ETA_DESCRIPTION)
+    each: ClassVar[str] = "feature of environment.features"
+
+    @property
+    def goods(self) -> int:
+        """The number of features, P."""
+        return self.features
+
+
+class GoodsMechanismSection(Section):
+    """The ``[mechanism]`` section of a scenario for private or public goods. Unless it gives the damping xi
+    and the price scale delta, the agents derive them from the network.
+    """
+
+    name: Literal["private-goods", "public-goods"] = Field(
+        default="private-goods", description="the name of a mechanism"
+    )
+    parameters: Literal["tuned", "eta", "proof", "explicit"] = Field(
+        default="tuned", description='"tuned", "eta", "proof" or "explicit"'
+    )
+    xi: float | None = Field(
+        default=None, gt=0, lt=1, description='a number in (0, 1), with parameters = "explicit"'
+    )
+    delta: float | None = Field(
+        default=None, gt=0, description='a finite number > 0, with parameters = "explicit"'
+    )
+    solver: SolverName | None = Field(default=None, description=SOLVER_DESCRIPTION)
+    unguaranteed: bool = Field(
+        default=False,
+        description="true or false: whether to run even if convergence is not proved",
+    )
+
+    @model_validator(mode="after")
+    def _check_explicit_parameters(self) -> GoodsMechanismSection:
+        for key in ("xi", "delta"):
+            value = getattr(self, key)
+            if self.parameters == "explicit" and value is None:
+                raise conflicting_key_error(key, None, 'a number, because mechanism.parameters = "explicit"')
+            if self.parameters != "explicit" and value is not None:
+                raise conflicting_key_error(
+                    key, value, f'no such key, because mechanism.parameters = "{self.parameters}"'
+                )
+        return self

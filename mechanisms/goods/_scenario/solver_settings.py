@@ -1,0 +1,131 @@
+"""Selection of a scenario's solver and curvature bound, and validation of the problem against them."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from vicinal.interface.errors import format_for_error, invalid
+from vicinal.interface.section import explicit_setting
+from vicinal.node.utilities import build
+from vicinal.topologies._utility_sampling import THESIS_ETA
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from vicinal.interface.game import PrivateInput
+    from vicinal.topologies.model import Scenario
+
+# A scenario's eta states that all utilities have curvatures between 1/eta and eta. The mechanism constants in
+# Sinha's thesis assume curvatures near 1, which a large eta does not ensure. By default, agents therefore use
+# those constants only if eta is at most this value.
+MAX_INFORMATIVE_ETA = 1000.0
+
+
+def selected_solver(spec: Scenario) -> str | None:
+    """Return the scenario's solver: "auto", "best-response", "price-search" or None.
+
+    None also selects best response. The agents then use the fixed constants of the thesis, and do not derive
+    scales from the problem.
+    """
+    mechanism, environment = spec.mechanism, spec.environment
+    if not hasattr(mechanism, "solver"):  # A user-defined mechanism for goods may have no solver setting.
+        return None
+    if mechanism.solver is not None:
+        return str(mechanism.solver)
+    if spec.defaults == 1 or mechanism.parameters in ("eta", "proof"):
+        return None
+    corners = getattr(environment, "bounded", False) or getattr(environment, "at_most", None)
+    if (
+        not corners
+        and (eta := explicit_setting(environment, "eta")) is not None
+        and eta <= MAX_INFORMATIVE_ETA
+    ):
+        return None
+    return "best-response" if _setting_blocking_search(spec) else "auto"
+
+
+def curvature_bound(spec: Scenario) -> float | None:
+    """Return eta, the public bound that puts all curvatures of utilities between 1/eta and eta. Return None
+    if the scenario sets none and the agents need none.
+    """
+    eta = explicit_setting(spec.environment, "eta")
+    if eta is None and (selected_solver(spec) is None or spec.mechanism.parameters in ("eta", "proof")):
+        return THESIS_ETA
+    return eta
+
+
+def allows_price_search(spec: Scenario) -> bool:
+    """Return whether the scenario allows the price search."""
+    return selected_solver(spec) in ("auto", "price-search")
+
+
+def require_price_search(spec: Scenario, key: str, got: str) -> None:
+    """Raise ``Invalid`` if the scenario does not allow the price search. ``key`` names the setting that needs
+    it.
+    """
+    if not allows_price_search(spec):
+        setting = _setting_blocking_search(spec) or 'mechanism.solver = "auto"'
+        raise invalid(key, got, f"{setting}, because only the price search solves such a problem")
+
+
+def check_solver_settings(spec: Scenario) -> None:
+    """Raise Invalid if ``mechanism.solver`` allows the price search but another setting rules it out."""
+    if allows_price_search(spec) and (setting := _setting_blocking_search(spec)):
+        raise invalid(
+            "mechanism.solver",
+            f"got {format_for_error(selected_solver(spec))}",
+            f'"best-response", or {setting}',
+        )
+
+
+def check_problem_is_solvable(spec: Scenario, own: Mapping[str, PrivateInput]) -> None:
+    """Raise Invalid if the problem has no optimum, or needs the price search and cannot use it."""
+    linear = [i for i, utility in own.items() if 0.0 in utility.get("theta", ())]
+    if linear:
+        key, got = "utilities", f"agent {linear[0]} has theta = 0"
+        _check_finite_optimum(spec, {i: own[i] for i in linear}, len(own))
+    elif getattr(spec.environment, "at_most", None):
+        key, got = "environment.at_most", "got true"
+    elif len(own) == 2 and spec.mechanism.name in ("private-goods", "public-goods"):
+        key, got = "topology", "got 2 agents"
+    elif selected_solver(spec) == "price-search":
+        key, got = "mechanism.solver", 'got "price-search"'
+    else:
+        return
+    require_price_search(spec, key, got)
+    for i, utility in own.items():
+        if not build(utility).separable:
+            expected = 'mechanism.name = "summary"' if key == "topology" else "separable utilities"
+            raise invalid(key, f"{got}, and goods depend on each other for agent {i}", expected)
+
+
+def _check_finite_optimum(spec: Scenario, linear: Mapping[str, PrivateInput], agents: int) -> None:
+    for k in range(spec.environment.goods):
+        slopes = [(utility["sigma"][k], i) for i, utility in linear.items() if utility["theta"][k] == 0.0]
+        if not hasattr(spec.environment, "capacities"):
+            if len(slopes) == agents:
+                raise invalid("utilities", f"all are linear in feature {k}", "theta < 0 for some agent")
+            continue
+        buyers = [(slope, i) for slope, i in slopes if "ceiling" not in linear[i]]
+        sellers = [(slope, i) for slope, i in slopes if "floor" not in linear[i]]
+        if not sellers:
+            continue
+        cost, seller = min(sellers)
+        if (buyers and max(buyers)[0] > cost) or (spec.environment.at_most and cost <= 0.0):
+            got = f"agent {seller} has theta = 0 and would give up an unlimited amount of good {k}"
+            raise invalid("utilities", got, f"environment.floor or environment.floors.{seller}")
+
+
+def _setting_blocking_search(spec: Scenario) -> str | None:
+    """Find a setting that prevents the price search, and return the text ``key = value`` that would fix
+    it. Return None if there is no such setting.
+    """
+    for key, value, default in (
+        ("learning.dynamics", spec.learning.dynamics, "cournot"),
+        ("synchrony.mode", spec.synchrony.mode, "rounds"),
+        ("mechanism.parameters", getattr(spec.mechanism, "parameters", "tuned"), "tuned"),
+        ("mechanism.variant", getattr(spec.mechanism, "variant", "anchored"), "anchored"),
+    ):
+        if value != default:
+            return f"{key} = {format_for_error(default)}"
+    return None

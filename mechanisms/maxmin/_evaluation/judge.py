@@ -1,0 +1,128 @@
+"""Check that a maxmin run reached the exact optimum and that no agent could gain by misreporting
+its needs.
+"""
+
+from __future__ import annotations
+
+import math
+from typing import TYPE_CHECKING
+
+from vicinal.interface._comparison import relative_error
+from vicinal.interface.checks import DEVIATION, EFFICIENCY, FEASIBILITY, Check, measured, shown, unchecked
+from vicinal.mechanisms.maxmin._evaluation.claims import allocate_from_claims, collect_claims
+from vicinal.mechanisms.maxmin._protocol.schema import typed_inputs, typed_results
+from vicinal.mechanisms.trading._evaluation import optimum
+from vicinal.mechanisms.trading._evaluation.judge import INFINITE_GAIN
+from vicinal.mechanisms.trading._scenario.environment import BandwidthEnvironment
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from vicinal.interface.game import FinishedRun, Game
+    from vicinal.mechanisms.maxmin._evaluation.claims import Reports
+    from vicinal.runner._judge.result import Result
+
+# The rounding error allowed when checking that the agents' shares of a link fit within its capacity.
+CAPACITY_TOLERANCE = 1e-12
+# The tolerance for progressive filling, whose repeated subtractions from capacities amplify rounding errors.
+_FILLING_TOLERANCE = 1e-9
+
+
+def evaluate_run(run: FinishedRun) -> dict[str, object]:
+    """Compare the agents' allocations with the max-min optimum, separately in each connected component.
+
+    Returns:
+        allocation, optimal_allocation: agent -> [amount].
+        off: the largest difference between an amount and its optimum.
+        welfare, optimal_welfare: the smallest amount.
+        gain: the largest gain from reporting one link more or fewer.
+        overshoot: the largest relative excess over a supply.
+        dominant_shares: present under dominant resource fairness. Welfare is then the smallest dominant
+            share, and ``off`` and ``gain`` are relative to each agent's own amount.
+    """
+    got: dict[str, list[float]] = {}
+    best: dict[str, list[float]] = {}
+    gain = overshoot = 0.0
+    for part in run.finished_components:
+        game = run.game.among(part.agents)
+        results = {i: typed_results(run.results)[i] for i in part.reported}
+        own = {i: [float(r["allocation"][0])] for i, r in results.items() if r["allocation"]}
+        aim = optimum.optimal_bandwidths(game, -math.inf)
+        got, best = got | own, best | {i: [aim[i]] for i in own}
+        demands = optimum.demands_per_job(game)
+        for link, supply in optimum.link_capacities(game.private).items():
+            used = math.fsum(demands[i][link] * x[0] for i, x in own.items() if link in demands.get(i, ()))
+            overshoot = max(overshoot, used / supply - 1.0)
+        if not part.unheard:
+            gain = max(gain, _max_gain_from_extra_link(game, collect_claims(results)))
+    served = [i for i, (x,) in best.items() if x]
+    return {
+        "allocation": got,
+        "optimal_allocation": best,
+        "off": max(
+            (abs(_allocation_excess(run.game, x[0], best[i][0])) for i, x in got.items()), default=0.0
+        ),
+        "welfare": BandwidthEnvironment().welfare(run.game, {i: got[i] for i in served}),
+        "optimal_welfare": BandwidthEnvironment().welfare(run.game, {i: best[i] for i in served}),
+        "gain": gain,
+        "overshoot": overshoot,
+        **({"dominant_shares": True} if "coefficients" in run.game.rules else {}),
+    }
+
+
+def _allocation_excess(game: Game, amount: float, reference: float) -> float:
+    """Return by how much an agent's allocation ``amount`` exceeds ``reference``.
+
+    Under dominant resource fairness the difference is relative, because allocations then count jobs, whose
+    size differs between agents.
+    """
+    if "coefficients" not in game.rules:
+        return amount - reference
+    return math.copysign(
+        min(relative_error(amount - reference, reference), INFINITE_GAIN), amount - reference
+    )
+
+
+def _max_gain_from_extra_link(game: Game, reports: Reports) -> float:
+    """Return the largest gain that any agent can make by claiming one link that it does not need.
+
+    Omitting a needed link is not tried, because the agent's payoff would be 0.
+    """
+    private = typed_inputs(game.private)
+    before, found, there = allocate_from_claims(game, reports), 0.0, optimum.link_capacities(game.private)
+    for i, said in reports.items():
+        if not said[i] >= private[i]["needs"].keys():
+            continue  # this agent cannot gain, because it needs a link whose manager has left
+        for link in private[i].get("reach", {}).keys() & there:
+            after = allocate_from_claims(game, {**reports, i: {**said, i: said[i] | {link}}})
+            found = max(found, _allocation_excess(game, after[i], before[i]))
+    return found
+
+
+def list_checks(found: Result) -> Iterator[Check]:
+    """Yield the checks of optimality, truthfulness and feasibility."""
+    group = "outcome against the planner's optimum"
+    name, limit, text = "least amount", 0.0, "largest |amount - optimum|; exact"
+    if found.numbers.get("dominant_shares"):
+        name, limit = "least dominant share", _FILLING_TOLERANCE
+        text = "largest relative error of jobs under dominant resource fairness; only rounding is allowed"
+    yield shown(name, found.welfare, f"{found.optimal_welfare:.9g} at most", group=group)
+    yield measured(EFFICIENCY, found.off, limit, text, group=group)
+    group = "guarantees"
+    if any(component.unheard for component in found.components) and found.gain <= limit:
+        yield unchecked(DEVIATION, "some agents took part but reported no result")
+    else:
+        yield measured(
+            DEVIATION,
+            found.gain,
+            limit,
+            "largest gain from reporting one extra link; there must be none",
+            group=group,
+        )
+    yield measured(
+        FEASIBILITY,
+        found.overshoot,
+        CAPACITY_TOLERANCE,
+        "largest excess over a supply; only rounding is allowed",
+        group=group,
+    )

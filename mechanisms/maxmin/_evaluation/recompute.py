@@ -1,0 +1,32 @@
+"""Recompute every agent's result of a maxmin run from the scenario, for ``vicinal check``."""
+
+from __future__ import annotations
+
+import math
+from typing import TYPE_CHECKING
+
+from vicinal.mechanisms._result_fields import ExpectedField
+from vicinal.mechanisms.maxmin._protocol.schema import typed_inputs, typed_results, typed_rules
+from vicinal.mechanisms.trading._evaluation import optimum
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from vicinal.runner._judge.recorded_run import RecordedRun
+
+
+def recompute_result_fields(evidence: RecordedRun) -> Iterator[ExpectedField]:
+    """Yield the expected fields of each agent's result, assuming that all agents state their true needs."""
+    game = evidence.loaded.game()
+    best, reachable = optimum.optimal_bandwidths(game, -math.inf), optimum.reachable_needs(game)
+    needs = {i: sorted(own["needs"]) for i, own in typed_inputs(game.private).items() if own["needs"]}
+    for i, result in typed_results(evidence.results).items():
+        amount = [best[i]] if i in best else []
+        yield ExpectedField(i, "allocation", amount)
+        reports: dict[str, list[str]] = {}
+        if i in needs:
+            reports = needs if typed_rules(game.rules)["truth"] == "nash" else {i: sorted(reachable[i])}
+        yield ExpectedField(i, "reports", reports)
+        # Subtract the rounds in which the agents discover the graph.
+        rounds = evidence.accounts[i]["rounds"] - 2 * result["diameter"] - 2
+        yield ExpectedField(i, "play_rounds", rounds)

@@ -1,0 +1,1 @@
+"""The code of max-min fair allocation that runs inside an agent."""

@@ -1,0 +1,162 @@
+"""The maxmin protocol. Agents report the links that they need. They then use flooding to find the minimum,
+over all links, of capacity divided by number of users.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections import Counter
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any
+
+from vicinal.mechanisms.maxmin._protocol.allocation_rules import allocate_from_cross_reports
+from vicinal.mechanisms.maxmin._protocol.progressive_filling import run_progressive_filling
+from vicinal.mechanisms.maxmin._protocol.schema import typed_input, typed_rules
+from vicinal.mechanisms.trading._protocol.strategies import claimed_links
+from vicinal.node.consensus.extremes import minimum
+from vicinal.node.consensus.flooding import set_flooding
+from vicinal.node.consensus.survey import survey
+from vicinal.node.protocol import Heard, Say
+from vicinal.node.protocol.block import vectorised
+from vicinal.node.protocol.shapes import POSITIVE, TEXT, many, row
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Generator, Mapping
+
+    from vicinal.interface.strategies import Strategy
+    from vicinal.node.protocol.agent_config import AgentConfig
+
+# A stand-in for infinity when agents compute the smallest capacity per user of any link. An agent sends it if
+# nobody has requested a link that it manages.
+NO_LIMIT = sys.float_info.max
+_LINKS = many(TEXT)
+# The message format when agents report on one another (truth = "nash"). The sender lists the links that each
+# agent needs, and then the capacities of the links that it manages.
+_CLAIMS_SHAPE = row(many(row(TEXT, _LINKS)), many(row(TEXT, POSITIVE)))
+
+
+@dataclass(frozen=True, slots=True)
+class MaxminResult:
+    """One agent's result of a maxmin run.
+
+    Attributes:
+        allocation: (u_i,), the amount of each needed link; () for an agent that only holds links.
+        reports: agent -> links, as this agent reported them, for itself or for all agents.
+        agents, diameter: the size and diameter of the graph, including the agents that represent links.
+        play_rounds: the rounds after discovery.
+        satisfied: always true, because the protocol is exact.
+    """
+
+    allocation: tuple[float, ...]
+    reports: Mapping[str, tuple[str, ...]]
+    agents: int
+    diameter: int
+    play_rounds: int
+    satisfied: bool = True
+
+
+@vectorised("vicinal.mechanisms.maxmin._protocol.single_process")
+def maxmin(
+    part: AgentConfig, resume: object = None, strategy: Strategy | None = None
+) -> Generator[Say, Heard, MaxminResult]:
+    """Discover the graph, then run the variant of the mechanism that the rules select.
+
+    Raises:
+        ValueError: if ``resume`` is a snapshot. This protocol takes none and is replayed from the start.
+    """
+    if resume is not None:
+        raise ValueError("maxmin takes no snapshots of its own; it is replayed from the start")
+    routes = yield from survey(part.agent)
+    return (
+        yield from run_after_discovery(part, len(routes.agents), routes.diameter, routes.agents, strategy)
+    )
+
+
+def run_after_discovery(
+    part: AgentConfig,
+    agents: int,
+    diameter: int,
+    present: Collection[str] = (),
+    strategy: Strategy | None = None,
+) -> Generator[Say, Heard, MaxminResult]:
+    """Run the mechanism once the graph has been discovered. ``present`` lists the ids of all agents, and
+    is needed only if agents report on one another (``truth = "nash"``).
+    """
+    rules, private = typed_rules(part.rules), typed_input(part.private)
+    played = claimed_links(part.private, strategy)
+    needs, reports = private["needs"], dict[str, tuple[str, ...]]()
+    if needs:
+        reports[part.agent] = tuple(sorted(played))
+    if rules["truth"] == "dominant":
+        # A link is unusable if its managing agent has left. An agent needs all its links together, so it
+        # requests none if one is unusable.
+        there = all(holder in (part.agent, *part.in_neighbours) for holder in played.values())
+        if needs and not there:
+            reports[part.agent] = ()
+        if "coefficients" in rules:
+            amount, rounds = yield from run_progressive_filling(
+                part, played if there else {}, agents, diameter
+            )
+        else:
+            amount = yield from _run_own_needs_mechanism(part, played if there else {}, diameter)
+            rounds = 1 + diameter
+        amount = amount if there else 0.0
+    else:
+        known = private.get("known", {})
+        reports |= {i: tuple(links) for i, links in known.items() if i in present}
+        amount = yield from _run_all_needs_mechanism(part, reports, diameter)
+        rounds = diameter
+    got = (amount if needs.keys() <= played.keys() else 0.0,) if needs else ()
+    if "idle" in private:
+        got = (0.0,)
+    return MaxminResult(got, reports, agents, diameter, rounds)
+
+
+def _run_own_needs_mechanism(
+    part: AgentConfig, wanted: Mapping[str, str], diameter: int
+) -> Generator[Say, Heard, float]:
+    """Run Plaut's mechanism 1, and return the smallest capacity per user of any link. The agent that manages
+    a link counts its users, and the minimum is found by flooding.
+    """
+    to: dict[str, tuple[str, ...]] = {}
+    for link, holder in wanted.items():
+        to[holder] = (*to.get(holder, ()), link)
+    holds = typed_input(part.private)["holds"]
+
+    def accepts(told: Any, src: str) -> bool:
+        return _LINKS(told) and len(set(told)) == len(told) and all(link in holds for link in told)
+
+    heard = yield Say(
+        None,
+        to={i: links for i, links in to.items() if i != part.agent},
+        kind="reports",
+        accepts=lambda body, src: body is None,
+        accepts_told=accepts,
+    )
+    every = [link for told in (to.get(part.agent, ()), *heard.direct.values()) for link in told]
+    own = min((holds[link] / users for link, users in Counter(every).items()), default=NO_LIMIT)
+    (least,) = yield from minimum((own,), diameter)
+    return 0.0 if least == NO_LIMIT else least
+
+
+def _run_all_needs_mechanism(
+    part: AgentConfig, reports: Mapping[str, tuple[str, ...]], diameter: int
+) -> Generator[Say, Heard, float]:
+    """Run Plaut's mechanism 2, and return this agent's bandwidth. Every agent floods the capacities of the
+    links that it manages, and its claims about which links each agent needs.
+    """
+    private = typed_input(part.private)
+    said = tuple(sorted(reports.items())) if private["needs"] else ()
+    every = yield from set_flooding(
+        part.agent,
+        (said, tuple(private["holds"].items())),
+        part.in_neighbours,
+        diameter,
+        accepts=_CLAIMS_SHAPE,
+    )
+    supplies = {link: supply for _, held in every.values() for link, supply in held}
+    tables = {i: {k: frozenset(links) for k, links in told} for i, (told, _) in every.items()}
+    # Exclude agents that need a link whose managing agent has left, since they cannot use their other links.
+    served = [i for i, table in tables.items() if i in table and table[i] <= supplies.keys()]
+    tables = {i: {k: tables[i].get(k, frozenset()) for k in served} for i in served}
+    return allocate_from_cross_reports(supplies, tables).get(part.agent, 0.0)

@@ -1,0 +1,50 @@
+"""Compute the allocations of both maxmin mechanisms centrally, from the links that agents claim to need.
+
+Source: Plaut, "Optimal Nash equilibria for bandwidth allocation", section 6. A report is a set of links.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Mapping
+
+LinkSet = frozenset[str]
+
+
+def min_capacity_per_user(supplies: Mapping[str, float], reports: Collection[LinkSet]) -> float:
+    """Divide each link's capacity by the number of agents that claim to need it, and return the smallest
+    result. Return 0 if no link is claimed.
+
+    Every agent gets this amount. Leaving the surplus unallocated makes truthful reports a dominant strategy.
+    """
+    counts = Counter(link for report in reports for link in report)
+    return min((supplies[link] / count for link, count in counts.items()), default=0.0)
+
+
+def allocate_from_own_reports(
+    supplies: Mapping[str, float], reports: Mapping[str, LinkSet]
+) -> dict[str, float]:
+    """Return each agent's bandwidth under Plaut's mechanism 1, in which agents report only their
+    own needs.
+    """
+    least = min_capacity_per_user(supplies, reports.values())
+    return {i: least if report else 0.0 for i, report in reports.items()}
+
+
+def allocate_from_cross_reports(
+    supplies: Mapping[str, float], reports: Mapping[str, Mapping[str, LinkSet]]
+) -> dict[str, float]:
+    """Return each agent's bandwidth under Plaut's mechanism 2, in which each of the n agents reports
+    everyone's needs.
+
+    An agent loses 1/n of its amount for each agent whose self-report it contradicts. It gets nothing if it
+    claims that another agent needs more links than that agent reports.
+    """
+    own = {i: said[i] for i, said in reports.items()}
+    accusers = {i for i, said in reports.items() if any(own[k] < said[k] for k in own)}
+    got = allocate_from_own_reports(supplies, {i: report for i, report in own.items() if i not in accusers})
+    wrong = {i: sum(said[k] != own[k] for k in own) for i, said in reports.items()}
+    return {i: (1.0 - wrong[i] / len(own)) * got[i] if i in got else 0.0 for i in own}

@@ -1,0 +1,38 @@
+"""Build every agent's allocation and tax rule (its contract) for a network game."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from vicinal.mechanisms.network._protocol.agent.local_problem import build_contract
+from vicinal.mechanisms.network._protocol.agent.restriction import restrict_private_input
+from vicinal.mechanisms.network._protocol.schema import network_inputs, network_rules
+
+if TYPE_CHECKING:
+    from collections.abc import Collection
+
+    from vicinal.interface.game import Game
+    from vicinal.mechanisms.network._protocol.contracts.contract import NetworkContract
+
+
+def build_game_contracts(game: Game, agents: Collection[str] | None = None) -> dict[str, NetworkContract]:
+    """Build the allocation and tax rule of each participating agent.
+
+    Args:
+        game: the game with all agents.
+        agents: the participants, to which the links are restricted; by default all agents.
+    Raises:
+        ValueError: if the restricted problem is invalid.
+    """
+    there = frozenset(game.private if agents is None else agents)
+    contracts = {
+        i: build_contract(i, network_rules(game), restrict_private_input(i, network_rules(game), own, there))
+        for i, own in network_inputs(game).items()
+        if i in there
+    }
+    if network_rules(game).get("corners"):
+        proposals = [c.propose_scales() for c in contracts.values()]
+        agreed = [max(column) for column in zip(*proposals, strict=True)]
+        for c in contracts.values():
+            c.adopt_scales(agreed, network_rules(game)["relative"])
+    return dict(contracts)

@@ -1,0 +1,301 @@
+"""Measure how much agents could gain by deviating or opting out. Small gains that arise only because a run
+stops just short of the equilibrium are discounted.
+
+This needs all agents' contracts. Gains are relative to the agent's stake, so the unit of money is irrelevant.
+
+A run stops near the equilibrium, so a small gain always remains. It can be bounded from the profile itself.
+Let A be the agent's gain as a price taker from choosing its best amount at the others' prices. Let B be its
+gain from quoting the best prices at its current demand. Let theta be the largest fraction of the loss from
+concavity that slack terms recover in any deviation; theta < 1 if an equilibrium exists.
+
+A message that moves the amount away from the price taker's at a loss D gains A - D, plus slack terms whose
+square root is at most sqrt(B) + sqrt(theta A) + sqrt(theta D). Maximising over D gives the bound
+
+    A + (sqrt(B) + sqrt(theta A))^2 / (1 - theta).
+
+The bound is proved if theta comes from global bounds on slack and curvature, as in
+``outcome_measures.safe_eta_limit``. If theta is only measured at the equilibrium by a search, its validity
+nearby is empirical. In the linear mechanism slack terms are pure costs, so for every eta the gain is at most
+A plus those costs.
+"""
+
+from __future__ import annotations
+
+import math
+import sys
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from vicinal.mechanisms.network._evaluation.outcome_measures import allocation_money_scale
+from vicinal.mechanisms.network._protocol.contracts.linear import (
+    DOWN_LAST,
+    DOWN_NEXT,
+    UP_LAST,
+    UP_NEXT,
+    LinearContract,
+    P,
+    group_neighbours,
+)
+from vicinal.mechanisms.network._protocol.contracts.multicast import (
+    Q1,
+    Q2,
+    MulticastContract,
+    ring_neighbours,
+)
+from vicinal.mechanisms.network._protocol.contracts.unicast import UnicastContract
+from vicinal.mechanisms.network._protocol.contracts.valuations import demand_at_price
+from vicinal.mechanisms.network._protocol.prices import best_response
+
+if TYPE_CHECKING:
+    from collections.abc import Container, Iterable, Mapping
+
+    from vicinal.mechanisms.network._evaluation.optimum import NetworkOptimum
+    from vicinal.mechanisms.network._protocol.contracts.contract import (
+        AllocationAndTax,
+        NetworkContract,
+        Quotes,
+        Tables,
+    )
+    from vicinal.node.protocol.agent_config import AgentId
+
+# The equilibrium check ignores an agent's gain from deviating if the gain is below this fraction of the size
+# of the agent's utility or tax. The part of the gain that is due to incomplete convergence is subtracted
+# first.
+NEGLIGIBLE_GAIN = 1e-9
+# An agent's stake (the size of its utility or tax) counts as at least this fraction of the largest stake, so
+# that other agents' rounding errors do not look like large relative gains.
+MIN_STAKE_FRACTION = 1e-4
+# An agent that deviates loses utility, but the tax terms for unused capacity may repay part of the loss. We
+# assume that they repay at most this fraction (theta in the module docstring). The repaid fraction grows with
+# the square of the terms' weight, and reaches 1 at the largest weight for which an equilibrium exists. The
+# assumption therefore holds up to sqrt(0.9) = 0.948 times that weight.
+REGAINED_FRACTION = 0.9
+
+
+@dataclass(frozen=True, slots=True)
+class AgentIncentives:
+    """One agent's payoff, and what it could gain by deviating, given all agents' messages. Values are in
+    money.
+
+    Attributes:
+        payoff: v_i(x_i) - t_i - v_i(0).
+        regret: the gain from the best message found; 0 if there was no search.
+        explained: the gain or loss that the profile's distance from the equilibrium accounts for.
+        stake: the larger of |v_i(x_i)| and |t_i|, but at least ``MIN_STAKE_FRACTION`` times the largest
+            stake.
+    """
+
+    payoff: float
+    regret: float
+    explained: float
+    stake: float
+
+    @property
+    def relative_deviation_gain(self) -> float:
+        """The agent's gain from deviating, relative to the size of its utility or tax. Any gain due to
+        incomplete convergence is excluded.
+        """
+        return max(0.0, self.regret - self.explained) / self.stake
+
+    @property
+    def relative_participation_loss(self) -> float:
+        """The agent's loss from participating, relative to the size of its utility or tax. Any loss due to
+        incomplete convergence is excluded.
+        """
+        return max(0.0, -self.payoff - self.explained) / self.stake
+
+
+def measure_incentives(
+    contracts: Mapping[AgentId, NetworkContract],
+    tables: Tables,
+    shares: Mapping[AgentId, AllocationAndTax],
+    agents: Iterable[AgentId],
+    searched: Container[AgentId] | None = None,
+) -> dict[AgentId, AgentIncentives]:
+    """Return each given agent's payoff, and how much it could gain by deviating (its regret).
+
+    Args:
+        contracts: all agents' contracts.
+        tables: the profile of quotes. Entries may have extra trailing numbers.
+        shares: all agents' allocations and taxes at that profile.
+        agents: the agents to evaluate.
+        searched: the agents whose best responses are searched, at about 1 ms each; by default all.
+    """
+    tables = best_response.with_cached_totals(contracts, tables)
+    every, at_stake, found = (
+        best_response.scaling_limits_by_link(contracts, tables),
+        agent_stakes(contracts, shares),
+        {},
+    )
+    for i in agents:
+        c = contracts[i]
+        own, rest = (
+            {name: tables[name] for name in c.channels},
+            best_response.scaling_limit_of_other_links(c, every),
+        )
+        found[i] = AgentIncentives(
+            c.valuation.value(shares[i].allocation) - shares[i].tax - c.valuation.value(0.0),
+            best_response.search_best_response(c, own, rest).gain
+            if searched is None or i in searched
+            else 0.0,
+            convergence_gain_bound(c, own, rest, shares[i].allocation),
+            at_stake[i],
+        )
+    return found
+
+
+def agent_stakes(
+    contracts: Mapping[AgentId, NetworkContract], shares: Mapping[AgentId, AllocationAndTax]
+) -> dict[AgentId, float]:
+    """Return each agent's stake: the size of its utility or of its tax, whichever is larger. Stakes are
+    always positive, and serve to express gains and losses in relative terms.
+    """
+    found = {
+        i: max(allocation_money_scale(c, shares[i].allocation), abs(shares[i].tax))
+        for i, c in contracts.items()
+    }
+    least = max(MIN_STAKE_FRACTION * max(found.values()), sys.float_info.min)
+    return {i: max(stake, least) for i, stake in found.items()}
+
+
+def convergence_gain_bound(contract: NetworkContract, tables: Tables, rest: float, amount: float) -> float:
+    """Return a bound on the gain that an agent can make only because the run has not fully converged.
+
+    Args:
+        contract: the agent's contract.
+        tables: the tables of its channels.
+        rest: the scaling factor that the other channels allow.
+        amount: its allocation.
+    """
+    v, price = contract.valuation, unit_price(contract, tables)
+    ideal = demand_at_price(v, price, 0.0, contract.highest)
+    taking = max(0.0, v.value(ideal) - price * ideal - v.value(amount) + price * amount)
+    if isinstance(contract, LinearContract):
+        share = contract.share(tables, best_response.demand_scaling_factor(contract, tables, rest))
+        on = [name for name, row in contract.rows.items() if row.is_agent_taxed(contract.me)]
+        weak = contract.balance == "weak"
+        returned = 0.0 if weak else math.fsum(contract.back(name, tables[name]) for name in on)
+        return taking + max(0.0, share.tax + returned - price * share.allocation)
+    y = tables[contract.channels[0]][contract.me][0]
+    best = best_response.payoff_given_quotes(
+        contract, tables, rest, best_response.best_quotes_for_demand(contract, tables, rest, y)
+    )
+    prices = max(0.0, best - best_response.payoff_given_quotes(contract, tables, rest))
+    return taking + (math.sqrt(prices) + math.sqrt(REGAINED_FRACTION * taking)) ** 2 / (
+        1.0 - REGAINED_FRACTION
+    )
+
+
+def unit_price(contract: NetworkContract, tables: Tables) -> float:
+    """Return the price per unit that the agent pays, given the other agents' messages."""
+    me, terms = contract.me, list[float]()
+    match contract:
+        case UnicastContract():
+            for name, link in contract.links.items():
+                if link.contested:
+                    terms.append(
+                        link.coefficients[me] * (contract.sums(name, tables).prices / (len(link.members) - 1))
+                    )
+        case MulticastContract():
+            for name, link in contract.links.items():
+                if not link.contested:
+                    continue
+                before, _ = ring_neighbours(contract.groups[name], link, me)
+                if before != me:
+                    price = tables[name][before][Q2]
+                else:  # the only member of a group pays the mean price of the other groups
+                    others = [j for j in link.members if j != me]
+                    price = math.fsum(tables[name][j][Q1] for j in others) / (len(contract.groups[name]) - 1)
+                terms.append(link.coefficients[me] * price)
+        case LinearContract():
+            for name, row in contract.rows.items():
+                if row.is_agent_taxed(me):
+                    terms.append(
+                        row.coefficients[me] * _mean_price_of_others(tables, name, row.coefficients, me)
+                    )
+            if contract.group is not None:
+                table = tables[contract.group.name]
+                last, after = group_neighbours(contract.group, me)
+                if after is not None:
+                    terms += (table[after][UP_LAST], -table[after][DOWN_LAST])
+                if last is not None:
+                    terms += (-table[last][UP_NEXT], table[last][DOWN_NEXT])
+        case _:
+            raise TypeError(f"not a network contract: {type(contract).__name__}")
+    return math.fsum(terms)
+
+
+def _mean_price_of_others(tables: Tables, name: str, members: Iterable[AgentId], me: AgentId) -> float:
+    others = [j for j in members if j != me]
+    return math.fsum(tables[name][j][P] for j in others) / len(others)
+
+
+def equilibrium_messages(
+    contracts: Mapping[AgentId, NetworkContract], optimum: NetworkOptimum
+) -> dict[AgentId, Quotes]:
+    """Return the messages that the agents send at the theoretical equilibrium. Each agent demands its
+    optimal amount, proposes the Lagrange multipliers as prices, and guesses that demands will be scaled by
+    a factor of 1.
+
+    In unicast, p = lambda*. In multicast, q1 = mu* and q2 is the successor's mu*. In the linear mechanism, p
+    = lambda*, and a group's pair prices follow from its members' offsets v_i'(x*) - (A^T lambda)_i.
+    """
+    x, prices = optimum.allocation, optimum.prices
+    quotes: dict[AgentId, Quotes] = {}
+    for i, c in contracts.items():
+        said: dict[str, tuple[float, ...]] = {}
+        match c:
+            case UnicastContract():
+                said = {name: (x[i], max(0.0, prices[name]), 1.0) for name in c.links}
+            case MulticastContract():
+                for name, link in c.links.items():
+                    _, after = ring_neighbours(c.groups[name], link, i)
+                    mu = _optimal_receiver_prices(c, name, optimum)
+                    said[name] = (x[i], mu[i], mu[after] if after != i else 0.0, 1.0)
+            case LinearContract():
+                for name, row in c.rows.items():
+                    said[name] = (x[i], max(0.0, prices[name]) if i in row.coefficients else 0.0)
+                if c.group is not None:
+                    said[c.group.name] = (x[i], *_equilibrium_group_prices(contracts, c, optimum))
+        quotes[i] = said
+    return quotes
+
+
+def _optimal_receiver_prices(
+    contract: MulticastContract, name: str, optimum: NetworkOptimum
+) -> dict[AgentId, float]:
+    """Return the optimal price of each multicast receiver on a link, adjusted so that the prices within every
+    group sum to the link's price.
+
+    At the planner's optimum, a group that gets nothing may have a smaller sum. Raising it is harmless,
+    because its members demand nothing at the higher price either.
+    """
+    total, found = max(0.0, optimum.prices[name]), dict["AgentId", float]()
+    for members in contract.groups[name].values():
+        mu = {j: max(0.0, optimum.receivers[name][j]) for j in members}
+        short = (total - math.fsum(mu.values())) / len(members)
+        found |= {j: max(0.0, value + short) for j, value in mu.items()}
+    return found
+
+
+def _equilibrium_group_prices(
+    contracts: Mapping[AgentId, NetworkContract], contract: LinearContract, optimum: NetworkOptimum
+) -> tuple[float, float, float, float]:
+    """Return the four equilibrium prices that make an agent demand the same amount of a public good as the
+    adjacent members of its group. Two prices concern the next member, and two the previous member.
+
+    They price the inequalities (<= and >=) between its amount and those of the next and the previous member.
+    """
+    assert contract.group is not None
+    members, sums, passed = contract.group.members, dict["AgentId", float](), 0.0
+    for j in members:
+        theirs = contracts[j]
+        assert isinstance(theirs, LinearContract)
+        slope = theirs.valuation.slope(optimum.allocation[j])
+        rows = [(n, row.coefficients[j]) for n, row in theirs.rows.items() if j in row.coefficients]
+        passed += slope - math.fsum(a * max(0.0, optimum.prices[n]) for n, a in rows)
+        sums[j] = passed
+    last, after = group_neighbours(contract.group, contract.me)
+    up = sums[contract.me] if after is not None else 0.0
+    down = sums[last] if last is not None else 0.0
+    return max(0.0, up), max(0.0, -up), max(0.0, down), max(0.0, -down)

@@ -1,0 +1,213 @@
+"""Compute errors, regrets and capacity violations for each recorded iteration of a network run."""
+
+from __future__ import annotations
+
+import itertools
+import math
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from vicinal.mechanisms.network._evaluation import outcome_measures
+from vicinal.mechanisms.network._evaluation.game_contracts import build_game_contracts
+from vicinal.mechanisms.network._protocol.prices import best_response
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Mapping
+
+    from vicinal.interface.game import FinishedRun
+    from vicinal.mechanisms.network._protocol.contracts.contract import NetworkContract, Tables
+    from vicinal.runner._record.parquet import Record
+
+
+# The maximum number of best-response searches used to compute the agents' regrets in a run's recorded
+# iterations. Each search takes about 1 ms.
+MAX_REGRET_SEARCHES = 4000
+
+
+def result_fields_from_record(run: FinishedRun, found: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the result fields that need the run's round-by-round record: the largest capacity violation, and
+    the allocation error and regret in each iteration.
+
+    ``overshoot`` covers all epochs. ``errors`` and ``regrets`` cover each step in the last epoch of the
+    largest component that has a result.
+    """
+    assert run.record is not None
+    record, parts, everybody = run.record, run.finished_components, build_game_contracts(run.game)
+    sides = [
+        everybody if part.size == len(everybody) else build_game_contracts(run.game, part.agents)
+        for part in parts
+    ]
+    overshoot = max(found["overshoot"], worst_recorded_overload(record, everybody, record.epochs))
+    for part, contracts in zip(parts, sides, strict=True):
+        if contracts is not everybody:
+            overshoot = max(overshoot, worst_recorded_overload(record, contracts, (part.epoch,)))
+    chosen = parts[0]
+    unsatisfied = sum(not r["satisfied"] for r in run.results.values())
+    optimal = {i: x[0] for i, x in found["optimal_allocation"].items() if i in chosen.reported}
+    largest = outcome_measures.allocation_error_scale(sides[0], optimal)
+    # Ignore iterations recorded after the one that produced the final allocation. If the network has several
+    # components, keep all iterations: the result tells only when the slowest component finished.
+    last = final_iteration_index(found["steps"], unsatisfied) if len(parts) == 1 else None
+    rounds, allocations, agents = truncate_record(record, last).series("allocation", chosen.epoch)
+    errors: dict[int, float] = {}
+    complete: list[int] = []
+    if set(chosen.reported) <= set(agents):
+        columns = [agents.index(i) for i in chosen.reported]
+        for k, row in enumerate(allocations[:, columns]):
+            if np.isnan(row).any():
+                continue  # some agent recorded no allocation in this round
+            amounts = zip(chosen.reported, row.tolist(), strict=True)
+            errors[len(complete)] = max(abs(x - optimal[i]) for i, x in amounts) / largest
+            complete.append(k)
+    regrets: dict[int, float] = {}
+    if not chosen.unheard:
+        regrets = _sampled_regrets(sides[0], record, [int(rounds[k]) for k in complete], chosen.epoch)
+    if record.thinned_from is not None:  # the record omits some iterations, so look up each row's iteration
+        at, steps, _ = record.series("step", chosen.epoch)
+        step = np.nanmax(steps[np.searchsorted(at, rounds[complete])], axis=1).astype(int).tolist()
+        errors, regrets = ({step[k]: value for k, value in each.items()} for each in (errors, regrets))
+    return {"overshoot": overshoot, "errors": errors, "regrets": regrets}
+
+
+def worst_recorded_overload(
+    record: Record, contracts: Mapping[str, NetworkContract], epochs: Collection[int]
+) -> float:
+    """Return the worst overload of any link in the recorded rounds, as a fraction of its capacity. Both the
+    allocations and the agents' actual usage are checked.
+
+    An agent with no record in a round counts as using nothing. A constraint of the linear mechanism is
+    skipped in rounds where one of its groups is only partly recorded.
+
+    Args:
+        record: the run's record.
+        contracts: the contracts of the agents to include.
+        epochs: the epochs to check.
+    """
+    most = 0.0
+    for epoch in epochs:
+        series = (
+            piece.series(what, epoch) for piece in record._scan(epoch) for what in ("allocation", "in_use")
+        )
+        for _, values, agents in series:
+            for row in values:
+                amounts = {
+                    i: float(v)
+                    for i, v in zip(agents, row, strict=True)
+                    if i in contracts and not math.isnan(v)
+                }
+                most = max(
+                    [
+                        most,
+                        *(
+                            part - 1.0
+                            for part in outcome_measures.capacity_fractions_used_by(
+                                contracts, amounts
+                            ).values()
+                        ),
+                    ]
+                )
+    return most
+
+
+def _sampled_regrets(
+    contracts: Mapping[str, NetworkContract], record: Record, rounds: list[int], epoch: int
+) -> dict[int, float]:
+    """Return the largest gain that any agent could make by deviating, for a sample of the run's iterations.
+
+    The sample is evenly spaced, with the smallest stride that needs at most ``MAX_REGRET_SEARCHES`` searches.
+    The last iteration is always added.
+    """
+    if not rounds:
+        return {}
+    stride = max(1, math.ceil(len(rounds) * len(contracts) / MAX_REGRET_SEARCHES))
+    steps = sorted({*range(0, len(rounds), stride), len(rounds) - 1})
+    wanted = [rounds[k] for k in steps]
+    # The recorded demands and prices, indexed by link or group name, then by sampled iteration, then by
+    # agent.
+    quotes: dict[str, list[dict[str, list[float]]]] = {}
+    for name, members in _channel_members(contracts).items():
+        tables: list[dict[str, list[float]]] = [{i: [] for i in members} for _ in steps]
+        for field in itertools.count():
+            at, values, agents = record.series(f"quote.{name}.{field}", epoch)
+            if not len(at):
+                break
+            rows = values[np.searchsorted(at, wanted)][:, [agents.index(i) for i in members]].tolist()
+            for table, row in zip(tables, rows, strict=True):
+                for i, value in zip(members, row, strict=True):
+                    table[i].append(value)
+        quotes[name] = tables
+    return {
+        step: largest_regret(
+            contracts,
+            {name: {i: tuple(q) for i, q in tables[k].items()} for name, tables in quotes.items()},
+            tuple(sorted(contracts)),
+        )
+        for k, step in enumerate(steps)
+    }
+
+
+def _channel_members(contracts: Mapping[str, NetworkContract]) -> dict[str, list[str]]:
+    found: dict[str, list[str]] = {}
+    for i in sorted(contracts):
+        for name in contracts[i].channels:
+            found.setdefault(name, []).append(i)
+    return {name: found[name] for name in sorted(found)}
+
+
+def largest_regret(
+    contracts: Mapping[str, NetworkContract], tables: Tables, agents: tuple[str, ...]
+) -> float:
+    """Return the largest gain that the search finds for any of these agents if that agent alone changes
+    its message.
+    """
+    tables = best_response.with_cached_totals(contracts, tables)
+    every = best_response.scaling_limits_by_link(contracts, tables)
+    return max(
+        best_response.search_best_response(
+            contracts[i],
+            {name: tables[name] for name in contracts[i].channels},
+            best_response.scaling_limit_of_other_links(contracts[i], every),
+        ).gain
+        for i in agents
+    )
+
+
+def final_iteration_index(steps: int, unsatisfied: int) -> int:
+    """Return the zero-based index of the iteration that produced the run's final allocation.
+
+    Agents finish proving a step's accuracy two steps later. The step in between is recorded but is not the
+    outcome, so plots and errors omit it.
+
+    Args:
+        steps: the number of steps in the run.
+        unsatisfied: the number of agents that stalled or hit ``max_rounds``. If there are any, the outcome is
+            the second-to-last step.
+    """
+    return max(0, steps - (2 if unsatisfied else 3))
+
+
+def truncate_record(record: Record, step: int | None) -> Record:
+    """Return the run's record without the iterations after ``step``.
+
+    Only each agent's last recorded epoch is truncated.
+
+    Args:
+        record: the run's record.
+        step: the last step to keep; None keeps everything.
+    """
+    if step is None or "step" not in record.names:
+        return record
+    of_steps = record.name == record.names.index("step")
+    newest = np.full(len(record.agents), -1, np.int64)
+    np.maximum.at(newest, record.agent[of_steps], record.epoch[of_steps])
+    latest = record.epoch == newest[record.agent]
+    late = of_steps & latest & (record.value > step)
+    first = np.full(len(record.agents), np.iinfo(np.int64).max)
+    np.minimum.at(first, record.agent[late], record.round[late])
+    keep = ~latest | (record.round < first[record.agent])
+    rows = {
+        name: getattr(record, name)[keep] for name in ("agent", "epoch", "round", "time", "name", "value")
+    }
+    return replace(record, **rows)

@@ -1,0 +1,144 @@
+"""The naive dual price iteration, a baseline that is not incentive compatible.
+
+Prices are announced, agents reply with their demands, and the price rises on each overloaded link. This finds
+the optimum if all agents are honest, but an agent can gain by understating its demand to lower the price.
+"""
+
+from __future__ import annotations
+
+import copy
+import itertools
+import math
+from typing import TYPE_CHECKING
+
+from vicinal.mechanisms.network._evaluation.game_contracts import build_game_contracts
+from vicinal.mechanisms.network._protocol.contracts.unicast import UnicastContract, max_scaling_factor
+from vicinal.mechanisms.network._protocol.contracts.valuations import demand_at_price
+from vicinal.mechanisms.network._protocol.schema import network_rules
+from vicinal.mechanisms.network._protocol.strategies import ReportedValuation
+from vicinal.runner.errors import RunFailed
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping
+
+    from vicinal.interface.game import Game
+    from vicinal.interface.strategies import Strategy
+    from vicinal.mechanisms.network._protocol.contracts.links import LinkConstraint
+    from vicinal.node.protocol.agent_config import AgentId
+
+
+PricesAndDemands = tuple[dict[str, float], dict["AgentId", float]]
+
+
+def iterate_dual_prices(
+    contracts: Mapping[AgentId, UnicastContract],
+    gamma: float,
+    start: float = 1.0,
+    reports: Mapping[AgentId, float] | None = None,
+) -> Iterator[PricesAndDemands]:
+    """Yield the link prices and the resulting demands of each round, indefinitely.
+
+    Args:
+        contracts: supply the links and valuations. Their tax rules are not used.
+        gamma: the positive step size, in money per unit of excess demand.
+        start: the initial price of every link.
+        reports: the factor by which each deviating agent multiplies its true demand.
+    """
+    links: dict[str, LinkConstraint] = {
+        name: link for c in contracts.values() for name, link in c.links.items()
+    }
+    prices = dict.fromkeys(sorted(links), start)
+    while True:
+        demands = {
+            i: (reports or {}).get(i, 1.0)
+            * demand_at_price(c.valuation, route_price(c, prices), 0.0, c.highest)
+            for i, c in sorted(contracts.items())
+        }
+        yield prices, demands
+        prices = {
+            name: max(0.0, price + gamma * (links[name].load(demands) - links[name].capacity))
+            for name, price in prices.items()
+        }
+
+
+def route_price(contract: UnicastContract, prices: Mapping[str, float]) -> float:
+    """Return an agent's price per unit along its route."""
+    return math.fsum(link.coefficients[contract.me] * prices[name] for name, link in contract.links.items())
+
+
+def payoff_at_prices(
+    contract: UnicastContract, prices: Mapping[str, float], demands: Mapping[AgentId, float]
+) -> float:
+    """Return an agent's utility minus its payment, if it is allocated the demand that it reported."""
+    x = demands[contract.me]
+    return contract.valuation.value(x) - route_price(contract, prices) * x
+
+
+def scale_demands_to_fit(
+    contracts: Mapping[AgentId, UnicastContract], demands: Mapping[AgentId, float]
+) -> dict[AgentId, float]:
+    """Scale the demands down to fit all capacities, which they may exceed before convergence."""
+    links = {name: link for c in contracts.values() for name, link in c.links.items()}
+    factor = min(1.0, *(max_scaling_factor(link, demands) for link in links.values()))
+    return {i: factor * y for i, y in demands.items()}
+
+
+SUPPORTED_STRATEGIES = ("scale", "shift", "exaggerate")
+# The iteration has converged when the relative price change is below STILL. It fails after LIMIT rounds.
+PRICE_TOLERANCE, MAX_ROUNDS = 1e-12, 200_000
+
+
+def can_model_case(game: Game, strategy: str = "scale") -> bool:
+    """Return whether the naive price iteration can model this case. The game must be unicast, and the
+    strategy must be one that changes demands.
+    """
+    return strategy in SUPPORTED_STRATEGIES and all(
+        isinstance(c, UnicastContract) for c in build_game_contracts(game).values()
+    )
+
+
+def converged_payoffs(game: Game, deviators: Mapping[str, Strategy]) -> dict[str, float]:
+    """Return each agent's true utility minus its payment, once the naive price iteration has converged.
+
+    Args:
+        game: a unicast game.
+        deviators: the strategy of each deviating agent. All others are honest.
+    Raises:
+        RunFailed: if the prices do not converge.
+    """
+    true = {i: c for i, c in build_game_contracts(game).items() if isinstance(c, UnicastContract)}
+    said = dict(true)
+    reports: dict[str, float] = {}
+    for i, strategy in deviators.items():
+        lie = strategy.lie(False)
+        if not lie.truth:
+            said[i] = copy.copy(true[i])
+            said[i].valuation = ReportedValuation(true[i].valuation, lie)
+        elif strategy.size != strategy.honest:
+            reports[i] = strategy.size
+    rounds = itertools.pairwise(
+        iterate_dual_prices(
+            said,
+            _lipschitz_step_size(said),
+            network_rules(game)["dynamics"]["start"] if network_rules(game).get("corners") else 1.0,
+            reports,
+        )
+    )
+    for (before, _), (prices, demands) in itertools.islice(rounds, MAX_ROUNDS):
+        if all(abs(p - before[name]) <= PRICE_TOLERANCE * max(prices.values()) for name, p in prices.items()):
+            return {i: payoff_at_prices(c, prices, demands) for i, c in true.items()}
+    raise RunFailed(f"the naive iteration does not converge within {MAX_ROUNDS} rounds")
+
+
+def _lipschitz_step_size(contracts: Mapping[str, UnicastContract]) -> float:
+    """Return the step size 1/L, where L is a Lipschitz constant of the dual gradient.
+
+    L uses each agent's smallest curvature, which occurs at its largest feasible amount.
+    """
+    bend = {i: 1.0 / c.valuation.curvature(c.highest) for i, c in contracts.items()}
+    rows: dict[str, float] = {}
+    for i, c in contracts.items():
+        whole = sum(link.coefficients[i] for link in c.links.values())
+        for name, link in c.links.items():
+            rows[name] = rows.get(name, 0.0) + link.coefficients[i] * whole * bend[i]
+    return 1.0 / max(rows.values())

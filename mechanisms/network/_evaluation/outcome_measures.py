@@ -1,0 +1,274 @@
+"""Measure feasibility, budget balance and incentives to deviate, given the messages of all agents.
+
+These functions need the contracts of all agents, so agents themselves cannot use them.
+"""
+
+from __future__ import annotations
+
+import math
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from vicinal.interface._comparison import relative_error
+from vicinal.mechanisms.network._protocol.contracts.linear import LinearContract
+from vicinal.mechanisms.network._protocol.contracts.links import LinkConstraint
+from vicinal.mechanisms.network._protocol.contracts.multicast import MulticastContract, group_loads
+from vicinal.mechanisms.network._protocol.contracts.unicast import UnicastContract
+from vicinal.mechanisms.network._protocol.prices import best_response
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from vicinal.mechanisms.network._evaluation.optimum import NetworkOptimum
+    from vicinal.mechanisms.network._protocol.contracts.contract import (
+        AllocationAndTax,
+        NetworkContract,
+        Quotes,
+        Tables,
+    )
+    from vicinal.mechanisms.network._protocol.contracts.linear_constraints import RowConstraint
+    from vicinal.node.protocol.agent_config import AgentId
+
+# Tolerance for |sum of taxes| / sum of |taxes|. It covers rounding error and the tiny fraction of payments
+# that may remain unrefunded when agents stop (``agent.protocol.UNSETTLED``).
+BALANCE_TOLERANCE = 1e-9
+# Net taxes below this fraction of the payments before refunds count as rounding error. This happens with
+# identical agents, whose payments and refunds cancel.
+NEGLIGIBLE_TAX_FRACTION = 1e-5
+
+ContractsByAgent = "Mapping[AgentId, Unicast] | Mapping[AgentId, Multicast] | Mapping[AgentId, Linear]"
+
+
+def capacity_fractions_used(
+    contracts: Mapping[AgentId, NetworkContract], amounts: Mapping[AgentId, float]
+) -> dict[str, float]:
+    """Return the fraction of each link's or constraint's capacity that the agents' allocations use. A
+    fraction above 1 means an overload.
+    """
+    found: dict[str, float] = {}
+    for c in contracts.values():
+        for name, channel in _constraints_of(c).items():
+            if name in found:
+                continue
+            found[name] = _constraint_load(channel, amounts) / channel.capacity
+    return {name: found[name] for name in sorted(found)}
+
+
+def capacity_fractions_used_by(
+    contracts: Mapping[AgentId, NetworkContract], amounts: Mapping[AgentId, float]
+) -> dict[str, float]:
+    """Return the fraction of each capacity in use, counting agents missing from ``amounts`` as 0.
+
+    A row is omitted if only some members of one of its groups have an amount, because its load depends on
+    whether the others are still in the group.
+    """
+    found: dict[str, float] = {}
+    for c in contracts.values():
+        for name, channel in _constraints_of(c).items():
+            if name not in found and not _torn(channel, amounts):
+                members = channel.members if isinstance(channel, LinkConstraint) else channel.carriers
+                load = _constraint_load(channel, {j: amounts.get(j, 0.0) for j in members})
+                found[name] = load / channel.capacity
+    return {name: found[name] for name in sorted(found)}
+
+
+def _torn(channel: LinkConstraint | RowConstraint, amounts: Mapping[AgentId, float]) -> bool:
+    if isinstance(channel, LinkConstraint):
+        return False
+    return any(0 < sum(j in amounts for j in group.members) < len(group.members) for group in channel.groups)
+
+
+def _constraints_of(contract: NetworkContract) -> Mapping[str, LinkConstraint | RowConstraint]:
+    match contract:
+        case UnicastContract() | MulticastContract():
+            return contract.links
+        case LinearContract():
+            return contract.rows
+    raise TypeError(f"not a network contract: {type(contract).__name__}")
+
+
+def _constraint_load(channel: LinkConstraint | RowConstraint, amounts: Mapping[AgentId, float]) -> float:
+    if isinstance(channel, LinkConstraint) and channel.groups is not None:
+        return math.fsum(group_loads(channel, channel.users_by_group(), amounts).values())
+    return channel.load(amounts)
+
+
+def worst_overload(contracts: Mapping[AgentId, NetworkContract], amounts: Mapping[AgentId, float]) -> float:
+    """Return the worst overload of any link as a fraction of its capacity, or 0 if none is overloaded."""
+    return max([0.0, *(part - 1.0 for part in capacity_fractions_used(contracts, amounts).values())])
+
+
+def largest_public_good_mismatch(
+    contracts: Mapping[AgentId, NetworkContract], amounts: Mapping[AgentId, float]
+) -> float:
+    """Return the largest difference between the amounts of two agents that share a public good in the linear
+    mechanism, and so should get equal amounts.
+    """
+    spans = [
+        max(amounts[j] for j in c.group.members) - min(amounts[j] for j in c.group.members)
+        for c in contracts.values()
+        if isinstance(c, LinearContract) and c.group is not None
+    ]
+    return max(spans, default=0.0)
+
+
+def tax_sums(shares: Mapping[AgentId, AllocationAndTax]) -> tuple[float, float]:
+    """Return the correctly rounded sums of the taxes and of their absolute values."""
+    taxes = [shares[i].tax for i in sorted(shares)]
+    return math.fsum(taxes), math.fsum(map(abs, taxes))
+
+
+def relative_budget_imbalance(
+    shares: Mapping[AgentId, AllocationAndTax], prices: Mapping[AgentId, float]
+) -> float:
+    """Return the budget imbalance: |sum of taxes| divided by the sum of |taxes|. If all taxes are near 0,
+    divide by a small fraction of the payments before refunds instead.
+
+    Args:
+        shares: all agents' allocations and taxes.
+        prices: each agent's unit price P_i before refunds.
+    """
+    total, size = tax_sums(shares)
+    paid = math.fsum(abs(prices[i]) * share.allocation for i, share in sorted(shares.items()))
+    return relative_error(total, size, NEGLIGIBLE_TAX_FRACTION * paid)
+
+
+def allocation_money_scale(contract: NetworkContract, x: float) -> float:
+    """Return the rough worth in money of the allocation x, as a denominator for relative errors.
+
+    It is max(|v(x)|, x v'(x)) for the valuation v. |v(x)| alone would not do, because w log x is 0 at x = 1.
+    """
+    return max(abs(contract.valuation.value(x)), x * contract.valuation.slope(x)) if x > 0.0 else 0.0
+
+
+def unit_values(
+    contracts: Mapping[AgentId, NetworkContract], optimum: NetworkOptimum, prices: Mapping[AgentId, float]
+) -> dict[AgentId, float]:
+    """Return what one unit of allocation is worth to each agent. These values set the scale against which the
+    budget imbalance is measured.
+
+    It is the larger of the agent's price and its marginal utility at the optimum, because even a full link
+    may have price 0.
+    """
+    return {i: max(abs(p), contracts[i].valuation.slope(optimum.allocation[i])) for i, p in prices.items()}
+
+
+def allocation_error_scale(
+    contracts: Mapping[AgentId, NetworkContract], optimal: Mapping[AgentId, float]
+) -> float:
+    """Return the scale for relative allocation errors, which is normally the largest optimal allocation.
+
+    If that is 0 up to rounding, the scale is the smallest share under an equal split of the links.
+    """
+    largest, share = max(optimal.values()), min(c.equal_share for c in contracts.values())
+    return largest if largest > 1e-14 * share else share
+
+
+def participation_gains(
+    contracts: Mapping[AgentId, NetworkContract], shares: Mapping[AgentId, AllocationAndTax]
+) -> dict[AgentId, float]:
+    """Return each agent's gain from participating: its utility minus its tax, compared with getting
+    nothing.
+    """
+    return {
+        i: c.valuation.value(shares[i].allocation) - shares[i].tax - c.valuation.value(0.0)
+        for i, c in sorted(contracts.items())
+    }
+
+
+def price_spread(tables: Tables, field: int = 1) -> float:
+    """Return the largest difference between two agents' prices for the same unicast link or linear
+    constraint.
+    """
+    return max(
+        max(quote[field] for quote in table.values()) - min(quote[field] for quote in table.values())
+        for table in tables.values()
+    )
+
+
+def uncontested_links(
+    contracts: Mapping[AgentId, NetworkContract], demands: Mapping[AgentId, float], least: float = 0.0
+) -> list[str]:
+    """Return the links on which fewer than two agents (multicast: groups) demand more than ``least``.
+
+    If such a link remains at convergence, (A4) fails and the published mechanism misses the optimum.
+    """
+    found = set()
+    for c in contracts.values():
+        if not isinstance(c, UnicastContract | MulticastContract):
+            continue
+        for name, link in c.links.items():
+            asking = {
+                link.groups[j] if link.groups is not None else j for j in link.members if demands[j] > least
+            }
+            if len(asking) < 2:
+                found.add(name)
+    return sorted(found)
+
+
+def unicast_equilibrium_messages(
+    contracts: Mapping[AgentId, UnicastContract], optimum: NetworkOptimum, scale: float = 1.0
+) -> dict[AgentId, Quotes]:
+    """Return each agent's messages at the theoretical equilibrium of the unicast mechanism.
+
+    The demand is ``scale`` times the optimal allocation, prices are the optimal link prices, and the guessed
+    scaling factor is 1 / ``scale``.
+    """
+    return {
+        i: {name: (scale * optimum.allocation[i], optimum.prices[name], 1.0 / scale) for name in c.channels}
+        for i, c in contracts.items()
+    }
+
+
+def largest_deviation_gains(
+    contracts: Mapping[AgentId, NetworkContract], tables: Tables, seed: int = 0, tries: int = 40
+) -> dict[AgentId, float]:
+    """Return each agent's largest gain from a unilateral deviation, by grid search and random messages.
+
+    The random messages cover quotes that ``NetworkContract.reply`` would not produce. They change demand,
+    prices and guess together, by small steps and by factors from 1e-3 to 1e3.
+    """
+    every, gains = (
+        best_response.scaling_limits_by_link(contracts, tables),
+        best_response.one_shot_regrets(contracts, tables),
+    )
+    for k, i in enumerate(sorted(contracts)):
+        c = contracts[i]
+        own = {name: tables[name] for name in c.channels}
+        rest, rng = best_response.scaling_limit_of_other_links(c, every), np.random.default_rng([seed, k])
+        now = best_response.payoff_given_quotes(c, own, rest)
+        for n in range(tries):
+            width = 3.0 if n % 2 else 0.02
+            said = {name: own[name][i] for name in c.channels}
+            y = max(c.lowest, next(iter(said.values()))[0] * 10.0 ** float(rng.uniform(-width, width)))
+            tried = {
+                name: (y, *(q * 10.0 ** float(rng.uniform(-width, width)) for q in quote[1:]))
+                for name, quote in said.items()
+            }
+            gains[i] = max(gains[i], best_response.payoff_given_quotes(c, own, rest, tried) - now)
+    return gains
+
+
+def safe_eta_limit(contracts: Mapping[AgentId, UnicastContract], optimum: NetworkOptimum) -> float:
+    """Return a conservative limit for eta, the weight of the tax term for unused capacity. Below this limit,
+    the unicast mechanism is guaranteed to have an equilibrium.
+
+    Misquoting a price gains at most (eta lambda slack)^2 / 4 per link, and misreporting the demand loses at
+    least m_i dx^2 / 2. It thus suffices that eta^2 sum over the agent's links of (lambda kappa)^2 <= 2 m_i.
+    """
+    x, prices = optimum.allocation, optimum.prices
+    bound = math.inf
+    for i, c in contracts.items():
+        loads = {name: link.load(x) for name, link in c.links.items()}
+        ratios = []
+        for name, link in c.links.items():
+            others = loads[name] - link.coefficients[i] * x[i]
+            own = link.coefficients[i]
+            if others > 0.0:
+                ratios.append(own * max(0.0, link.capacity - own * x[i]) / others)
+        kappa = {name: max([link.coefficients[i], *ratios]) for name, link in c.links.items()}
+        steep = math.fsum((prices[name] * kappa[name]) ** 2 for name in c.links)
+        if steep > 0.0:
+            bound = min(bound, math.sqrt(2.0 * c.valuation.curvature(c.highest) / steep))
+    return bound

@@ -1,0 +1,120 @@
+"""Check before a run that the optimum is an equilibrium with the chosen tax weights.
+
+Unlike the agents, the runner knows all utilities. It can therefore search for an agent that would gain by
+deviating from the optimum, or lose by participating.
+"""
+
+from __future__ import annotations
+
+import math
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from vicinal.interface.errors import Problem
+from vicinal.mechanisms.network._evaluation.game_contracts import build_game_contracts
+from vicinal.mechanisms.network._evaluation.optimum import (
+    WelfareProgramNotSolved,
+    build_welfare_program,
+    solve_welfare_program,
+)
+from vicinal.mechanisms.network._evaluation.outcome_measures import allocation_error_scale
+from vicinal.mechanisms.network._evaluation.provable_accuracy import smallest_provable_error
+from vicinal.mechanisms.network._evaluation.weight_limits import find_excessive_weights
+from vicinal.mechanisms.network._protocol.schema import network_rules
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from vicinal.interface.game import Game
+    from vicinal.mechanisms.network._evaluation.optimum import NetworkOptimum
+    from vicinal.mechanisms.network._evaluation.weight_limits import ExcessiveWeights
+
+
+# The default stopping tolerance. A scenario is rejected if rounding error would keep the agents from proving
+# that they meet its tolerance. The check applies only if the user has set a tolerance that is stricter than
+# this default.
+DEFAULT_TOLERANCE = 1e-6
+
+
+def find_precheck_problem(game: Game) -> Problem | None:
+    """Check the scenario's tax weights, minimum demand and tolerance against its optimum. Return the first
+    error found, or None.
+
+    The search for deviations covers all agents and takes about a millisecond for each.
+    """
+    contracts = build_game_contracts(game)
+    try:
+        optimum = solve_welfare_program(
+            build_welfare_program(contracts), {i: c.valuation for i, c in contracts.items()}
+        )
+    except WelfareProgramNotSolved as error:
+        return Problem(
+            "environment", str(error), "a problem whose optimum can be computed, so that runs can be verified"
+        )
+    largest = allocation_error_scale(contracts, optimum.allocation)
+    for i, c in contracts.items():
+        if (
+            c.corners
+            and c.lowest - optimum.allocation[i]
+            > max(DEFAULT_TOLERANCE, network_rules(game)["stopping"]["tolerance"]) * largest
+        ):
+            got = f"is {c.lowest:g}, above agent {i}'s optimal amount {optimum.allocation[i]:.6g}"
+            return Problem("environment.floor", got, "at most that, or no such key")
+    seen = find_excessive_weights(contracts, optimum)
+    if seen is not None and "eta" in network_rules(game).get("relative", ()):
+        return _suggest_weights(game, optimum, seen)
+    if seen is not None:
+        return _describe_excessive_weights(game.rules, seen)
+    stopping = network_rules(game)["stopping"]
+    if (
+        stopping["rule"] != "proof"
+        or "max_rounds" in stopping
+        or not stopping["tolerance"] < DEFAULT_TOLERANCE
+    ):
+        # If max_rounds is set, accept even a tolerance that the agents cannot prove they have met. The run
+        # then simply ends after max_rounds rounds.
+        return None
+    finest, agent = smallest_provable_error(contracts, optimum)
+    scale = stopping.get("scale") or largest
+    finest *= largest / scale
+    if not stopping["tolerance"] < finest:
+        return None
+    expected = f'at least {math.ceil(finest * 1e8) / 1e8:.3g}, or stopping.rule = "observed"'
+    value = f"is {stopping['tolerance']}, which rounding error makes unprovable for agent {agent}'s share"
+    return Problem("stopping.tolerance", value, expected)
+
+
+def _suggest_weights(game: Game, optimum: NetworkOptimum, seen: ExcessiveWeights) -> Problem:
+    """Return an error that suggests explicit tax weights, for a scenario whose default weights are so large
+    that an agent would deviate.
+    """
+    absolute = find_excessive_weights(
+        build_game_contracts(replace(game, rules={**network_rules(game), "relative": []})), optimum
+    )
+    weights = {**network_rules(game), **(absolute.largest if absolute else {})}
+    names = ("eta", "xi") if network_rules(game)["mechanism"] == "multicast" else ("eta",)
+    return Problem(
+        "mechanism.eta",
+        f"is not set, and with the derived weight agent {seen.agent} would deviate from the equilibrium",
+        " and ".join(f"mechanism.{name} = {weights[name]}" for name in names),
+    )
+
+
+def _describe_excessive_weights(rules: Mapping[str, object], seen: ExcessiveWeights) -> Problem:
+    first = seen.weights[0]
+    value = f"is {rules[first]}"
+    beside = "".join(f" and mechanism.{name} = {rules[name]}" for name in seen.weights[1:])
+    what = f"gains {seen.gain:.3g} by deviating from the equilibrium"
+    if not seen.gain:
+        what = f"loses {seen.loss:.3g} by taking part in the equilibrium"
+    most = " and ".join(
+        [
+            f"at most {seen.largest[first]}",
+            *(f"mechanism.{name} at most {seen.largest[name]}" for name in seen.weights[1:]),
+        ]
+    )
+    return Problem(
+        f"mechanism.{first}",
+        f"{value}{beside}, with which agent {seen.agent} {what}",
+        f"{most}, found by a search; the limit depends on the unit of money",
+    )

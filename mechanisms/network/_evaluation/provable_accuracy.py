@@ -1,0 +1,51 @@
+"""Find the smallest allocation error that the agents' stopping rule can prove in double precision.
+
+The proof uses the duality gap, which cannot fall below the rounding error of the agents' sums. If a utility
+is nearly flat, very different shares can differ in value by less than that error.
+"""
+
+from __future__ import annotations
+
+import math
+from typing import TYPE_CHECKING
+
+from vicinal.mechanisms.network._protocol.prices.price_taker import GapContribution
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from vicinal.mechanisms.network._evaluation.optimum import NetworkOptimum
+    from vicinal.mechanisms.network._protocol.contracts.contract import NetworkContract
+    from vicinal.node.protocol.agent_config import AgentId
+
+# An allocation below this fraction of the largest allocation counts as 0. Agents with such allocations are
+# skipped, because accuracy is easier to prove for an allocation at its lower bound.
+NEGLIGIBLE_ALLOCATION = 1e-9
+
+
+def smallest_provable_error(
+    contracts: Mapping[AgentId, NetworkContract], optimum: NetworkOptimum
+) -> tuple[float, AgentId]:
+    """Return the smallest allocation error that the agents can prove, relative to the largest allocation.
+    Also return the agent whose accuracy is hardest to prove.
+
+    This is a lower bound, because no run has a smaller duality gap than the one assumed here.
+    """
+    shares, worth = optimum.allocation, {i: c.valuation for i, c in contracts.items()}
+    largest = max(shares.values())
+    prices = {i: worth[i].slope(x) for i, x in shares.items()}
+    claims = {
+        i: GapContribution(worth[i], prices[i], x, contracts[i].highest, x, contracts[i].corners)
+        for i, x in shares.items()
+    }
+    gap, found = len(shares) * max(claim.rounding_bound for claim in claims.values()), (0.0, min(shares))
+    for i, x in shares.items():
+        high = contracts[i].highest
+        if not NEGLIGIBLE_ALLOCATION * largest < x < (1.0 - NEGLIGIBLE_ALLOCATION) * high:
+            continue
+        no, yes = 1e-16 * largest, high
+        while yes > 1.01 * no:
+            middle = math.sqrt(no * yes)
+            no, yes = (no, middle) if claims[i].proves_accuracy(gap, middle) else (middle, yes)
+        found = max(found, (no / largest, i))
+    return found

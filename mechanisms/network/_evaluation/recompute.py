@@ -1,0 +1,95 @@
+"""Check each agent's reported allocation, tax and price by recomputing them from the agents' final
+messages.
+"""
+
+from __future__ import annotations
+
+import math
+from collections import Counter
+from typing import TYPE_CHECKING
+
+from vicinal.interface._comparison import relative_difference
+from vicinal.interface.checks import Check, measured
+from vicinal.mechanisms.network._protocol.contracts.contract import NO_LIMIT
+from vicinal.mechanisms.network._protocol.contracts.linear import LinearContract
+from vicinal.mechanisms.network._protocol.contracts.multicast import (
+    Q1,
+    Q2,
+    MulticastContract,
+    ring_neighbours,
+)
+from vicinal.mechanisms.network._protocol.contracts.unicast import UnicastContract
+from vicinal.mechanisms.network._protocol.prices import best_response
+from vicinal.mechanisms.network._protocol.prices.best_responder import create_best_responder
+from vicinal.mechanisms.network._protocol.prices.constraint_price import PriceDynamics
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping
+
+    from vicinal.mechanisms.network._protocol.contracts.contract import NetworkContract, Tables
+    from vicinal.mechanisms.network._protocol.schema import NetworkRules, RecordedNetworkResult
+
+# The allowed relative difference between a reported and a recomputed value. Both come from the same formulas
+# and messages, so they may differ only by rounding.
+RECOMPUTE_TOLERANCE = 1e-9
+
+
+def check_reported_results(
+    rules: NetworkRules,
+    contracts: Mapping[str, NetworkContract],
+    results: Mapping[str, RecordedNetworkResult],
+    tables: Tables,
+) -> Check:
+    """Compare each agent's reported allocation, tax and other result fields with the values that the
+    mechanism's rules give for the agents' final messages.
+    """
+    least = min(best_response.scaling_limits_by_link(contracts, tables).values(), default=NO_LIMIT)
+    proofs = Counter(result["proved"] for result in results.values())
+    worst, flaws = 0.0, []
+    for i, result in results.items():
+        for field, got, due, scale in _recompute_result_fields(rules, contracts[i], result, tables, least):
+            error = relative_difference(got, due, scale)
+            worst = max(worst, error)
+            if error > RECOMPUTE_TOLERANCE:
+                flaws.append(f"agent {i} reports {field} {got}, but the quotes give {due}")
+        # All agents must agree on whether the result was proved accurate. Flag an agent unless more than half
+        # of all agents report the same as it does.
+        if 2 * proofs[result["proved"]] <= len(results):
+            flaws.append(f"agent {i} reports proved {result['proved']}, unlike the others")
+        if result["proved"] and not (result["satisfied"] and rules["stopping"]["rule"] == "proof"):
+            flaws.append(f"agent {i} reports proved, but did not stop on a proof of accuracy")
+    reason = (
+        "largest relative difference between a reported field and its value recomputed from the final quotes"
+    )
+    return measured("outcome", worst, RECOMPUTE_TOLERANCE, reason, "; ".join(flaws[:5]) or None)
+
+
+def _recompute_result_fields(
+    rules: NetworkRules, c: NetworkContract, result: RecordedNetworkResult, tables: Tables, least: float
+) -> Iterator[tuple[str, float, float, float]]:
+    """Yield (name, reported value, recomputed value, error scale) for each field of one agent's result."""
+    assert isinstance(c, UnicastContract | MulticastContract | LinearContract)
+    rule, factor = rules["dynamics"]["rule"], c.closing(c.factor(least))
+    share, own = c.share(tables, factor), {name: tables[name][c.me] for name in c.channels}
+    price = create_best_responder(c, PriceDynamics())._unit_price(tables)
+    # An agent that shares a public good both pays and receives prices, so its net price can be near 0.
+    # Measure errors relative to the sum of the prices' magnitudes instead.
+    group = own[c.group.name][1:] if isinstance(c, LinearContract) and c.group is not None else ()
+    price_scale = math.fsum((abs(price), *group))
+    yield "allocation", result["allocation"], share.allocation, 0.0
+    yield "tax", result["tax"], share.tax, price_scale * share.allocation
+    yield "factor", result["factor"], factor, 0.0
+    if not isinstance(c, MulticastContract) or c.corners or rule == "strategic":
+        # The reported price cannot be checked in multicast runs that use the published defaults (defaults =
+        # 1). In those runs, the reported price is from an earlier iteration than the agent's final messages.
+        yield "price", result["price"], price, price_scale
+    for name, quote in c.settled(own, share.allocation, factor).items():
+        yield "demand", result["demand"], own[name][0], 0.0
+        due = list(quote)
+        if isinstance(c, MulticastContract) and rule != "strategic":
+            _, after = ring_neighbours(c.groups[name], c.links[name], c.me)
+            due[Q2] = tables[name][after][Q1] if after != c.me else 0.0
+        if isinstance(c, LinearContract) and name in c.rows and c.me not in c.rows[name].coefficients:
+            due[1] = 0.0
+        for k, (got, expected) in enumerate(zip(own[name], due, strict=True)):
+            yield f"quotes.{name}[{k}]", got, expected, 0.0

@@ -1,0 +1,135 @@
+"""The checks and statistics in the result table of a network run."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from vicinal.interface.checks import (
+    DEVIATION,
+    EFFICIENCY,
+    FEASIBILITY,
+    RATIONALITY,
+    TAXES,
+    Check,
+    inapplicable,
+    measured,
+    shown,
+)
+from vicinal.mechanisms.network._evaluation import outcome_measures
+from vicinal.mechanisms.network._evaluation.incentives import NEGLIGIBLE_GAIN
+from vicinal.mechanisms.network._protocol.prices.price_taker import RELATIVE_ROUNDING
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping
+
+    from vicinal.runner._judge.result import Result
+
+# A duality gap counts as rounding error if it is below ROUNDED * welfare * the number of agents.
+GAP_ROUNDING = 4.0 * RELATIVE_ROUNDING
+
+
+def optimum_comparison_rows(found: Result) -> Iterator[Check]:
+    """Yield the table rows that compare the outcome with the planner's optimum."""
+    group = "outcome against the planner's optimum"
+    off, missing = found.allocation_error, found.optimal_welfare - found.welfare
+    text = f"relative to the largest; tolerance {found.tolerance:.1e}"
+    if found.lonely and off > found.tolerance and not found.numbers.get("waivers"):
+        text += f"; fewer than two agents demand {', '.join(found.lonely)}: (A4) may fail"
+    yield measured(EFFICIENCY, off, found.tolerance, text, value=f"{off:.1e} off", group=group)
+    yield shown(
+        "price",
+        found.price_error,
+        "relative to the largest",
+        value=f"{found.price_error:.1e} off",
+        group=group,
+    )
+    text = f"{abs(missing):.1e} {'below' if missing >= 0 else 'above'} the optimum, in money"
+    yield shown("welfare", found.welfare, text, group=group)
+    # Check the welfare loss against the duality gap only if all agents have a result, because the gap bounds
+    # their total loss. Allow a tiny extra loss, because agents shrink every allocation by a relative 1e-12 to
+    # guard against rounding.
+    known = not any(part.unheard for part in found.components)
+    scale = found.numbers.get("welfare_scale", abs(found.optimal_welfare))
+    most = found.gap + 2e-12 * scale
+    text = "the agents' bound on the welfare loss, excluding a safety margin of 1e-12"
+    if known:
+        yield measured("proved gap", missing, most, text, value=f"{found.gap:.1e}", group=group)
+    else:
+        yield shown("proved gap", found.gap, text, value=f"{found.gap:.1e}", group=group)
+    reached = _reach(found.errors, 1e-2) if found.errors else ""
+    yield shown("steps", found.steps, reached, group=group)
+    value, text = _accuracy_label(found), f"by the agents; prices {found.price_rule}"
+    rounding = GAP_ROUNDING * len(found.allocation) * scale
+    if not found.proved and found.gap <= rounding:
+        value, text = "not provable", f"{text}; the gap is at the level of rounding error"
+    yield shown("accuracy", None, text, value=value, group=group)
+
+
+def guarantee_checks(found: Result) -> Iterator[Check]:
+    """Yield the checks of feasibility, budget balance, individual rationality and deviations."""
+    group = f"{found.mechanism}: guarantees"
+    busiest = max(found.used, key=lambda name: found.used[name], default="-")
+    text = f"largest relative overload in any round; fullest link: {busiest}"
+    yield measured(FEASIBILITY, found.overshoot, 0.0, text, group=group)
+    text = f"sum of taxes; relative imbalance {found.imbalance:.1e} ({found.balance} balance)"
+    yield measured(
+        TAXES,
+        found.imbalance,
+        outcome_measures.BALANCE_TOLERANCE,
+        text,
+        value=f"{found.tax_sum:.1e}",
+        group=group,
+    )
+    # If taxes must also balance away from equilibrium (balance = "everywhere"), allow each agent a loss as
+    # large as the run's tolerance. Refunds then depend on all demands and prices, which are only that
+    # accurate.
+    most = max(NEGLIGIBLE_GAIN, found.tolerance if found.balance == "everywhere" else 0.0)
+    value, text = f"{found.worst_payoff or 0.0:.3g}", "smallest gain of any agent from participating"
+    for name, reason in found.numbers.get("waivers", {}).items():
+        yield replace(inapplicable(name, reason), group=group)
+    if found.worst_payoff is None:
+        yield replace(
+            inapplicable(RATIONALITY, "the utility of not participating is minus infinity"), group=group
+        )
+    elif found.loss is None:
+        yield shown(RATIONALITY, found.worst_payoff, text, value=value, group=group)
+    else:
+        yield measured(RATIONALITY, found.loss, most, text, value=value, group=group)
+    whole, value = len(found.allocation), f"{found.regret:.1e}"
+    searched = (
+        f"{whole} agents" if found.regret_agents == whole else f"{found.regret_agents} of {whole} agents"
+    )
+    text = f"best one-shot deviation found, {searched}; {_kind(found)}"
+    # A run that did not converge would pass the deviation check trivially, because the allowed gain grows
+    # with the distance from equilibrium. In that case, show the gain without marking the check as passed or
+    # failed.
+    steady = found.temptation is None or found.temptation <= NEGLIGIBLE_GAIN
+    if found.temptation is None or not found.regret_agents or (steady and found.stopped_unsatisfied):
+        yield shown(DEVIATION, found.regret, text, value=value, group=group)
+    else:
+        yield measured(DEVIATION, found.temptation, NEGLIGIBLE_GAIN, text, value=value, group=group)
+
+
+def _accuracy_label(found: Result) -> str:
+    # A run that stalled or hit ``max_rounds`` is labelled "not reached". It is not "proved", because it has
+    # no proof of accuracy. It is not "observed", because its demands were never seen to match the capacities.
+    if found.proved:
+        return "proved"
+    return "not reached" if found.stopped_unsatisfied else "observed"
+
+
+def _kind(found: Result) -> str:
+    if found.price_rule == "strategic":
+        return "best responses: they do not converge"
+    return "price-taking dynamics"
+
+
+def _reach(errors: Mapping[int, float], tolerance: float) -> str:
+    errors = {int(step): error for step, error in errors.items()}  # JSON keys are strings
+    late = max((step for step, error in errors.items() if error >= tolerance), default=-1)
+    return (
+        f"never within {tolerance:g}"
+        if late == max(errors)
+        else f"within {tolerance:g} after {late + 1} steps"
+    )

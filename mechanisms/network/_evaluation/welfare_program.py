@@ -1,0 +1,34 @@
+"""The problem of maximising the agents' total utility within the link capacities, in matrix form."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from vicinal.node.protocol.agent_config import AgentId
+    from vicinal.node.protocol.numbers import Matrix, Vector
+
+
+@dataclass(frozen=True, slots=True)
+class WelfareProgram:
+    """The problem of maximising the agents' total utility over non-negative allocations, subject to linear
+    constraints: ``rows @ x <= limits`` for the vector x of variables.
+
+    Attributes:
+        sharing: for each variable, the agents that get this amount; empty for an auxiliary variable.
+        rows: the constraint matrix, shape (rows, variables).
+        limits: the right-hand side, shape (rows,).
+        names: each row's channel; empty for an auxiliary row.
+        start: a strictly feasible point, shape (variables,).
+        ties: the link and receiver of each multicast row a x <= m, by row index.
+    """
+
+    sharing: tuple[tuple[AgentId, ...], ...]
+    rows: Matrix
+    limits: Vector
+    names: tuple[str, ...]
+    start: Vector
+    ties: Mapping[int, tuple[str, AgentId]] = field(default_factory=dict)

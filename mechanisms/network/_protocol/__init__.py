@@ -1,0 +1,1 @@
+"""The code of the network mechanisms that runs inside an agent."""

@@ -1,0 +1,210 @@
+"""Build an agent's allocation and tax rule (its contract) from its configuration, and work out which agents
+it exchanges messages with for each link (its channels).
+
+An agent knows only its own links. Its private input contains its valuation, the public parameters of those
+links, and the channels that it relays for other agents.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from vicinal.mechanisms.network._protocol.agent.quote_flood import (
+    GROUP_MESSAGE_WIDTH,
+    GROUP_QUOTE_LENGTH,
+    QUOTE_LENGTHS,
+    LinkChannel,
+    numbers_per_link,
+)
+from vicinal.mechanisms.network._protocol.agent.restriction import restrict_private_input
+from vicinal.mechanisms.network._protocol.contracts.linear import LinearContract
+from vicinal.mechanisms.network._protocol.contracts.linear_constraints import PublicGoodGroup, RowConstraint
+from vicinal.mechanisms.network._protocol.contracts.links import LinkConstraint
+from vicinal.mechanisms.network._protocol.contracts.multicast import MulticastContract
+from vicinal.mechanisms.network._protocol.contracts.unicast import UnicastContract
+from vicinal.mechanisms.network._protocol.contracts.valuations import (
+    IsoelasticValuation,
+    ZeroValuation,
+    build_valuation,
+)
+from vicinal.mechanisms.network._protocol.prices.constraint_price import PriceDynamics
+from vicinal.mechanisms.network._protocol.schema import (
+    CapacityParameters,
+    GroupParameters,
+    NetworkInput,
+    NetworkRules,
+    capacity_constraints,
+    network_input,
+    network_rules,
+)
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Mapping
+
+    from vicinal.node.protocol.agent_config import AgentConfig
+
+MECHANISMS = ("unicast", "multicast", "linear")
+
+
+@dataclass(frozen=True, slots=True)
+class LocalProblem:
+    """One agent's part of the problem: its allocation and tax rule, and whom it communicates with about each
+    link.
+
+    Attributes:
+        contract: the agent's allocation and tax rule.
+        channels: the channels in which it is a member or a relay, by name.
+        widths, quoted: the length of an entry, and of a bare quote, in each channel.
+        prints: a fingerprint of the public parameters of each channel in which it is a member.
+        routes: channel -> member -> that member's links or rows and its coefficients; None if not configured.
+    """
+
+    contract: UnicastContract | MulticastContract | LinearContract
+    channels: Mapping[str, LinkChannel]
+    widths: Mapping[str, int]
+    quoted: Mapping[str, int]
+    prints: Mapping[str, float]
+    routes: Mapping[str, Mapping[str, Mapping[str, float]]] | None
+
+
+def build_contract(
+    agent: str, rules: NetworkRules, own: NetworkInput
+) -> UnicastContract | MulticastContract | LinearContract:
+    """Build one agent's allocation and tax rule from the run's public rules and the agent's private input.
+
+    Args:
+        agent: the agent's id.
+        rules: has the keys ``mechanism``, ``balance`` and ``eta``; ``zeta`` for unicast and multicast; ``xi``
+            for multicast; and optionally ``corners`` and ``relative`` (see ``contracts._scales``).
+            ``balance`` is "weak", "strong" (unicast, multicast), or "equilibrium" or "everywhere" (linear).
+        own: has ``valuation`` (see ``valuations.build``) and ``links``, which maps each name to ``capacity``,
+            ``coefficients`` and, in multicast, ``groups``. The linear mechanism has ``rows`` instead, with
+            ``capacity``, ``coefficients``, ``floors`` and ``groups`` (name -> members); it also has ``group``
+            (``name`` and ``members``, or None), ``floor`` and ``ceiling`` (or None). With the rule "newton",
+            except in multicast, each link, row and group also has ``routes`` (member -> link or row ->
+            coefficient).
+    Raises:
+        ValueError: for an unknown mechanism or balance, or input that the contract rejects.
+    """
+    mechanism, balance = rules["mechanism"], rules["balance"]
+    valuation = build_valuation(own["valuation"])
+    corners = rules.get("corners", False)
+    if isinstance(valuation, ZeroValuation | IsoelasticValuation) and not corners:
+        raise ValueError(
+            f"agent {agent}: w or s is 0; expected both > 0, or defaults = 2 with price-taking agents"
+        )
+    if isinstance(valuation, IsoelasticValuation) and rules["dynamics"]["rule"] == "newton":
+        raise ValueError(
+            f'agent {agent}: s = 0 with Newton\'s prices; expected s > 0, or mechanism.prices = "fast"'
+        )
+    if isinstance(valuation, ZeroValuation) and own.get("group") is not None:
+        raise ValueError(f"agent {agent}: w = 0 in a group; expected w > 0, or a group without this agent")
+    if mechanism not in MECHANISMS:
+        raise ValueError(f"unknown mechanism {mechanism!r}; expected one of {', '.join(MECHANISMS)}")
+    if mechanism == "linear":
+        rows = [
+            RowConstraint(
+                name,
+                facts["capacity"],
+                facts["coefficients"],
+                facts["floors"],
+                tuple(PublicGoodGroup(k, tuple(members)) for k, members in facts["groups"].items()),
+                corners,
+            )
+            for name, facts in own["rows"].items()
+        ]
+        group = own["group"]
+        return LinearContract(
+            agent,
+            valuation,
+            rows,
+            None if group is None else PublicGoodGroup(group["name"], tuple(group["members"])),
+            floor=own["floor"],
+            ceiling=own["ceiling"],
+            balance=balance,
+            eta=rules["eta"],
+            corners=corners,
+        )
+    if balance not in ("weak", "strong"):
+        raise ValueError(f"{mechanism}: unknown balance {balance!r}; expected 'weak' or 'strong'")
+    links = [
+        LinkConstraint(name, facts["capacity"], facts["coefficients"], facts.get("groups"), corners)
+        for name, facts in own["links"].items()
+    ]
+    strong, eta, zeta = balance == "strong", rules["eta"], rules["zeta"]
+    if mechanism == "unicast":
+        return UnicastContract(agent, valuation, links, strong=strong, eta=eta, zeta=zeta)
+    return MulticastContract(agent, valuation, links, strong=strong, eta=eta, xi=rules["xi"], zeta=zeta)
+
+
+def read_price_dynamics(rules: NetworkRules) -> PriceDynamics:
+    """Return the price update rule and its parameters, as configured in ``rules["dynamics"]``.
+
+    The key ``moves`` is not used here.
+    """
+    chosen = rules["dynamics"]
+    return PriceDynamics(
+        chosen["rule"], chosen["kappa"], chosen["gamma"], chosen["start"], rules.get("corners", False)
+    )
+
+
+def build_local_problem(part: AgentConfig, present: Collection[str] | None = None) -> LocalProblem:
+    """Build an agent's allocation and tax rule, and work out whom it communicates with about each link.
+
+    Args:
+        part: the agent's configuration.
+        present: the participating agents; by default, all agents named in its links.
+    Raises:
+        ValueError: see ``build_contract``.
+    """
+    rules, own = network_rules(part), network_input(part)
+    if present is not None:
+        own = restrict_private_input(part.agent, rules, own, present)
+    contract = build_contract(part.agent, rules, own)
+    relays = {name: tuple(sorted(agents)) for name, agents in own["relays"].items()}
+    channels: dict[str, LinkChannel] = {}
+    widths: dict[str, int] = {}
+    prints: dict[str, float] = {}
+    newton = rules["dynamics"]["rule"] == "newton"
+    facts: CapacityParameters | GroupParameters | None
+    for name in contract.channels:
+        widths[name] = numbers_per_link(rules["mechanism"], rules["dynamics"]["rule"])
+        if isinstance(contract, LinearContract):
+            if name in contract.rows:
+                members, facts = contract.rows[name].carriers, own["rows"][name]
+            else:
+                assert contract.group is not None
+                members, facts, widths[name] = (
+                    contract.group.members,
+                    own["group"],
+                    GROUP_MESSAGE_WIDTH + newton,
+                )
+        else:
+            members, facts = contract.links[name].members, own["links"][name]
+        channels[name] = LinkChannel(name, members, relays.get(name, ()))
+        prints[name] = hash_to_float({"facts": facts, "relays": relays.get(name, ())})
+    for name, relayed in own["forwards"].items():
+        channels[name] = LinkChannel(
+            name, tuple(sorted(relayed["members"])), tuple(sorted(relayed["relays"]))
+        )
+        widths[name] = relayed["width"]
+    told: Mapping[str, CapacityParameters | GroupParameters] = capacity_constraints(own)
+    if (group := own.get("group")) is not None:
+        told = {**told, group["name"]: group}
+    routes = {name: facts["routes"] for name, facts in told.items() if "routes" in facts}
+    quoted = dict.fromkeys(channels, QUOTE_LENGTHS[rules["mechanism"]])
+    if isinstance(contract, LinearContract) and contract.group is not None:
+        quoted[contract.group.name] = GROUP_QUOTE_LENGTH
+    ordered = {name: channels[name] for name in sorted(channels)}
+    return LocalProblem(contract, ordered, widths, quoted, prints, routes or None)
+
+
+def hash_to_float(facts: object) -> float:
+    """Return a 48-bit hash of JSON-serialisable data. The hash is a float, so that agents can send it in the
+    same way as demands and prices.
+    """
+    content = json.dumps(facts, sort_keys=True, allow_nan=False)
+    return float(int.from_bytes(hashlib.sha256(content.encode()).digest()[:6], "big"))

@@ -1,0 +1,254 @@
+"""Exchange quotes (demands and proposed prices) among the agents that share a link, and measure beforehand
+how many rounds such an exchange needs.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any, TypeVar, cast
+
+from vicinal.mechanisms.network._protocol.agent.combined_rounds import run_in_same_rounds
+from vicinal.mechanisms.network._protocol.agent.link_trees import (
+    LinkTreePosition,
+    build_link_trees,
+    sum_over_link_trees,
+)
+from vicinal.mechanisms.network._protocol.agent.quote_flood import FloodResult, flood_quotes
+from vicinal.mechanisms.network._protocol.contracts.multicast import MulticastContract
+from vicinal.node.consensus.extremes import maximum
+
+if TYPE_CHECKING:
+    from collections.abc import Generator, Mapping
+
+    from vicinal.mechanisms.network._protocol.agent.local_problem import LocalProblem
+    from vicinal.mechanisms.network._protocol.contracts.contract import Quotes, Tables
+    from vicinal.mechanisms.network._protocol.prices.price_taker import PriceTaker
+    from vicinal.node.protocol import AgentConfig, Heard, Routes, Say
+
+
+# The status code which reports that a user or relay of some link is missing from the network.
+# Agents adopt the largest code reported, so this overrides code 1 ("a message has not arrived yet").
+ABSENT_AGENT_CODE = 2.0
+# By default, if some link has more members than this, agents sum their demands and prices along a tree
+# instead of flooding them. Flooding is at least as fast in rounds, but its work grows with the square of the
+# number of members.
+_MAX_FLOODED_MEMBERS = 32
+
+_Result = TypeVar("_Result")
+# An ``ExchangePlan`` in a snapshot: its reach, the agent's position in the tree of each link, and its height.
+PackedPlan = tuple[int, tuple[tuple[str, int, str, tuple[str, ...]], ...], int]
+
+
+class LinkUsersUnreachable(Exception):
+    """The agents that share a link cannot reach one another, even through the link's relay agents.
+
+    Attributes:
+        link: the name of the link if this agent is a member; otherwise empty.
+    """
+
+    def __init__(self, text: str, link: str = "") -> None:
+        super().__init__(text)
+        self.link = link
+
+
+class LinkMemberAbsent(Exception):
+    """An agent that uses or relays some link is missing from this component of the communication graph."""
+
+
+class QuoteWithheld(Exception):
+    """A neighbour failed to send required data, although the same path delivered data during setup."""
+
+
+class LinkParametersDiffer(Exception):
+    """Two agents were configured with different public parameters for the same link."""
+
+
+@dataclass(frozen=True, slots=True)
+class ExchangePlan:
+    """The plan for exchanging demands and prices: the number of rounds, and the spanning trees to use.
+
+    Attributes:
+        reach: the rounds needed to flood all tables, the same at every agent; 0 if only sums are exchanged.
+        branches: the agent's tree position in each channel that uses convergecast.
+        height: the height of the tallest tree in the network; 0 without convergecast.
+    """
+
+    reach: int
+    branches: Mapping[str, LinkTreePosition]
+    height: int
+
+    @property
+    def depth(self) -> int:
+        """The number of rounds that the users of a link need to share their demands and prices once."""
+        return max(2 * self.height, self.reach)
+
+    def pack(self) -> PackedPlan:
+        """Return the plan as plain values for a snapshot."""
+        trees = tuple((name, b.hops, b.parent, b.children) for name, b in self.branches.items())
+        return (self.reach, trees, self.height)
+
+    @classmethod
+    def unpack(cls, values: PackedPlan) -> ExchangePlan:
+        """Rebuild an exchange plan from the plain values that ``pack`` returned."""
+        reach, trees, height = values
+        return cls(
+            reach,
+            {name: LinkTreePosition(hops, parent, children) for name, hops, parent, children in trees},
+            height,
+        )
+
+
+def measure_exchange_rounds(
+    part: AgentConfig, own: LocalProblem, routes: Routes, way: str
+) -> Generator[Say, Heard, ExchangePlan]:
+    """Measure how many rounds the users of a link need to exchange their demands and prices. All agents
+    agree on one number that is enough for every link.
+
+    Agents repeat a flood, doubling its length, until all tables are complete. The floods also compare the
+    members' settings of each link, and find the path to its first member, which is the root for convergecast.
+
+    ``way`` is "flood", "convergecast" or "auto". The last selects convergecast if some link has many members,
+    unless one round of flooding completes all tables.
+
+    Raises:
+        Unreachable: at every agent in the same round, if a link lacks relays.
+        Absent: at every agent in the same round, if a member or relay of any link is missing.
+        Contradiction: if the members of a link have different settings for it.
+    """
+    diameter, rounds = routes.diameter, 1
+    there = frozenset(routes.agents)
+    absent = any(
+        not there.issuperset((*own.channels[name].members, *own.channels[name].relays)) for name in own.prints
+    )
+    crowded = any(
+        len(c.members) > _MAX_FLOODED_MEMBERS and n not in _channels_needing_tables(own)
+        for n, c in own.channels.items()
+    )
+    quotes = {name: (own.prints[name],) for name in own.prints}
+    widths = dict.fromkeys(own.channels, 1)
+    while True:
+        flooded: FloodResult = yield from flood_quotes(
+            part.agent, part.out_neighbours, own.channels, quotes, widths, rounds, "measure"
+        )
+        for name, table in flooded.tables.items():
+            for j, told in table.items():
+                if told != quotes[name]:
+                    raise LinkParametersDiffer(
+                        f"agents {part.agent} and {j} have different settings for link {name}; expected "
+                        "the same settings at all its members"
+                    )
+        tables = _channels_needing_tables(own) if way == "convergecast" else tuple(own.channels)
+        towards = {name: place for name, place in flooded.towards.items() if name not in tables}
+        hops = max((away for away, _ in towards.values()), default=0)
+        deepest = max((flooded.rounds.get(name, 0) for name in tables), default=0)
+        lacking = ABSENT_AGENT_CODE if absent else float(bool(flooded.missing))
+        values = (lacking, float(deepest), float(hops), *([float(crowded)] if way == "auto" else []))
+        missing, reach, height, *crowds = yield from maximum(values, diameter)
+        if way == "auto":
+            way = "convergecast" if missing and any(crowds) else "flood"
+        if missing >= ABSENT_AGENT_CODE:
+            raise LinkMemberAbsent("a member or relay of a link is missing")
+        if not missing:
+            if way == "flood":
+                return ExchangePlan(max(1, int(reach)), {}, 0)
+            adding = {name: channel for name, channel in own.channels.items() if name not in tables}
+            branches = yield from build_link_trees(part.agent, part.out_neighbours, adding, towards)
+            return ExchangePlan(int(reach), branches, max(1, int(height)))
+        if rounds >= len(routes.agents):
+            if not flooded.missing:
+                raise LinkUsersUnreachable("the members of another agent's link cannot reach one another")
+            name, silent = next(iter(flooded.missing.items()))
+            raise LinkUsersUnreachable(
+                f"link {name}: agent {part.agent} cannot be reached by {', '.join(silent)}; expected its "
+                "members and relays to be connected in the communication graph",
+                name,
+            )
+        rounds *= 2
+
+
+def exchange_quotes(
+    part: AgentConfig,
+    own: LocalProblem,
+    me: PriceTaker,
+    wires: ExchangePlan,
+    quotes: Quotes,
+    kind: str,
+    widths: Mapping[str, int],
+) -> Generator[Say, Heard, Any]:
+    """Exchange quotes (demands and proposed prices) with the other users of this agent's links. Return each
+    link's quotes, or only their sums if those suffice to update prices.
+
+    All members of a link get bit-identical values.
+
+    Args:
+        part, own, me, wires: the agent's configuration, local problem, behaviour and exchange plan.
+        quotes: the agent's entry, or bare quote, for each of its channels.
+        kind: the message kind.
+        widths: the length of an entry in each channel.
+    Raises:
+        Withheld: if a neighbour did not send the required data.
+    """
+    if not wires.height:
+        flooded: FloodResult = yield from flood_quotes(
+            part.agent, part.out_neighbours, own.channels, quotes, widths, wires.reach, kind
+        )
+        return me.preprocess_tables(_require_complete_tables(flooded))
+    contract = own.contract
+    # Multicast needs each agent's demand and prices, not just sums; see docs/networks-multicast.md.
+    assert not isinstance(contract, MulticastContract)
+    mine = {name: contract.parts(name, quotes[name]) for name in contract.summed}
+    adding = sum_over_link_trees(wires.branches, mine, contract.terms, wires.height, kind)
+    tables: Tables = {}
+    if wires.reach:
+        flooding = flood_quotes(
+            part.agent,
+            part.out_neighbours,
+            {name: own.channels[name] for name in _channels_needing_tables(own)},
+            {name: quotes[name] for name in _channels_needing_tables(own)},
+            widths,
+            wires.reach,
+            kind,
+        )
+        whole, flooded = yield from run_in_same_rounds(adding, flooding, kind)
+        tables = _require_complete_tables(flooded)
+    else:
+        whole = yield from adding
+    if silent := [name for name in mine if name not in whole]:
+        raise QuoteWithheld(f"link {silent[0]}: {wires.branches[silent[0]].parent} did not send the totals")
+    return {**tables, **{name: contract.of_parts(name, quotes[name], whole[name]) for name in mine}}
+
+
+def _require_complete_tables(flooded: FloodResult) -> Tables:
+    """Return the demands and prices that a flood collected for each link. Raise ``QuoteWithheld`` if an
+    agent's message is missing.
+    """
+    for name, silent in flooded.missing.items():
+        raise QuoteWithheld(
+            f"link {name}: no quote arrived from {', '.join(silent)}; the sender or a forwarding "
+            "agent withheld it"
+        )
+    return flooded.tables
+
+
+def _channels_needing_tables(own: LocalProblem) -> tuple[str, ...]:
+    """Return the names of the links and groups for which the agent needs each member's demand and prices,
+    not just their totals. Messages about these links and groups are always flooded.
+    """
+    contract = own.contract
+    if isinstance(contract, MulticastContract):
+        return contract.channels
+    return tuple(name for name in contract.channels if name not in contract.summed)
+
+
+def run_remaining_rounds(
+    exchanging: Generator[Say, Heard, _Result], heard: Heard
+) -> Generator[Say, Heard, _Result]:
+    """Run the remaining rounds of a protocol and return its result. The caller has already run the first
+    round, and ``heard`` holds the messages received in it.
+    """
+    while True:
+        try:
+            say = exchanging.send(heard)
+        except StopIteration as stop:
+            return cast("_Result", stop.value)
+        heard = yield say

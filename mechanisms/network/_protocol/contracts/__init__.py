@@ -1,0 +1,1 @@
+"""The allocation and tax rules of the unicast, multicast and linear mechanisms."""

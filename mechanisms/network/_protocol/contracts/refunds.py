@@ -1,0 +1,85 @@
+"""Refunds that make the taxes of the linear mechanism sum to zero (thesis chapter 3).
+
+Each refund depends only on the other agents' quotes, so no agent can influence its own.
+"""
+
+from __future__ import annotations
+
+import math
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+
+def equilibrium_refund(others: int, prices: float, loads: float, worth: float) -> float:
+    """Return an agent's refund on one constraint (f_i in thesis equation 3.26). The refunds make that
+    constraint's taxes sum to zero if all agents quote the same price.
+
+    Args:
+        others: the number of other agents on the row, at least one.
+        prices, loads, worth: the sums of p_j, z_j = A_j y_j and p_j z_j over those agents.
+    """
+    if others == 1:
+        return loads * prices
+    return (prices * loads - worth) / (others * (others - 1))
+
+
+def refund_power_sums(prices: Sequence[float], loads: Sequence[float]) -> tuple[float, ...]:
+    """Return the eight sums that the function ``always_balanced_refund`` needs to compute an agent's refund.
+    They are correctly rounded sums of the other agents' prices and loads, and of their powers and products.
+
+    Args:
+        prices, loads: p_j and z_j of all other agents, in the same order.
+    """
+    pairs = list(zip(prices, loads, strict=True))
+    return (
+        math.fsum(prices),
+        math.fsum(p * p for p in prices),
+        math.fsum(loads),
+        math.fsum(z * z for z in loads),
+        math.fsum(p * z for p, z in pairs),
+        math.fsum(p * p * z for p, z in pairs),
+        math.fsum(p * z * z for p, z in pairs),
+        math.fsum((p * z) ** 2 for p, z in pairs),
+    )
+
+
+def always_balanced_refund(
+    n: int, sums: Sequence[float], capacity: float, eta: float, weight: float = 1.0
+) -> float:
+    """Return an agent's tax refund on one constraint. The refunds make taxes sum to zero for all feasible
+    demands (thesis equations 3.28 and 3.29).
+
+    Using power sums takes O(N) time instead of the O(N^4) of the printed formula. A test compares the two.
+
+    Args:
+        n: the number of agents on the row, at least five.
+        sums: the sums of p, p^2, z, z^2, p z, p^2 z, p z^2 and (p z)^2 over the other agents; z_j = A_j y_j.
+        capacity: the row's capacity c.
+        eta: the weight of the slack penalty.
+        weight: the common multiplier of both penalties in the tax.
+    Raises:
+        ValueError: for fewer than five agents, because the formula divides by N - 4.
+    """
+    if n < 5:
+        raise ValueError(f"balance off the equilibrium needs 5 agents on a row, got {n}")
+    p1, p2, z1, z2, pz, ppz, pzz, ppzz = sums
+
+    first = (p1 * z1 - pz) / ((n - 1) * (n - 2))
+    second = n / ((n - 1) ** 2 * (n - 2)) * ((n - 1) * p2 - p1 * p1)
+    two_prices = 0.5 * (p1 * p1 - p2)  # the product of two agents' prices, summed over all pairs
+    constant = 2.0 * capacity**2 * two_prices / ((n - 1) * (n - 2))
+    # Sum load^2 - 2 * capacity * load over the other agents in three ways: unweighted, weighted by each
+    # agent's price, and weighted by its squared price.
+    f, fp, fpp = z2 - 2 * capacity * z1, pzz - 2 * capacity * pz, ppzz - 2 * capacity * ppz
+    inside = p1 * fp - fpp
+    outside = two_prices * f - inside
+    squares = 2.0 / (n - 1) * (outside / (n - 3) + inside / (n - 2))
+    # The rest of the refund consists of terms price_i * price_j * load_k * load_l. Sum them in three classes,
+    # by whether the agent pairs {i, j} and {k, l} share two agents, one or none.
+    both = 0.5 * (pz * pz - ppzz)
+    one = p1 * z1 * pz - p1 * pzz - z1 * ppz + 2.0 * ppzz - pz * pz
+    none = two_prices * 0.5 * (z1 * z1 - z2) - one - both
+    products = 4.0 / (n - 1) * (none / (n - 4) + one / (n - 3) + both / (n - 2))
+    return first + weight * second + weight * eta * (constant + squares + products)

@@ -1,0 +1,215 @@
+"""Best responses and regrets of strategic agents in the network mechanisms.
+
+A strategic agent anticipates its effect on the common factor. Its own prices enter its payoff only through
+squares and slack terms, so the best prices for any demand have a closed form (``NetworkContract.reply``).
+Only the demand has to be searched.
+
+Best-response dynamics do not converge here, for any step size. Agents repeat each other's prices and never
+raise them, so a price that is too low stays too low while demands grow without bound. This module measures
+how far a profile is from an equilibrium, and demonstrates that failure.
+"""
+
+from __future__ import annotations
+
+import math
+from dataclasses import dataclass
+from functools import partial
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from vicinal.mechanisms.network._protocol.contracts import constraint_sums, link_sums
+from vicinal.mechanisms.network._protocol.contracts.contract import NO_LIMIT, group_quotes_by_link
+from vicinal.mechanisms.network._protocol.contracts.linear import LinearContract
+from vicinal.mechanisms.network._protocol.contracts.summed_table import SummedTable, table_with_quote
+from vicinal.mechanisms.network._protocol.contracts.unicast import UnicastContract
+from vicinal.mechanisms.network._protocol.prices.payoff_scan import vectorised_payoff_function
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping
+
+    from vicinal.mechanisms.network._protocol.contracts.contract import NetworkContract, Quotes, Tables
+    from vicinal.node.protocol.agent_config import AgentId
+
+# The demands that the search tries first, as multiples of the agent's current demand and of its largest
+# feasible allocation.
+SEARCH_GRID: tuple[float, ...] = (
+    *np.logspace(-4.0, 4.0, 49).tolist(),
+    *(1.0 + np.logspace(-6.0, -1.0, 6)).tolist(),
+    *(1.0 - np.logspace(-6.0, -1.0, 6)).tolist(),
+)
+# The search for an agent's best demand makes ZOOMS passes. Each pass after the first tries ZOOM points around
+# the best demand so far. The last grid is 16^7 = 2.7e8 times finer than the first.
+ZOOM_POINTS, ZOOM_COUNT = 33, 8
+# The largest demand searched, as a multiple of the current demand or the largest feasible amount.
+MAX_DEMAND_MULTIPLE = 1e4
+
+
+@dataclass(frozen=True, slots=True)
+class BestResponse:
+    """The best message that the search found for an agent.
+
+    Attributes:
+        quotes: the quotes of that message.
+        payoff: v_i(x_i) - t_i with these quotes.
+        gain: the improvement over the agent's current quotes; >= 0.
+    """
+
+    quotes: Quotes
+    payoff: float
+    gain: float
+
+
+def with_cached_totals(contracts: Mapping[AgentId, NetworkContract], tables: Tables) -> Tables:
+    """Precompute the totals of the demands and prices on each link or constraint, so that they are not
+    summed again for every agent and every deviation.
+    """
+    terms: dict[str, partial[tuple[float, ...]]] = {}
+    for c in contracts.values():
+        if isinstance(c, UnicastContract):
+            terms |= {name: partial(link_sums.link_total_terms, link) for name, link in c.links.items()}
+        elif isinstance(c, LinearContract):
+            more = c.balance == "everywhere"
+            terms |= {
+                name: partial(constraint_sums.constraint_total_terms, row, more=more)
+                for name, row in c.rows.items()
+            }
+    return {**tables, **{name: SummedTable.wrap(each, tables[name]) for name, each in terms.items()}}
+
+
+def scaling_limits_by_link(contracts: Mapping[AgentId, NetworkContract], tables: Tables) -> dict[str, float]:
+    """Return, for every link in the network, the factor by which all demands can be multiplied without
+    exceeding the link's capacity.
+    """
+    found: dict[str, float] = {}
+    for i in sorted(contracts):
+        found |= contracts[i].limits(tables)
+    return found
+
+
+def scaling_limit_of_other_links(contract: NetworkContract, every: Mapping[str, float]) -> float:
+    """Return the largest factor by which demands can be scaled to fit the links that this agent
+    does not use.
+    """
+    return min((limit for name, limit in every.items() if name not in contract.channels), default=NO_LIMIT)
+
+
+def payoff_given_quotes(
+    contract: NetworkContract, tables: Tables, rest: float, quotes: Quotes | None = None
+) -> float:
+    """Return the agent's utility minus its tax, given all agents' demands and prices in ``tables``. If
+    ``quotes`` is given, it replaces the agent's own demand and prices.
+    """
+    if quotes is not None:
+        tables = {name: table_with_quote(tables[name], contract.me, quote) for name, quote in quotes.items()}
+    share = contract.share(tables, demand_scaling_factor(contract, tables, rest))
+    return contract.valuation.value(share.allocation) - share.tax
+
+
+def demand_scaling_factor(contract: NetworkContract, tables: Tables, rest: float) -> float:
+    """Return the factor that scales all demands to fit the capacities. ``tables`` holds the demands on this
+    agent's links, and ``rest`` is the largest factor that the other links allow.
+    """
+    return contract.factor(min([rest, *contract.limits(tables).values()]))
+
+
+def best_quotes_for_demand(contract: NetworkContract, tables: Tables, rest: float, y: float) -> Quotes:
+    """Return the messages that maximise the agent's payoff if its demand is fixed at y."""
+    changed = {
+        name: table_with_quote(tables[name], contract.me, (y, *tables[name][contract.me][1:]))
+        for name in contract.channels
+    }
+    return contract.reply(y, changed, demand_scaling_factor(contract, changed, rest))
+
+
+def max_demand(contract: NetworkContract) -> float:
+    """Return the largest demand that the agent may send."""
+    return contract.ceiling if isinstance(contract, LinearContract) and contract.corners else math.inf
+
+
+def search_best_response(
+    contract: NetworkContract, tables: Tables, rest: float, cap: float = math.inf
+) -> BestResponse:
+    """Search for the agent's best message on a grid of demands, refining around the best point.
+
+    The gain is a lower bound, because the payoff may have several local maxima.
+
+    Args:
+        contract: the agent's contract.
+        tables: the current quotes. The agent's entries may have extra trailing numbers.
+        rest: the scaling factor that the other channels allow.
+        cap: the largest demand to try. The search also stops at ``MAX_DEMAND_MULTIPLE`` times the larger of
+            the current demand and the largest feasible amount, since the supremum may lie at infinity.
+    """
+    own = {name: tables[name][contract.me] for name in contract.channels}
+    now = payoff_given_quotes(contract, tables, rest)
+    present = next(iter(own.values()))[0]
+
+    def tried(y: float) -> tuple[float, Quotes]:
+        quotes = best_quotes_for_demand(contract, tables, rest, y)
+        return payoff_given_quotes(contract, tables, rest, quotes), quotes
+
+    top = min(cap, MAX_DEMAND_MULTIPLE * max(contract.highest, present))
+    top = min(top, max_demand(contract))
+    candidates = {
+        min(max(s * base, contract.lowest), top) for s in SEARCH_GRID for base in (present, contract.highest)
+    }
+    line = np.array(sorted(({*candidates, present, top}) - {0.0}))
+    quick = vectorised_payoff_function(contract, tables, rest)
+    at = quick if quick is not None else lambda ys: np.array([tried(y)[0] for y in ys.tolist()])
+    best_y, best_value = contract.lowest, -math.inf
+    for _ in range(ZOOM_COUNT):
+        values = at(line)
+        k = int(np.argmax(values))
+        if values[k] > best_value:
+            best_y, best_value = float(line[k]), float(values[k])
+        # If the payoff is continuous, the best point's two neighbours bracket a maximum. Refine there.
+        low, high = line[max(0, k - 1)], line[min(len(line) - 1, k + 1)]
+        line = np.linspace(low, high, ZOOM_POINTS)
+    found = max((tried(y) for y in (best_y, contract.lowest)), key=lambda pair: pair[0])
+    if found[0] <= now:
+        return BestResponse(own, now, 0.0)
+    return BestResponse(found[1], found[0], found[0] - now)
+
+
+def one_shot_regrets(contracts: Mapping[AgentId, NetworkContract], tables: Tables) -> dict[AgentId, float]:
+    """Return each agent's one-shot regret: the gain from its best response with the others fixed."""
+    tables = with_cached_totals(contracts, tables)
+    every = scaling_limits_by_link(contracts, tables)
+    return {
+        i: search_best_response(
+            c, {name: tables[name] for name in c.channels}, scaling_limit_of_other_links(c, every)
+        ).gain
+        for i, c in sorted(contracts.items())
+    }
+
+
+def play_best_responses(
+    contracts: Mapping[AgentId, NetworkContract], start: Mapping[AgentId, Quotes], damping: float = 1.0
+) -> Iterator[Tables]:
+    """Yield all agents' demands and prices, round after round, as they simultaneously play best responses
+    to one another. The sequence is infinite and does not converge.
+
+    Demands would diverge, so they are capped at ``MAX_DEMAND_MULTIPLE`` times the largest feasible amount.
+
+    Args:
+        contracts: all agents' contracts.
+        start: each agent's initial quotes.
+        damping: the fraction of the step from the old message to the best response, in (0, 1].
+    """
+    quotes = {i: dict(start[i]) for i in sorted(contracts)}
+    while True:
+        tables = group_quotes_by_link(quotes)
+        yield tables
+        every = scaling_limits_by_link(contracts, tables)
+        for i, c in contracts.items():
+            own = {name: tables[name] for name in c.channels}
+            best = search_best_response(
+                c, own, scaling_limit_of_other_links(c, every), MAX_DEMAND_MULTIPLE * c.highest
+            ).quotes
+            quotes[i] = {
+                name: tuple(
+                    old + damping * (new - old) for old, new in zip(quotes[i][name], best[name], strict=True)
+                )
+                for name in c.channels
+            }

@@ -1,0 +1,219 @@
+"""Adjust a link's price in response to excess demand, by gradient steps (the rule PADR) or by gradient steps
+with momentum (FAST-PADR).
+
+These are price-taking dynamics, not best responses: agents choose demands as if they could not affect prices.
+A link's price is a deterministic function of sums that all its members know, so each member keeps a replica
+and no coordinator is needed.
+"""
+
+from __future__ import annotations
+
+import math
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+# After this many rounds without progress, a link's price loses its momentum and its step size is halved.
+STALL_ROUNDS = 50
+# Excess demand below this fraction of the capacity is rounding noise.
+EXCESS_DEMAND_NOISE = 1e-13
+# A load within this relative distance of the capacity counts as equal to it.
+_CAPACITY_TIE_TOLERANCE = 1e-15
+
+PRICE_RULES = ("fast", "newton", "padr", "proved", "constant", "strategic")
+
+ConstraintPriceState = tuple[float, float, float, bool, float, float, int, float | None]
+
+
+@dataclass(frozen=True, slots=True)
+class PriceDynamics:
+    """The price rule and its parameters, which are the same at every agent.
+
+    Attributes:
+        rule: ``is_fast_rule`` is FAST-PADR, which uses momentum with a restart and a safeguard per link. It
+            needs synchronous rounds and can fall back to ``proved`` (see ``fallback``). ``padr`` takes
+            gradient steps scaled by the current curvature. ``proved`` takes primal-dual steps (see
+            ``taker``), which converge for any curvature. ``constant`` takes steps of size ``gamma``.
+            ``newton`` takes projected Newton steps and ignores ``kappa``. ``strategic`` plays best responses,
+            which do not converge.
+        kappa: the multiplier of the scaled step. The default is 1, and the limit of stability is 2.
+        gamma: the step size of ``constant``, in money per unit of excess demand.
+        start: the initial price of every link, >= 0.
+        corners: whether the optimum may be at a corner. The excess can then stay constant while prices move,
+            which the safeguard would mistake for a cycle, so it counts only moves that change direction.
+    Raises:
+        ValueError: for an unknown rule or a number out of range.
+    """
+
+    rule: str = "fast"
+    kappa: float = 1.0
+    gamma: float | None = None
+    start: float = 1.0
+    corners: bool = False
+
+    def __post_init__(self) -> None:
+        if self.rule not in PRICE_RULES:
+            raise ValueError(f"unknown rule {self.rule!r}; expected one of {', '.join(PRICE_RULES)}")
+        if not 0.0 < self.kappa < 2.0:
+            raise ValueError(f"expected 0 < kappa < 2, got {self.kappa}")
+        if (self.rule == "constant") != (self.gamma is not None):
+            raise ValueError(f"rule {self.rule!r} with gamma = {self.gamma}; gamma belongs to 'constant'")
+        if self.gamma is not None and not 0.0 < self.gamma < math.inf:
+            raise ValueError(f"expected gamma > 0 and finite, got {self.gamma}")
+        if not 0.0 <= self.start < math.inf:
+            raise ValueError(f"expected a start price >= 0 and finite, got {self.start}")
+
+    @property
+    def is_fast_rule(self) -> bool:
+        """Whether the price rule is "fast", which uses momentum and ignores idle links when choosing step
+        sizes.
+        """
+        return self.rule == "fast"
+
+    def excess_demand(self, load: float, capacity: float) -> float:
+        """Return the excess demand, load - capacity.
+
+        If ``corners`` is set, a difference within rounding error becomes 0, so that an exactly full link
+        counts as full in any unit.
+        """
+        return (
+            0.0
+            if self.corners and abs(load - capacity) <= _CAPACITY_TIE_TOLERANCE * capacity
+            else load - capacity
+        )
+
+    @property
+    def is_proved_rule(self) -> bool:
+        """Whether the provably convergent price rule ("proved") is selected. It changes demands gradually, by
+        proximal steps, and updates prices from extrapolated demands.
+        """
+        return self.rule == "proved"
+
+    @property
+    def fallback_settings(self) -> PriceDynamics:
+        """The provably convergent settings that agents fall back to when fast price updates stall. They
+        select the rule "proved" and cap the step multiplier kappa at 1, as its proof requires.
+        """
+        return replace(self, rule="proved", kappa=min(1.0, self.kappa))
+
+
+class StepSizeSafeguard:
+    """A monitor that halves the step size of a link's price updates when progress stalls. Progress has
+    stalled if the mismatch between demand and capacity has not reached a new minimum for ``STALL_ROUNDS``
+    rounds.
+    """
+
+    def __init__(self, kappa: float) -> None:
+        self.kappa, self.best, self.since = kappa, math.inf, 0
+
+    def detect_stall(self, excess: float, noise: float, *, _drifting: bool = False) -> bool:
+        """Record this round's absolute excess demand on the link. Return True if progress has stalled, in
+        which case the caller should reset the price's momentum.
+
+        A round marked ``_drifting``, in which the price kept its direction, does not count towards a stall.
+        """
+        if excess < self.best or excess <= noise:
+            self.best, self.since = min(self.best, excess), 0
+            return False
+        self.since += not _drifting
+        if self.since < STALL_ROUNDS:
+            return False
+        self.kappa, self.since = 0.5 * self.kappa, 0
+        return True
+
+
+def moves_in_same_direction(
+    before: Mapping[str, float], now: Mapping[str, float], new: Mapping[str, float]
+) -> bool:
+    """Return whether two consecutive moves of a vector of prices form an angle of at most 90 degrees."""
+    return math.fsum((new[i] - price) * (price - before[i]) for i, price in now.items()) >= 0.0
+
+
+class ConstraintPrice:
+    """One agent's copy of the price of a link or other linear constraint, sum A_j x_j <= c.
+
+    Attributes:
+        price: the current price p.
+        announced: the price z quoted in this round: p plus any momentum.
+        busy: whether demand exceeded the capacity in the last round.
+    """
+
+    def __init__(self, dynamics: PriceDynamics, capacity: float, start: float | None = None) -> None:
+        self._dynamics, self._capacity = dynamics, capacity
+        self.price = self._before = dynamics.start if start is None else start
+        self.announced = self.price
+        self._counter, self.busy = 1.0, True
+        self._guard = StepSizeSafeguard(dynamics.kappa)
+        self._load: float | None = None
+
+    def state(self) -> ConstraintPriceState:
+        """Return the price and its momentum and step-size state as plain values, for a snapshot."""
+        guard = self._guard
+        best = guard.best if math.isfinite(guard.best) else -1.0  # snapshots cannot contain infinity
+        rest = (guard.kappa, best, guard.since, self._load)
+        return (self.price, self._before, self._counter, self.busy, *rest)
+
+    def restore(self, state: ConstraintPriceState) -> None:
+        """Restore this object from the snapshot values that ``state`` returned."""
+        self.price, self._before, self._counter, self.busy, kappa, best, since, self._load = state
+        self._guard.kappa, self._guard.best, self._guard.since = kappa, best if best >= 0 else math.inf, since
+
+    def switch_rule(self, dynamics: PriceDynamics) -> None:
+        """Switch to another price rule and reset the momentum."""
+        self._dynamics, self._before, self._counter, self._load = dynamics, self.price, 1.0, None
+
+    def announce(self) -> float:
+        """Return the link price that agents use in this round, including momentum. Call this once
+        per round.
+        """
+        if not self._dynamics.is_fast_rule:
+            self.announced = self.price
+            return self.price
+        counter, self._counter = self._counter, 0.5 * (1.0 + math.sqrt(1.0 + 4.0 * self._counter**2))
+        beyond = self.price + (counter - 1.0) / self._counter * (self.price - self._before)
+        self.announced = max(0.0, beyond)
+        return self.announced
+
+    def affects_step_size(self) -> bool:
+        """Return whether this constraint affects the step sizes of its users' price updates. It always does,
+        except that the price rule "fast" ignores a constraint that has price 0 and is not overloaded.
+        """
+        return not self._dynamics.is_fast_rule or self.announced > 0.0 or self.busy
+
+    def update(self, load: float, shared: float, alone: float) -> float:
+        """Raise the price if this round's demands, before scaling, exceed the capacity, and otherwise lower
+        it.
+
+        Args:
+            load: sum of A_j y_j.
+            shared: sum of |A_j| s_j / |v_j''|, s_j over the agent's rows in use.
+            alone: sum of A_j^2 / |v_j''|, which bounds the scale while the row is idle.
+        Returns:
+            The projected excess |min(excess, -z scale)|: 0 exactly where demand meets capacity, or stays
+            below it at price 0.
+        """
+        if self._dynamics.is_proved_rule:
+            self._load, load = load, load if self._load is None else 2.0 * load - self._load
+        z, excess = self.announced, self._dynamics.excess_demand(load, self._capacity)
+        if self._dynamics.gamma is not None:
+            step = self._dynamics.gamma
+        elif self._dynamics.is_fast_rule:
+            step = self._guard.kappa / max(shared, alone)
+        else:
+            step = self._dynamics.kappa / shared
+        new = max(0.0, z + step * excess)
+        residual = abs(new - z) / step
+        if self._dynamics.is_fast_rule:
+            if (new - z) * (new - self.price) < 0.0 or (self._dynamics.corners and z > 0.0 and not excess):
+                self._counter = 1.0
+            if excess > 0.0 or z > 0.0:
+                drifting = self._dynamics.corners and (new - self.price) * (self.price - self._before) >= 0.0
+                stuck = self._guard.detect_stall(
+                    residual, EXCESS_DEMAND_NOISE * max(self._capacity, abs(load)), _drifting=drifting
+                )
+                self._counter = 1.0 if stuck else self._counter
+        self.busy = excess > 0.0
+        self._before, self.price = self.price, new
+        return residual

@@ -1,0 +1,258 @@
+"""Mehrotra's interior-point method in pure Python. It solves the quadratic subproblem of a Newton step for
+multicast prices, which ``ring_model`` defines.
+"""
+
+from __future__ import annotations
+
+import math
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
+
+from vicinal.mechanisms.network._protocol.prices.active_set import solve_by_cholesky
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from vicinal.node.protocol.agent_config import AgentId
+
+# The solver stops when its relative error reaches ACCURACY. Its equations become singular near the optimum,
+# so once the error is below ROUGH, the solver undoes any step that fails to reduce the error.
+TARGET_ERROR, ROUGH_ERROR = 1e-9, 1e-5
+# Each step goes at most this fraction of the way to the point where a price or slack variable would be 0.
+STEP_TO_BOUNDARY = 0.995
+
+
+# The solver's variables, as six lists: receiver rates, multicast group rates, slack variables of the receiver
+# constraints, prices of those constraints, slack variables of the links, and link prices. See
+# ``InteriorPointSolver``.
+Unknowns = tuple[list[float], list[float], list[float], list[float], list[float], list[float]]
+
+
+@dataclass(frozen=True, slots=True)
+class ValueCurvature:
+    """A quadratic approximation of how a multicast receiver's surplus (utility minus payment) depends on its
+    price.
+
+    If the price changes by d, the surplus changes by -demand * d + spread * d^2 / 2.
+
+    Attributes:
+        price: P.
+        demand: y.
+        spread: s > 0.
+    """
+
+    price: float
+    demand: float
+    spread: float
+
+
+@dataclass(slots=True)
+class ReceiverLinkIndex:
+    """The structure of a multicast network as integer index lists: which receivers and groups use which
+    links. A pair is one receiver on one link.
+
+    Attributes:
+        agents: the receivers' ids.
+        capacities: the links' capacities.
+        who, group, a: each pair's receiver, group and coefficient.
+        link: each group's link.
+        of: each receiver's pairs.
+        members: each group's pairs.
+        groups: each link's groups.
+    """
+
+    agents: list[AgentId]
+    capacities: list[float]
+    who: list[int] = field(default_factory=list)
+    group: list[int] = field(default_factory=list)
+    a: list[float] = field(default_factory=list)
+    link: list[int] = field(default_factory=list)
+    of: list[list[int]] = field(default_factory=list)
+    members: list[list[int]] = field(default_factory=list)
+    groups: list[list[int]] = field(default_factory=list)
+
+
+class InteriorPointSolver:
+    """The interior-point solver and its current iterate.
+
+    Attributes:
+        x: each receiver's rate.
+        m: each group's rate on each link.
+        u, mu: the slack m - a x and its price, for each pair of a receiver and a link.
+        t, price: the slack c - sum of m and its price lambda, for each link.
+        scale: the typical size of a price.
+    """
+
+    def __init__(self, bends: Sequence[ValueCurvature], pairs: ReceiverLinkIndex) -> None:
+        self._bends, self._p = bends, pairs
+        self._initialise_iterate()
+
+    def _initialise_iterate(self) -> None:
+        """Start strictly inside all inequalities, with equal shares of capacity and a common price."""
+        steep = [b.price + (b.demand + 1e-3) / b.spread for b in self._bends]
+        reach = [sum(self._p.a[q] for q in pairs) for pairs in self._p.of]
+        self.scale = max(1e-9, max(b.price / r for b, r in zip(self._bends, reach, strict=True)))
+        self.scale = max(self.scale, 1e-3 * min(p / r for p, r in zip(steep, reach, strict=True)))
+        self.x = [b.demand for b in self._bends]
+        self.m = [0.5 * self._p.capacities[n] / len(self._p.groups[n]) for n in self._p.link]
+        self.u = [0.5 * self.m[k] for k in self._p.group]
+        self.mu = [self.scale / len(self._p.members[k]) for k in self._p.group]
+        self.t = [0.5 * c for c in self._p.capacities]
+        self.price = [self.scale] * len(self._p.capacities)
+
+    def _residuals(self) -> tuple[list[float], list[float], list[float], list[float]]:
+        """Return how far the current iterate is from satisfying each of four optimality conditions.
+
+        These are stationarity in the receiver rates x and in the group rates m, and the equations that define
+        the slack variables u and t.
+        """
+        r1 = [
+            b.price - (x - b.demand) / b.spread - math.fsum(self._p.a[q] * self.mu[q] for q in pairs)
+            for b, x, pairs in zip(self._bends, self.x, self._p.of, strict=True)
+        ]
+        r2 = [
+            math.fsum((*(self.mu[q] for q in on), -self.price[n]))
+            for on, n in zip(self._p.members, self._p.link, strict=True)
+        ]
+        r3 = [
+            self.m[k] - a * self.x[i] - u
+            for i, k, a, u in zip(self._p.who, self._p.group, self._p.a, self.u, strict=True)
+        ]
+        r4 = [
+            math.fsum((c, -t, *(-self.m[k] for k in on)))
+            for c, t, on in zip(self._p.capacities, self.t, self._p.groups, strict=True)
+        ]
+        return r1, r2, r3, r4
+
+    def relative_error(self) -> float:
+        """Return the current iterate's relative error. It is the larger of the worst residual of the
+        optimality conditions and the square root of the complementarity gap.
+
+        The root measures the error of a price and its slack when both tend to 0.
+        """
+        r1, r2, r3, r4 = self._residuals()
+        size = max(self._p.capacities)
+        return max(
+            math.sqrt(self._complementarity_gap() / (self.scale * size)),
+            max(map(abs, (*r1, *r2))) / (self.scale * max(1.0, *self._p.a)),
+            max(map(abs, (*r3, *r4))) / size,
+        )
+
+    def _complementarity_gap(self) -> float:
+        products = [*map(float.__mul__, self.mu, self.u), *map(float.__mul__, self.price, self.t)]
+        return math.fsum(products) / len(products)
+
+    def solve(self, steps: int) -> None:
+        """Take at most ``steps`` steps, stopping early at ``TARGET_ERROR`` or when rounding prevents
+        progress.
+        """
+        missed = self.relative_error()
+        for _ in range(steps):
+            if missed <= TARGET_ERROR:
+                break
+            old = (self.x, self.m, self.u, self.mu, self.t, self.price)
+            new = self._next_iterate(old)
+            if new is None:
+                break
+            self.x, self.m, self.u, self.mu, self.t, self.price = new
+            before, missed = missed, self.relative_error()
+            if ROUGH_ERROR > missed >= before:
+                self.x, self.m, self.u, self.mu, self.t, self.price = old
+                break
+
+    def _next_iterate(self, old: Unknowns) -> Unknowns | None:
+        """Return the iterate after one predictor-corrector step, or None if the equations are singular."""
+        missed, gap = self._residuals(), self._complementarity_gap()
+        straight = self._newton_direction(
+            missed,
+            [-p * u for p, u in zip(self.mu, self.u, strict=True)],
+            [-p * t for p, t in zip(self.price, self.t, strict=True)],
+        )
+        if straight is None:
+            return None
+        _, _, du, dmu, dt, dprice = straight
+        reach = self._max_step_length(straight)
+        there = [
+            *zip(self.mu, dmu, self.u, du, strict=True),
+            *zip(self.price, dprice, self.t, dt, strict=True),
+        ]
+        products = [(p + reach * dp) * (left + reach * d) for p, dp, left, d in there]
+        aim = gap * max(0.0, math.fsum(products) / len(products) / gap) ** 3
+        change = self._newton_direction(
+            missed,
+            [aim - p * u - dp * d for p, u, dp, d in zip(self.mu, self.u, dmu, du, strict=True)],
+            [aim - p * t - dp * d for p, t, dp, d in zip(self.price, self.t, dprice, dt, strict=True)],
+        )
+        if change is None:
+            return None
+        reach = min(1.0, STEP_TO_BOUNDARY * self._max_step_length(change, 1.0 / STEP_TO_BOUNDARY))
+        x, m, u, mu, t, price = (
+            [v + reach * d for v, d in zip(values, moved, strict=True)]
+            for values, moved in zip(old, change, strict=True)
+        )
+        return (x, m, u, mu, t, price) if min(*u, *mu, *t, *price) > 0.0 else None
+
+    def _max_step_length(self, change: Unknowns, most: float = 1.0) -> float:
+        """Return the largest step length, capped at ``most``, that keeps all prices and slack
+        variables >= 0.
+        """
+        _, _, *positive = change
+        for values, moved in zip((self.u, self.mu, self.t, self.price), positive, strict=True):
+            for v, d in zip(values, moved, strict=True):
+                if v + most * d < 0.0:
+                    most = -v / d
+        return most
+
+    def _newton_direction(
+        self,
+        missed: tuple[list[float], list[float], list[float], list[float]],
+        r5: Sequence[float],
+        r6: Sequence[float],
+    ) -> Unknowns | None:
+        """Return the Newton direction, or None if its equations are singular. The equations are first
+        reduced to a system in the rates of the multicast groups (m) alone.
+        """
+        r1, r2, r3, r4 = missed
+        a, who, group = self._p.a, self._p.who, self._p.group
+        w = [p / u for p, u in zip(self.mu, self.u, strict=True)]
+        v = [p / t for p, t in zip(self.price, self.t, strict=True)]
+        given = [r / u - f * e for r, u, f, e in zip(r5, self.u, w, r3, strict=True)]
+        h = [
+            1.0 / b.spread + math.fsum(a[q] * a[q] * w[q] for q in pairs)
+            for b, pairs in zip(self._bends, self._p.of, strict=True)
+        ]
+        b = [r - math.fsum(a[q] * given[q] for q in pairs) for r, pairs in zip(r1, self._p.of, strict=True)]
+        n = len(self._p.link)
+        matrix = [[0.0] * n for _ in range(n)]
+        for on, factor in zip(self._p.groups, v, strict=True):
+            for k in on:
+                for j in on:
+                    matrix[k][j] += factor
+        for own, bend, weight in zip(self._p.of, self._bends, h, strict=True):
+            for q in own:
+                # Compute the diagonal entry from positive terms only. The direct formula, w - (a w)^2 / h,
+                # would subtract nearly equal numbers and lose precision.
+                others = math.fsum(a[p] * a[p] * w[p] for p in own if p != q)
+                matrix[group[q]][group[q]] += w[q] * (1.0 / bend.spread + others) / weight
+                for p in own:
+                    if p != q:
+                        matrix[group[q]][group[p]] -= a[q] * w[q] * a[p] * w[p] / weight
+        right = [
+            r2[k]
+            + math.fsum(given[q] + w[q] * a[q] * b[who[q]] / h[who[q]] for q in self._p.members[k])
+            - r6[number] / self.t[number]
+            + v[number] * r4[number]
+            for k, number in enumerate(self._p.link)
+        ]
+        dm = solve_by_cholesky(matrix, right)
+        if not all(abs(d) < 1e100 for d in dm):
+            return None
+        dx = [
+            (b[i] + math.fsum(a[q] * w[q] * dm[group[q]] for q in pairs)) / h[i]
+            for i, pairs in enumerate(self._p.of)
+        ]
+        du = [dm[group[q]] - a[q] * dx[who[q]] + r3[q] for q in range(len(a))]
+        dmu = [given[q] - w[q] * (du[q] - r3[q]) for q in range(len(a))]
+        dt = [r4[k] - math.fsum(dm[j] for j in on) for k, on in enumerate(self._p.groups)]
+        dprice = [r / t - f * d for r, t, f, d in zip(r6, self.t, v, dt, strict=True)]
+        return dx, dm, du, dmu, dt, dprice

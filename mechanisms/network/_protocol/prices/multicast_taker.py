@@ -1,0 +1,119 @@
+"""The price-taking agent of the multicast mechanism; see ``taker`` for the dynamics."""
+
+from __future__ import annotations
+
+import math
+from typing import TYPE_CHECKING
+
+from vicinal.mechanisms.network._protocol.contracts.multicast import MulticastContract, ring_neighbours
+from vicinal.mechanisms.network._protocol.prices.price_taker import PriceTaker
+from vicinal.mechanisms.network._protocol.prices.receiver_prices import MulticastLinkPrices
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from vicinal.mechanisms.network._protocol.contracts.contract import Quote, Quotes, Tables
+    from vicinal.mechanisms.network._protocol.prices.constraint_price import PriceDynamics
+    from vicinal.mechanisms.network._protocol.prices.price_taker import PriceReplica
+    from vicinal.node.protocol.agent_config import AgentId
+
+
+class MulticastTaker(PriceTaker):
+    """A price-taking multicast receiver."""
+
+    contract: MulticastContract
+
+    def __init__(self, contract: MulticastContract, dynamics: PriceDynamics) -> None:
+        super().__init__(dynamics)
+        self.contract = contract
+        self.prices = {
+            name: MulticastLinkPrices(dynamics, link.capacity, contract.groups[name])
+            for name, link in contract.links.items()
+        }
+
+    def announce(self, guess: float) -> dict[str, Quote]:
+        """Return this round's message for each of the agent's links.
+
+        It holds the demand y, the agent's price q1, the price q2 of the next member of its group, the guessed
+        scaling factor rho, and two values for step sizes, s and 1/|v''|.
+        """
+        me, links = self.contract.me, self.contract.links
+        mu = {name: price.announce() for name, price in self.prices.items()}
+        self._respond_to_price(
+            math.fsum(link.coefficients[me] * mu[name][me] for name, link in links.items())
+        )
+        used = [name for name in links if self.prices[name].affects_step_size(me)]
+        count = math.fsum(links[name].coefficients[me] for name in used)
+        rho = guess if self.contract.strong else 0.0
+        entries: dict[str, Quote] = {}
+        for name, link in links.items():
+            _, after = ring_neighbours(self.contract.groups[name], link, me)
+            q2 = mu[name][after] if after != me else 0.0
+            entries[name] = (self.demand, mu[name][me], q2, rho, count, self.spread)
+        return entries
+
+    def update(self, tables: Tables) -> float:
+        """Update each link's prices by a projected gradient step. Return the largest remaining mismatch
+        between demand and capacity.
+        """
+        worst = 0.0
+        for name, link in self.contract.links.items():
+            table = tables[name]
+            residual = self.prices[name].update(
+                {j: a * table[j][0] for j, a in link.coefficients.items()},
+                link.coefficients,
+                {j: quote[4] for j, quote in table.items()},
+                {j: quote[5] for j, quote in table.items()},
+            )
+            worst = max(worst, residual / link.capacity)
+        return worst
+
+    def unused_capacity_value(self, tables: Tables, factor: float) -> float:
+        """Return the value of link capacity that no receiver pays for, a term of the duality gap. On each
+        link it is price times capacity, minus the receivers' payments. To count each link once, include
+        only the links on which this agent is the receiver with the smallest id.
+        """
+        announced = {name: price.announced for name, price in self.prices.items()}
+        return unpaid_capacity_value(self.contract, announced, tables, factor)
+
+    def settlement_quotes(self, quotes: Quotes) -> Quotes:
+        """Return the agent's demand and prices for the final tax calculation, using the current prices
+        without momentum.
+
+        Taxes balance only if all groups have the same price sum. Announced prices can violate this, because a
+        price that momentum carries below 0 is clipped.
+        """
+        said: dict[str, Quote] = {}
+        for name, (y, _, _, rho) in quotes.items():
+            mu = self.prices[name].prices
+            _, after = ring_neighbours(
+                self.contract.groups[name], self.contract.links[name], self.contract.me
+            )
+            said[name] = (y, mu[self.contract.me], mu[after] if after != self.contract.me else 0.0, rho)
+        return said
+
+    def _price_replicas(self) -> tuple[PriceReplica, ...]:
+        return tuple(self.prices.values())
+
+
+def unpaid_capacity_value(
+    contract: MulticastContract, prices: Mapping[str, Mapping[AgentId, float]], tables: Tables, factor: float
+) -> float:
+    """Return the value of unpaid link capacity: price times capacity, minus the receivers' payments. The
+    result is >= 0. Each link is counted only by its receiver with the smallest id.
+
+    Args:
+        contract: the agent's contract.
+        prices: link -> member -> mu. The link price is the largest sum of any group, which makes the dual
+            bound valid for any mu >= 0.
+        tables, factor: the round's quotes and common factor.
+    """
+    parts: list[float] = []
+    for name, link in contract.links.items():
+        if link.members[0] != contract.me:
+            continue
+        mu, table = prices[name], tables[name]
+        top = max(math.fsum(mu[j] for j in members) for members in contract.groups[name].values())
+        paid = math.fsum(mu[j] * a * factor * table[j][0] for j, a in link.coefficients.items())
+        parts.append(max(0.0, top * link.capacity - paid))
+    return math.fsum(parts)

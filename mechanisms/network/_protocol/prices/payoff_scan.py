@@ -1,0 +1,198 @@
+"""Compute an agent's payoff for many candidate demands at once with NumPy, for the best-response search.
+
+The formulas are those of the contracts, with the other agents' quotes aggregated in advance. The cost per
+demand thus grows with the number of links, not of their members. These values only guide the search; the
+contract itself evaluates the final candidate.
+"""
+
+from __future__ import annotations
+
+import math
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from vicinal.mechanisms.network._protocol.contracts.constraint_sums import LOAD, PRICE
+from vicinal.mechanisms.network._protocol.contracts.linear import (
+    DOWN_LAST,
+    DOWN_NEXT,
+    UP_LAST,
+    UP_NEXT,
+    LinearContract,
+    group_neighbours,
+)
+from vicinal.mechanisms.network._protocol.contracts.link_sums import link_sums_from_table
+from vicinal.mechanisms.network._protocol.contracts.links import ROUNDING_SAFETY_FACTOR
+from vicinal.mechanisms.network._protocol.contracts.multicast import (
+    Q1,
+    Q2,
+    MulticastContract,
+    ring_neighbours,
+)
+from vicinal.mechanisms.network._protocol.contracts.summed_table import table_with_quote
+from vicinal.mechanisms.network._protocol.contracts.unicast import UnicastContract, Y
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from vicinal.mechanisms.network._protocol.contracts.contract import NetworkContract, Tables
+    from vicinal.node.protocol.numbers import Vector
+
+
+def vectorised_payoff_function(
+    contract: NetworkContract, tables: Tables, rest: float
+) -> Callable[[Vector], Vector] | None:
+    """Return a function that maps an array of positive demands to the agent's payoffs. For each demand, the
+    agent is assumed to choose the rest of its message optimally.
+
+    Args:
+        contract: the agent's contract.
+        tables: the profile of quotes. The agent's own entries are ignored.
+        rest: the scaling factor that the other channels allow.
+    Returns:
+        A function from shape (n,) to (n,), or None if the contract has no vectorised form.
+    """
+    match contract:
+        case UnicastContract():
+            return _unicast_payoff_function(contract, tables, rest)
+        case MulticastContract(printed=False):
+            return _multicast_payoff_function(contract, tables, rest)
+        case LinearContract():
+            return _linear_payoff_function(contract, tables, rest)
+    return None
+
+
+def _valuation_values(contract: NetworkContract, x: Vector) -> Vector:
+    return np.array([contract.valuation.value(amount) for amount in x.tolist()])
+
+
+def _unicast_payoff_function(c: UnicastContract, tables: Tables, rest: float) -> Callable[[Vector], Vector]:
+    # Precompute everything that does not depend on this agent's message. ``back`` is its tax refund. Each
+    # entry of ``links`` is (capacity, the agent's coefficient, the others' load, their mean price, whether
+    # the full capacity may be allocated).
+    links: list[tuple[float, float, float, float, bool]] = []
+    back = 0.0
+    for name, link in c.links.items():
+        sums = link_sums_from_table(link, c.me, table_with_quote(tables[name], c.me, (0.0, 0.0, 0.0)))
+        load, others = sums.theirs, len(link.members) - 1
+        mean = sums.prices / others if link.contested else 0.0
+        links.append((link.capacity, link.coefficients[c.me], load, mean, load > 0.0 or link.corners))
+        if c.strong and link.contested:
+            back += sums.guesses * mean * load / others**2
+
+    def payoffs_at(y: Vector) -> Vector:
+        r = np.full(y.shape, rest)
+        for capacity, a, load, _, shared in links:
+            r = np.minimum(r, capacity / (load + a * y if shared else a * (y + 1.0)))
+        r *= ROUNDING_SAFETY_FACTOR
+        x = r * y
+        found = _valuation_values(c, x) + back
+        for capacity, a, load, mean, _ in links:
+            slack = capacity - r * (load + a * y)
+            weight, eta = c.price_weight(capacity), c.eta * c.slack_unit(capacity)
+            off = np.maximum(0.0, mean * (1.0 - 0.5 * eta * slack)) - mean
+            found -= a * x * mean + weight * off * off + weight * eta * mean * off * slack
+        return found
+
+    return payoffs_at
+
+
+def _multicast_payoff_function(
+    c: MulticastContract, tables: Tables, rest: float
+) -> Callable[[Vector], Vector]:
+    links: list[tuple[float, ...]] = []
+    back = 0.0
+    for name, link in c.links.items():
+        assert link.groups is not None
+        table, mine = tables[name], link.groups[c.me]
+        peers, others, q1, w = 0.0, 0.0, 0.0, 0.0
+        for k, members in c.groups[name].items():
+            peers_of = [j for j in members if j != c.me]
+            largest = max((link.coefficients[j] * table[j][Y] for j in peers_of), default=0.0)
+            quoted = math.fsum(table[j][Q1] for j in peers_of)
+            if k == mine:
+                peers, q1 = largest, quoted
+            else:
+                others, w = others + largest, w + quoted
+        if not link.contested:
+            links.append((link.capacity, link.coefficients[c.me], peers, 0.0, 0.0, 0.0, 0.0))
+            continue
+        mean = w / (len(c.groups[name]) - 1)
+        before, _ = ring_neighbours(c.groups[name], link, c.me)
+        price = table[before][Q2] if before != c.me else mean
+        links.append((link.capacity, link.coefficients[c.me], peers, others, q1, mean, price))
+        if c.strong:
+            rho = math.fsum(q[3] for j, q in table.items() if j != c.me)
+            rivals = {j: a for j, a in link.coefficients.items() if j != c.me}
+            paid = math.fsum(a * table[j][Q1] * table[j][Y] for j, a in rivals.items())
+            back += rho * paid / (len(link.members) - 1) ** 2
+
+    def payoffs_at(y: Vector) -> Vector:
+        r = np.full(y.shape, rest)
+        for capacity, a, peers, others, *_ in links:
+            r = np.minimum(
+                r, capacity / (np.maximum(peers, a * y) + (others if others > 0.0 or c.corners else 1.0))
+            )
+        r *= ROUNDING_SAFETY_FACTOR
+        x = r * y
+        found = _valuation_values(c, x) + back
+        for capacity, a, peers, others, q1, mean, price in links:
+            top = np.maximum(peers, a * y)
+            kept, slack = r * (top - a * y), capacity - r * (top + others)
+            weight, unit = c.price_weight(capacity), c.slack_unit(capacity)
+            own = np.maximum(0.0, mean - q1 - 0.5 * unit * (c.eta * price * kept + c.xi * mean * slack))
+            off = q1 + own - mean
+            found -= a * x * price + weight * off * off
+            found -= weight * unit * (c.eta * price * (own - price) * kept + c.xi * mean * off * slack)
+        return found
+
+    return payoffs_at
+
+
+def _linear_payoff_function(c: LinearContract, tables: Tables, rest: float) -> Callable[[Vector], Vector]:
+    rows: list[tuple[float, float, float, float, float, float]] = []
+    back = 0.0
+    for name, row in c.rows.items():
+        sums = c.sums(name, {name: table_with_quote(tables[name], c.me, (0.0, 0.0))})
+        # Compute the load per unit of this agent's demand. Agents that share a public good get their mean
+        # demand, so for them this is the sum of their coefficients divided by their number.
+        share = row.weights[c.me]
+        own = row.coefficients[c.me] if row.is_agent_taxed(c.me) else 0.0
+        mean = 0.0
+        if own:
+            mean = sums.total_of_others(PRICE) / (len(row.coefficients) - 1)
+            if c.balance != "weak":
+                back += c.back(name, sums)
+        rows.append((row.capacity, row.base, sums.total_of_others(LOAD), share, own, mean))
+    theta, size, peers, net = 0.5 * c.lowest, 1, 0.0, 0.0
+    if c.group is not None:
+        table, size = tables[c.group.name], len(c.group.members)
+        peers = math.fsum(table[j][Y] for j in c.group.members if j != c.me)
+        last, after = group_neighbours(c.group, c.me)
+        # If the agent shares a public good, its best choice is to propose the same prices as the adjacent
+        # members of its group. It then pays no penalty for disagreeing with them, and pays only the net sum
+        # of those prices.
+        net += table[after][UP_LAST] - table[after][DOWN_LAST] if after is not None else 0.0
+        net += table[last][DOWN_NEXT] - table[last][UP_NEXT] if last is not None else 0.0
+
+    def payoffs_at(y: Vector) -> Vector:
+        alpha = np.full(y.shape, min(1.0, rest))
+        loads = [(load + share * y, base) for _, base, load, share, _, _ in rows]
+        for (load, base), (capacity, *_) in zip(loads, rows, strict=True):
+            over = load > capacity
+            alpha[over] = np.minimum(alpha[over], (capacity - base) / (load[over] - base))
+        alpha = np.where(alpha < 1.0, alpha * ROUNDING_SAFETY_FACTOR, 1.0)
+        x = theta + alpha * ((peers + y) / size - theta)
+        found = _valuation_values(c, x) + back - x * net
+        for (load, base), (capacity, _, _, _, own, mean) in zip(loads, rows, strict=True):
+            if not own:
+                continue
+            slack = capacity - (base + alpha * (load - base))
+            weight, eta = c.price_weight(capacity), c.eta * c.slack_unit(capacity**2)
+            price = np.maximum(0.0, mean * (1.0 - 0.5 * eta * slack * slack))
+            found -= (
+                own * x * mean + weight * (price - mean) ** 2 + weight * eta * mean * price * slack * slack
+            )
+        return found
+
+    return payoffs_at

@@ -1,0 +1,211 @@
+"""Price updates on a multicast link. Each receiver has its own price, and the prices within every multicast
+group must sum to the same link price.
+"""
+
+from __future__ import annotations
+
+import math
+from typing import TYPE_CHECKING
+
+from vicinal.mechanisms.network._protocol.prices.constraint_price import (
+    EXCESS_DEMAND_NOISE,
+    PriceDynamics,
+    StepSizeSafeguard,
+    moves_in_same_direction,
+)
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+ReceiverPriceState = tuple[
+    tuple[float, ...], tuple[float, ...], float, bool, float, float, int, tuple[float, ...] | None
+]
+
+
+def project_receiver_prices(
+    points: Mapping[str, float],
+    scales: Mapping[str, float],
+    groups: Mapping[str, Sequence[str]],
+    capacity: float,
+) -> dict[str, float]:
+    """Turn tentative receiver prices on a multicast link into valid ones. Valid prices are non-negative,
+    and their sum is the same in every multicast group. That sum is the link price. The result minimises
+    (weighted squared price change) + capacity * (link price).
+
+    mu_i = [u_i + g_i nu_k]_+ with the group's sum lambda and sum over groups of nu_k = -c (lambda = 0 if the
+    nu_k that make all of a group zero sum up to at least -c). nu_k(lambda) is concave and piecewise linear,
+    so Newton's iteration from lambda = 0 rises to the solution and reaches it after finitely many pieces.
+
+    Args:
+        points: member -> u_i.
+        scales: member -> g_i > 0.
+        groups: group -> members.
+        capacity: c.
+    """
+    lines = [sorted((-points[i] / scales[i], i) for i in members) for members in groups.values()]
+    price = 0.0
+    for _ in range(sum(map(len, lines)) + 2):
+        nus, slope = [], 0.0
+        for line in lines:
+            nu, rise = _group_price_shift(line, points, scales, price)
+            nus.append(nu)
+            slope += 1.0 / rise
+        missing = -capacity - math.fsum(nus)
+        if not missing > 0.0:
+            break
+        following = price + missing / slope
+        if not following > price:
+            break
+        price = following
+    if price == 0.0:
+        return dict.fromkeys(points, 0.0)
+    found: dict[str, float] = {}
+    for line, nu in zip(lines, nus, strict=True):
+        found.update({i: max(0.0, points[i] + scales[i] * nu) for _, i in line})
+    return {i: found[i] for i in points}
+
+
+def _group_price_shift(
+    line: Sequence[tuple[float, str]], points: Mapping[str, float], scales: Mapping[str, float], price: float
+) -> tuple[float, float]:
+    """Find how far to shift the prices of one multicast group so that they sum to the link's ``price``.
+
+    With shift nu, each price is max(0, point + scale * nu). Return nu and the right derivative of the sum
+    with respect to nu.
+    """
+    total_u = total_g = 0.0
+    for k, (_, i) in enumerate(line):
+        total_u, total_g = total_u + points[i], total_g + scales[i]
+        nu = (price - total_u) / total_g
+        if k + 1 == len(line) or nu < line[k + 1][0]:
+            return nu, total_g
+    raise AssertionError("a group without members")
+
+
+def extrapolate_one_step(now: Mapping[str, float], last: Mapping[str, float] | None) -> Mapping[str, float]:
+    """Extrapolate each agent's value by one step, to 2 * now - last. Return ``now`` if ``last`` is None."""
+    return now if last is None else {i: 2.0 * y - last[i] for i, y in now.items()}
+
+
+class MulticastLinkPrices:
+    """One agent's copy of the prices of all receivers on a multicast link.
+
+    Attributes:
+        announced: each member's price z, as quoted in this round.
+        busy: whether the groups' total load exceeded the capacity in the last round.
+    """
+
+    def __init__(self, dynamics: PriceDynamics, capacity: float, groups: Mapping[str, Sequence[str]]) -> None:
+        self._dynamics, self._capacity, self._groups = dynamics, capacity, groups
+        # Each group splits the link's initial price equally among its members.
+        start = {i: dynamics.start / len(members) for members in groups.values() for i in members}
+        self._members = tuple(sorted(start))
+        self.prices = {i: start[i] for i in self._members}
+        self._before = dict(self.prices)
+        self.announced = dict(self.prices)
+        self._counter, self.busy = 1.0, True
+        self._guard = StepSizeSafeguard(dynamics.kappa)
+        self._loads: Mapping[str, float] | None = None
+
+    def state(self) -> ReceiverPriceState:
+        """Return the prices and their momentum and step-size state as plain values, for a snapshot."""
+        guard = self._guard
+        best = guard.best if math.isfinite(guard.best) else -1.0  # snapshots cannot contain infinity
+        prices, before = tuple(self.prices.values()), tuple(self._before.values())
+        loads = None if self._loads is None else tuple(self._loads[i] for i in self._members)
+        return (prices, before, self._counter, self.busy, guard.kappa, best, guard.since, loads)
+
+    def restore(self, state: ReceiverPriceState) -> None:
+        """Restore this object from the snapshot values that ``state`` returned."""
+        prices, before, self._counter, self.busy, kappa, best, since, loads = state
+        self._loads = None if loads is None else dict(zip(self._members, loads, strict=True))
+        self.prices = dict(zip(self._members, prices, strict=True))
+        self._before = dict(zip(self._members, before, strict=True))
+        self._guard.kappa, self._guard.best, self._guard.since = kappa, best if best >= 0 else math.inf, since
+
+    def switch_rule(self, dynamics: PriceDynamics) -> None:
+        """Switch to another price rule and reset the momentum."""
+        self._dynamics, self._before, self._counter = dynamics, dict(self.prices), 1.0
+        self._loads = None
+
+    def announce(self) -> Mapping[str, float]:
+        """Return the price that each receiver quotes in this round, including momentum. Call this once per
+        round.
+        """
+        if not self._dynamics.is_fast_rule:
+            self.announced = dict(self.prices)
+            return self.announced
+        counter, self._counter = self._counter, 0.5 * (1.0 + math.sqrt(1.0 + 4.0 * self._counter**2))
+        beta = (counter - 1.0) / self._counter
+        self.announced = {i: max(0.0, p + beta * (p - self._before[i])) for i, p in self.prices.items()}
+        return self.announced
+
+    def affects_step_size(self, member: str) -> bool:
+        """Return whether this link affects the step size of the receiver's price updates. It always does,
+        except that the price rule "fast" ignores a link that is not overloaded and on which the receiver's
+        price is 0.
+        """
+        return not self._dynamics.is_fast_rule or self.announced[member] > 0.0 or self.busy
+
+    def update(
+        self,
+        loads: Mapping[str, float],
+        coefficients: Mapping[str, float],
+        counts: Mapping[str, float],
+        spreads: Mapping[str, float],
+    ) -> float:
+        """Update the prices of all receivers on the link by one projected gradient step.
+
+        Args:
+            loads: member -> a y.
+            coefficients: member -> a.
+            counts: member -> s, the sum of its coefficients on links in use.
+            spreads: member -> 1/|v''|.
+        Returns:
+            The largest projected excess |new - z| / g over members, in units of the link.
+        """
+        if self._dynamics.is_proved_rule:
+            self._loads, loads = loads, extrapolate_one_step(loads, self._loads)
+        z = self.announced
+        if self._dynamics.gamma is not None:
+            scales = dict.fromkeys(self._members, self._dynamics.gamma)
+        elif self._dynamics.is_fast_rule or self._dynamics.is_proved_rule:
+            kappa = self._guard.kappa if self._dynamics.is_fast_rule else self._dynamics.kappa
+            scales = {
+                i: kappa / (coefficients[i] * max(counts[i], coefficients[i]) * spreads[i])
+                for i in self._members
+            }
+        else:
+            gamma = self._dynamics.kappa / max(
+                coefficients[i] * counts[i] * spreads[i] for i in self._members
+            )
+            scales = dict.fromkeys(self._members, gamma)
+        points = {i: z[i] + scales[i] * loads[i] for i in self._members}
+        new = project_receiver_prices(points, scales, self._groups, self._capacity)
+        load = math.fsum(max(loads[i] for i in members) for members in self._groups.values())
+        excess = self._dynamics.excess_demand(load, self._capacity)
+        if self._dynamics.corners and excess <= 0.0 and not any(z.values()):
+            # All prices on the link are 0 and it is not overloaded, so keep them at 0. Otherwise rounding
+            # error could give a positive price to a link that is exactly full.
+            new = dict(z)
+        residual = max(abs(new[i] - z[i]) / scales[i] for i in self._members)
+        if self._dynamics.is_fast_rule:
+            turned = math.fsum((new[i] - z[i]) * (new[i] - self.prices[i]) / scales[i] for i in self._members)
+            # Reset the momentum if prices reversed direction. Also reset it if demand already matches
+            # capacity: many prices may then be valid, and momentum would let rounding errors choose among
+            # them.
+            if turned < 0.0 or (
+                self._dynamics.corners
+                and any(z.values())
+                and residual <= EXCESS_DEMAND_NOISE * self._capacity
+            ):
+                self._counter = 1.0
+            if excess > 0.0 or any(z.values()):
+                drifting = self._dynamics.corners and moves_in_same_direction(self._before, self.prices, new)
+                stuck = self._guard.detect_stall(
+                    residual, EXCESS_DEMAND_NOISE * self._capacity, _drifting=drifting
+                )
+                self._counter = 1.0 if stuck else self._counter
+        self.busy = excess > 0.0
+        self._before, self.prices = self.prices, new
+        return residual

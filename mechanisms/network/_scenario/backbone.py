@@ -1,0 +1,208 @@
+"""Read a backbone network and route flows over it to find the links that each flow uses."""
+
+from __future__ import annotations
+
+import itertools
+import math
+from typing import TYPE_CHECKING, Any
+
+import networkx as nx
+
+from vicinal.broker.topics import LEVEL
+from vicinal.interface.errors import did_you_mean, format_for_error, format_name_list, invalid
+from vicinal.mechanisms.network._scenario.sections import FlowSection
+from vicinal.topologies._files.graph_data import format_count
+from vicinal.topologies._files.naming import assign_agent_ids, group_edges_by_pair, unique_node_names
+from vicinal.topologies._files.number_formats import detect_table_decimal_mark, parse_number
+from vicinal.topologies._files.reading import read_graph_file
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+    from vicinal.mechanisms.network._scenario.sections import BackboneSection
+    from vicinal.topologies._files.graph_data import FileEdge, TrafficDemand
+
+    BackboneEdges = list[tuple[str, str, float | None]]
+
+
+def build_backbone(section: BackboneSection, folder: Path) -> nx.Graph:
+    """Build the physical network, with a ``capacity`` on every edge.
+
+    A graph read from a file has the attributes ``notes`` (merged or dropped items) and ``demands`` (traffic).
+
+    Raises:
+        Invalid: for an unreadable file, a missing capacity, a duplicate edge or a self-loop.
+    """
+    if (section.file is None) == (not section.edges):
+        raise invalid("environment.backbone", "has both or neither of edges and file", "exactly one of them")
+    key = "environment.backbone.edges" if section.file is None else "environment.backbone.file"
+    edges, more = (section.edges, {}) if section.file is None else _read_backbone_file(section, folder)
+    graph: nx.Graph = nx.DiGraph(**more) if section.directed else nx.Graph(**more)
+    for k, (a, b, own) in enumerate(edges):
+        where = f"{key}[{k}]" if section.file is None else key
+        capacity = section.capacity if own is None else own
+        if a == b:
+            raise invalid(where, f"the edge {format_for_error([a, b])} is a self-loop", "two different nodes")
+        if graph.has_edge(a, b):
+            raise invalid(where, f"the edge {format_for_error([a, b])} is given twice", "each edge once")
+        if capacity is None:
+            raise invalid(
+                where,
+                f"the edge {format_for_error([a, b])} has no capacity",
+                "a capacity on the edge, or environment.backbone.capacity",
+            )
+        if not capacity > 0.0:
+            raise invalid(
+                where, f"the edge {format_for_error([a, b])} has capacity {capacity}", "a number > 0"
+            )
+        graph.add_edge(a, b, capacity=capacity)
+    return graph
+
+
+def _read_backbone_file(section: BackboneSection, folder: Path) -> tuple[BackboneEdges, dict[str, Any]]:
+    """Read a backbone file, and return its edges and the graph attributes described in ``build_backbone``.
+
+    An edge is (node, node, capacity or None). The capacities of parallel links are added.
+    """
+    assert section.file is not None
+    sheet = read_graph_file(
+        "environment.backbone",
+        section.file,
+        folder,
+        section.format,
+        section.encoding,
+        columns=section.columns,
+        worksheet=section.sheet,
+    )
+    if section.directed and not sheet.directed:
+        sheet.directed = None  # treat each edge as directed, in the order in which its ends are written
+    pairs, _, notes = group_edges_by_pair(sheet, section.directed)
+    called = unique_node_names(sheet, section.names)
+    stated = [(f"line {e.line}" if e.line else "", e.capacity) for e in sheet.links if e.capacity is not None]
+    try:
+        point = section.decimal or detect_table_decimal_mark(stated, sheet.separator)
+    except ValueError as error:
+        expected = 'one decimal mark, which environment.backbone.decimal = "." or "," can state'
+        raise invalid(
+            "environment.backbone.file", f"got {format_for_error(section.file)}; {error}", expected
+        ) from None
+    if section.capacity is not None and (unstated := len(sheet.links) - len(stated)):
+        notes.append(
+            f"the default capacity {section.capacity:g} is used for {format_count(unstated, 'edge')}"
+        )
+    edges: BackboneEdges = []
+    for (a, b), links in pairs.items():
+        ends = called[a], called[b]
+        if all(link.capacity is None for link in links):
+            edges.append((*ends, None))
+            continue
+        there = math.fsum(_read_link_capacity(section, link, ends, point) for link in links if link.a == a)
+        back = math.fsum(_read_link_capacity(section, link, ends, point) for link in links if link.a != a)
+        if (
+            section.directed or sheet.directed is False
+        ):  # add up the capacities of parallel links, whichever way the file orients them
+            there, back = there + back, 0.0
+        if there and back and there != back:
+            got = f"the edge {format_for_error(list(ends))} carries {there:g} one way and {back:g} the other"
+            raise invalid("environment.backbone.file", got, "environment.backbone.directed = true")
+        edges.append((*ends, there or back))
+    demands = {
+        name: demand._replace(source=called[demand.source], target=called[demand.target])
+        for name, demand in sheet.demands.items()
+    }
+    said = tuple(f"{section.file}: {note}" for note in (*sheet.notes, *sheet.capacity_notes, *notes))
+    return edges, {"notes": said, "demands": demands}
+
+
+def flows_from_traffic_demands(
+    section: BackboneSection, graph: nx.Graph
+) -> tuple[dict[str, FlowSection], dict[str, float]]:
+    """Create a flow for each of the largest traffic demands in the backbone file. Return the flows, and
+    each flow's traffic volume divided by the mean volume of these flows.
+
+    Raises:
+        Invalid: if the file has fewer demands than requested.
+    """
+    every: dict[str, TrafficDemand] = graph.graph.get("demands", {})
+    if len(every) < section.demands:
+        expected = f"{len(every)} at most, as the file has" if every else "no such key: the file has none"
+        raise invalid("environment.backbone.demands", f"got {section.demands}", expected)
+    largest = sorted(every, key=lambda name: (-every[name].value * every[name].unit, name))[: section.demands]
+    ids = assign_agent_ids(largest)
+    flows = {
+        ids[name]: FlowSection.model_validate(
+            {"from": every[name].source, "to": every[name].target, "coefficient": every[name].unit}
+        )
+        for name in largest
+    }
+    mean = math.fsum(every[name].value for name in largest) / max(1, len(largest))
+    return flows, {ids[name]: every[name].value / mean for name in largest}
+
+
+def _read_link_capacity(section: BackboneSection, link: FileEdge, ends: tuple[str, str], point: str) -> float:
+    """Return the capacity of one link in a backbone file.
+
+    Raises:
+        Invalid: naming the line, the edge and the invalid value.
+    """
+    if link.capacity is None and section.capacity is not None:
+        return section.capacity
+    try:
+        value = parse_number(link.capacity or "", point)
+        if value > 0.0:
+            return value
+    except ValueError:
+        pass
+    line = f"line {link.line}: " if link.line else ""
+    got = f"the edge {format_for_error(list(ends))} has capacity {format_for_error(link.capacity or 'none')}"
+    raise invalid(
+        "environment.backbone.file", f"got {format_for_error(section.file)}; {line}{got}", "a number > 0"
+    )
+
+
+def find_flow_path(graph: nx.Graph, name: str, flow: FlowSection) -> list[tuple[str, str]]:
+    """Return the edges of a flow's path. Paths of equal length are ordered by their node names.
+
+    Raises:
+        Invalid: for unknown nodes, ends that are not connected, or fewer paths than asked for.
+    """
+    key = f"environment.flows.{name}"
+    for end, node in (("from", flow.source), ("to", flow.target)):
+        if node not in graph:
+            raise invalid(
+                f"{key}.{end}",
+                f"got {format_for_error(node)}",
+                f"a node of the backbone: {format_name_list(sorted(graph))}{did_you_mean(node, graph)}",
+            )
+    if flow.source == flow.target:
+        raise invalid(f"{key}.to", f"got {format_for_error(flow.target)}", "a node other than the source")
+    try:
+        paths = nx.shortest_simple_paths(graph, flow.source, flow.target)
+        found: list[list[str]] = []
+        for path in paths:
+            # The flow asks for the k-th shortest path. Collect all paths of that length, so that the choice
+            # does not depend on the order in which networkx yields them.
+            if len(found) >= flow.path and len(path) > len(found[-1]):
+                break
+            found.append(path)
+            if len(found) > 1000:
+                break
+    except nx.NetworkXNoPath:
+        raise invalid(
+            key,
+            f"agent {name}: no path from {flow.source} to {flow.target}",
+            "end points that the backbone connects",
+        ) from None
+    if len(found) < flow.path:
+        raise invalid(
+            f"{key}.path", f"got {flow.path}, but there are {len(found)} paths", f"at most {len(found)}"
+        )
+    chosen = sorted(found, key=lambda path: (len(path), path))[flow.path - 1]
+    return list(itertools.pairwise(chosen))
+
+
+def link_name(a: str, b: str, directed: bool) -> str:
+    """Return a link name made from an edge's nodes, with invalid characters replaced by "_"."""
+    ends = (a, b) if directed else tuple(sorted((a, b)))
+    name = "--".join("".join(c if LEVEL.match(c) else "_" for c in end) for end in ends)
+    return name[:64]

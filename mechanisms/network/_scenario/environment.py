@@ -1,0 +1,109 @@
+"""The scenario environment "network", in which agents share links of limited capacity."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, ClassVar, cast
+
+from vicinal.interface.environment import Environment
+from vicinal.interface.errors import invalid
+from vicinal.mechanisms.network._protocol.schema import (
+    CapacityParameters,
+    NetworkInput,
+    capacity_constraints,
+    network_inputs,
+)
+from vicinal.mechanisms.network._scenario import rules as scenario
+from vicinal.mechanisms.network._scenario.sections import LinkEnvironmentSection
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+    from pathlib import Path
+
+    import networkx as nx
+
+    from vicinal.interface.game import Amounts, Game, PrivateInput
+    from vicinal.interface.legend import Legend
+    from vicinal.interface.section import Section
+    from vicinal.topologies.model import Scenario
+
+
+class SharedLinks(Environment):
+    """An environment in which agents share links, or other resources, of limited capacity."""
+
+    kind = "network"
+    standing_adapter_path = "vicinal.mechanisms.network._standing.adapter:LinksAdapter"
+    capacity_sharing_settings: ClassVar[Mapping[str, Any] | None] = {}
+    agent_table = "environment.valuations.agents"
+    section: ClassVar[type[Section]] = LinkEnvironmentSection
+
+    def why_indivisible(self, game: Game) -> str:
+        """Explain why a link's capacity cannot be split between disconnected components."""
+        return "a link is allocated only if all its remaining users are connected"
+
+    def shared_capacity_settings(
+        self, capacities: Mapping[str, float], agents: Sequence[str]
+    ) -> dict[str, Any]:
+        """Return environment settings with one link per good, each used by all agents."""
+        return {"links": {name: {"capacity": c, "agents": list(agents)} for name, c in capacities.items()}}
+
+    def graph(self, spec: Scenario, folder: Path) -> tuple[nx.DiGraph, bool]:
+        """Return the communication graph, as given in [topology] or derived from the links."""
+        graph, directed = scenario.communication_graph(spec, folder)
+        if directed:
+            expected = "an undirected graph, because the members of a link exchange quotes in both directions"
+            raise invalid("topology", "has edges of one direction", expected)
+        return graph, directed
+
+    def build(self, spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, PrivateInput]:
+        """Return each agent's private input: its utility function and the links that it uses."""
+        return cast("dict[str, PrivateInput]", scenario.build_private_inputs(spec, graph, folder))
+
+    def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, Any]:
+        """Return the scenario sections with all links and utilities listed explicitly."""
+        stopping = spec.stopping.model_dump(mode="json", exclude_none=True)
+        mechanism = spec.mechanism.model_dump(mode="json", exclude_none=True)
+        if spec.defaults == 1:
+            mechanism = scenario.UNSCALED_DEFAULTS | {"exchange": "flood"} | mechanism
+        return {
+            "mechanism": mechanism,
+            "environment": scenario.resolved_environment(cast("Mapping[str, NetworkInput]", own)),
+            "stopping": {**stopping, "rule": scenario.stopping_rule(spec)},
+        }
+
+    def optimum(self, game: Game) -> Amounts:
+        """Return the central planner's optimal allocation."""
+        from vicinal.mechanisms.network._evaluation.game_contracts import build_game_contracts
+        from vicinal.mechanisms.network._evaluation.optimum import (
+            build_welfare_program,
+            solve_welfare_program,
+        )
+
+        contracts = build_game_contracts(game)
+        best = solve_welfare_program(
+            build_welfare_program(contracts), {i: c.valuation for i, c in contracts.items()}
+        )
+        return {i: [x] for i, x in best.allocation.items()}
+
+    def value(self, own: PrivateInput, amounts: Sequence[float]) -> float:
+        """Return the value, in money, that the agent assigns to its allocation."""
+        from vicinal.mechanisms.network._protocol.contracts.valuations import build_valuation
+
+        return float(build_valuation(own["valuation"]).value(float(amounts[0])))
+
+    def describe_private_input(self, own: PrivateInput) -> tuple[str, Mapping[str, Any]]:
+        """Return a heading and a description of the agent's utility function and links, for display."""
+        title = "[environment.valuations]  private utilities, and the links that each agent knows"
+        return title, {**own["valuation"], "on": ", ".join(own["rows"] if "rows" in own else own["links"])}
+
+    def legend(self, game: Game) -> Legend:
+        """Return the links (or linear constraints) with their capacities and users, for display."""
+        from vicinal.interface.legend import Legend, Link, link_endpoints
+
+        told: dict[str, CapacityParameters] = {}
+        for own in network_inputs(game).values():
+            told.update(capacity_constraints(own))
+        return Legend(
+            links=[
+                Link(j, told[j]["capacity"], told[j]["coefficients"], link_endpoints(j)) for j in sorted(told)
+            ]
+        )

@@ -1,0 +1,315 @@
+"""Check that the sections of a network scenario are consistent. Also derive the rules that all agents share,
+and a form of the scenario that lists every link and utility explicitly.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, cast
+
+from vicinal.interface.errors import format_for_error, invalid
+from vicinal.interface.section import explicit_setting
+from vicinal.mechanisms.network._protocol.agent.local_problem import build_contract
+from vicinal.mechanisms.network._protocol.schema import (
+    NetworkInput,
+    NetworkRules,
+    ResolvedLink,
+    capacity_constraints,
+)
+from vicinal.mechanisms.network._scenario import link_network
+from vicinal.mechanisms.network._scenario.valuations import resolve_valuations
+from vicinal.topologies._graph_building import build_graph
+from vicinal.topologies._sections.utility_families import QuadraticFamily
+from vicinal.topologies.model import SharedLinkTopology
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+    from pathlib import Path
+
+    import networkx as nx
+
+    from vicinal.mechanisms.network._scenario.sections import LinkMechanismSection
+    from vicinal.topologies.model import Scenario
+
+BALANCE_OPTIONS = {
+    "unicast": ("strong", "weak"),
+    "multicast": ("strong", "weak"),
+    "linear": ("equilibrium", "weak", "everywhere"),
+}
+STOPPING_RULES = ("proof", "observed")
+# These price rules can update prices only once per iteration, because each update needs network-wide values.
+# The dict maps each rule's name to the largest step size (the setting ``kappa``) that it allows.
+MAX_STEP_BY_PRICE_RULE = {"strategic": 1.0, "newton": 1.0}
+# The maximum number of prices that the price rule "newton" supports. The limit exists because each agent
+# solves a linear system with one unknown per price, in pure Python.
+MAX_NEWTON_PRICES = 100
+# Text for error messages that explains how each mechanism's prices are counted.
+PRICE_COUNT_TEXTS = {
+    "unicast": "one per link",
+    "multicast": "one per receiver and link",
+    "linear": "one per row and one per pair of neighbours in a group",
+}
+# The default weight (eta) of the tax term for unused capacity, when weights are not adapted to the problem's
+# units. For some units of money, this weight is so large that no equilibrium exists. The module
+# ``judging.largest_weights`` detects that case.
+DEFAULT_ETA = {"unicast": 0.02, "multicast": 0.02, "linear": 0.05}
+# Default settings for the published form of the tax, which is not adapted to the problem's units. ``xi`` and
+# ``zeta`` are weights of tax penalties, and ``start`` is the initial price.
+UNSCALED_DEFAULTS = {"xi": 0.02, "zeta": 1.0, "start": 1.0}
+# The default weight of the tax terms for unused capacity (eta and xi), when weights are adapted to the
+# problem's units. See ``contracts._scales``.
+_RELATIVE_ETA = 1e-3
+
+
+def _scales_default_weights(spec: Scenario) -> bool:
+    """Return whether the default tax weights are scaled to the problem's units. Scenarios with ``defaults =
+    1`` or the price rule "strategic" use the published, unscaled weights instead.
+    """
+    return spec.defaults > 1 and spec.mechanism.prices != "strategic"
+
+
+def _weights_and_start_price(spec: Scenario) -> dict[str, Any]:
+    """Return the tax weights (eta, xi, zeta) and the starting price, with defaults filled in.
+
+    If the defaults are scaled to the problem, the result also has the keys ``corners`` and ``relative``.
+    """
+    defaults: dict[str, Any] = {"eta": DEFAULT_ETA[spec.mechanism.name], **UNSCALED_DEFAULTS}
+    given = {key: value for key in defaults if (value := explicit_setting(spec.mechanism, key)) is not None}
+    if not _scales_default_weights(spec):
+        return defaults | given
+    relative = [] if "zeta" in given else ["zeta"]
+    if not given.keys() & {"eta", "xi"}:
+        relative += ["eta", "xi"]
+        defaults |= {"eta": _RELATIVE_ETA, "xi": _RELATIVE_ETA}
+    return {**defaults, "start": 0.0, **given, "corners": True, "relative": relative}
+
+
+def communication_graph(spec: Scenario, folder: Path) -> tuple[nx.DiGraph, bool]:
+    """Return the communication graph and whether it is directed.
+
+    Raises:
+        Invalid: naming the key.
+    """
+    network = link_network.resolve_link_network(
+        spec.environment, spec.mechanism, folder, _scales_default_weights(spec)
+    )
+    if isinstance(spec.topology, SharedLinkTopology):
+        graph, directed = (
+            link_network.build_communication_graph(network, spec.mechanism.name, spec.topology.links),
+            False,
+        )
+        if len(graph) < 2:
+            raise invalid("environment", f"has {len(graph)} agents", "at least 2")
+    else:
+        graph, directed = build_graph(spec.topology, spec.seed, folder)
+    if network.labels:
+        given = graph.graph.get("labels", {})
+        graph.graph["labels"] = {**network.labels, **given}
+        # Label each flow in the results with its name as well as its route, because flows can share a route.
+        graph.graph["outcome_labels"] = {
+            i: f"{given.get(i, i)}: {route}" for i, route in network.labels.items()
+        }
+    if network.notes:
+        graph.graph["notes"] = (*network.notes, *graph.graph.get("notes", ()))
+    return graph, directed
+
+
+def build_private_inputs(spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, NetworkInput]:
+    """Build and validate each agent's private input.
+
+    Raises:
+        Invalid: naming the key and, if relevant, the agent and the link.
+    """
+    environment, mechanism = spec.environment, spec.mechanism
+    network = link_network.resolve_link_network(environment, mechanism, folder, _scales_default_weights(spec))
+    link_network.check_link_users_connected(network, mechanism.name, graph)
+    if (
+        mechanism.prices == "newton"
+        and (prices := _count_newton_prices(mechanism.name, network)) > MAX_NEWTON_PRICES
+    ):
+        got = f'got "newton" with {prices} prices: {PRICE_COUNT_TEXTS[mechanism.name]}'
+        expected = f"at most {MAX_NEWTON_PRICES}: every agent solves a system of all prices"
+        raise invalid("mechanism.prices", got, expected)
+    valuations = resolve_valuations(environment, network.agents, spec.seed, network.demands)
+    if environment.floor is None and _scales_default_weights(spec):
+        environment = environment.model_copy(update={"floor": 0.0})
+    found = link_network.private_inputs_from_network(network, environment, mechanism, valuations)
+    public = cast("NetworkRules", build_public_rules(spec))
+    for agent, own in found.items():
+        try:
+            build_contract(agent, public, own)
+        except ValueError as error:
+            got, _, expected = str(error).partition("; expected ")
+            key = "mechanism.balance" if "balance off the equilibrium" in got else "environment"
+            raise invalid(key, got, expected or "a problem that meets the mechanism's assumptions") from None
+    return found
+
+
+def _count_newton_prices(mechanism: str, network: link_network.LinkNetwork) -> int:
+    """Return the number of prices that Newton's method has to solve for."""
+    if mechanism == "multicast":
+        return sum(len(link["coefficients"]) for link in network.links.values())
+    pairs = sum(len(members) - 1 for members in network.groups.values()) if mechanism == "linear" else 0
+    return len(network.links) + pairs
+
+
+def check_sections(spec: Scenario) -> None:
+    """Check that the scenario's sections are consistent with one another.
+
+    Raises:
+        Invalid: naming the inconsistent key.
+    """
+    environment, mechanism = spec.environment, spec.mechanism
+    allowed = BALANCE_OPTIONS[mechanism.name]
+    if mechanism.balance not in (None, *allowed):
+        raise invalid(
+            "mechanism.balance", f"got {format_for_error(mechanism.balance)}", f"one of {', '.join(allowed)}"
+        )
+    _reject_unused_weights(mechanism)
+    if (mechanism.prices == "constant") != (mechanism.gamma is not None):
+        raise invalid(
+            "mechanism.gamma",
+            "missing" if mechanism.gamma is None else f"got {mechanism.gamma}",
+            'a number > 0 with prices = "constant", and no such key otherwise',
+        )
+    if mechanism.exchange == "convergecast" and (
+        mechanism.name == "multicast" or mechanism.prices in MAX_STEP_BY_PRICE_RULE
+    ):
+        raise invalid(
+            "mechanism.exchange",
+            'got "convergecast"',
+            '"flood": multicast, best responses and Newton\'s prices need whole tables, not only sums',
+        )
+    if mechanism.prices in MAX_STEP_BY_PRICE_RULE:
+        _check_price_rule_settings(mechanism)
+    if spec.stopping.rule not in STOPPING_RULES and "rule" in spec.stopping.model_fields_set:
+        raise invalid(
+            "stopping.rule",
+            f"got {format_for_error(spec.stopping.rule)}",
+            '"proof" (the accuracy is proved), or "observed" (the residuals are small)',
+        )
+    if spec.synchrony.mode != "rounds":
+        raise invalid(
+            "synchrony.mode",
+            f"got {format_for_error(spec.synchrony.mode)}",
+            '"rounds": with stale sums momentum does not converge, and capacities may be exceeded',
+        )
+    if spec.learning.dynamics != "cournot":
+        raise invalid(
+            "learning.dynamics",
+            f"got {format_for_error(spec.learning.dynamics)}",
+            f'no such section, because mechanism.name = "{mechanism.name}": mechanism.prices '
+            "selects the dynamics",
+        )
+    if spec.utilities != QuadraticFamily():
+        raise invalid("utilities", "given", "no such section; environment.valuations takes its place")
+    if environment.groups and mechanism.name == "unicast":
+        raise invalid("environment.groups", "given", "no such table with unicast")
+    if mechanism.name == "unicast" and (grouped := [i for i, f in environment.flows.items() if f.group]):
+        got = format_for_error(environment.flows[grouped[0]].group)
+        raise invalid(f"environment.flows.{grouped[0]}.group", f"got {got}", "no such key with unicast")
+    for key in ("floor", "ceilings"):
+        if getattr(environment, key) and mechanism.name != "linear":
+            raise invalid(f"environment.{key}", "given", "no such key, except with the linear mechanism")
+
+
+def _reject_unused_weights(mechanism: LinkMechanismSection) -> None:
+    """Reject a scenario that sets a tax weight (zeta or xi) that its mechanism does not use.
+
+    A weight at its default value is accepted, because resolved scenarios list the defaults.
+    """
+    strong = mechanism.name != "linear" and mechanism.balance != "weak"
+    for key, used, where in (
+        ("zeta", strong, 'unicast and multicast with balance "strong"'),
+        ("xi", mechanism.name == "multicast", "multicast"),
+    ):
+        got = explicit_setting(mechanism, key)
+        if got not in (None, UNSCALED_DEFAULTS[key]) and not used:
+            raise invalid(f"mechanism.{key}", f"got {got}", f"no such key: it is a weight of {where}")
+
+
+def _check_price_rule_settings(mechanism: LinkMechanismSection) -> None:
+    """Reject settings that the price rules "strategic" and "newton" do not support. These rules restrict the
+    step size (``kappa``) and allow only one price update per iteration (``moves``).
+    """
+    rule, most = mechanism.prices, MAX_STEP_BY_PRICE_RULE[mechanism.prices]
+    if mechanism.kappa > most or (rule == "newton" and mechanism.kappa < most):
+        raise invalid(
+            "mechanism.kappa",
+            f"got {mechanism.kappa}",
+            "at most 1, a full step to the best response" if rule == "strategic" else "no such key",
+        )
+    if mechanism.moves not in (None, 1):
+        raise invalid(
+            "mechanism.moves",
+            f"got {mechanism.moves}",
+            "1: this price rule needs network-wide values, which are computed once per step",
+        )
+
+
+def build_public_rules(spec: Scenario) -> dict[str, Any]:
+    """Return the settings that all agents of a network run share, such as the tax weights."""
+    mechanism, stopping = spec.mechanism, spec.stopping
+    limit = {"max_rounds": stopping.max_rounds} if stopping.max_rounds is not None else {}
+    settings = _weights_and_start_price(spec)
+    start = settings.pop("start")
+    summable = mechanism.name != "multicast" and mechanism.prices not in MAX_STEP_BY_PRICE_RULE
+    return {
+        "mechanism": mechanism.name,
+        "balance": mechanism.balance or BALANCE_OPTIONS[mechanism.name][0],
+        **settings,
+        "exchange": mechanism.exchange or ("auto" if summable and spec.defaults > 1 else "flood"),
+        "dynamics": {
+            "rule": mechanism.prices,
+            "kappa": mechanism.kappa,
+            "gamma": mechanism.gamma,
+            "start": start,
+            "moves": 1 if mechanism.prices in MAX_STEP_BY_PRICE_RULE else mechanism.moves,
+        },
+        "stopping": {
+            "rule": stopping_rule(spec),
+            "tolerance": stopping.tolerance,
+            "scale": stopping.scale,
+            **limit,
+        },
+    }
+
+
+def stopping_rule(spec: Scenario) -> str:
+    """Return the stopping rule of a network run, which is either "proof" or "observed". Any other rule in
+    the scenario is replaced by "proof".
+
+    The general default stopping rule applies only to other mechanisms.
+    """
+    return spec.stopping.rule if spec.stopping.rule in STOPPING_RULES else "proof"
+
+
+def resolved_environment(told: Mapping[str, NetworkInput]) -> dict[str, object]:
+    """Return the environment section with all links and utilities listed explicitly."""
+    links: dict[str, ResolvedLink] = {}
+    groups: dict[str, list[str]] = {}
+    ceilings: dict[str, float] = {}
+    plain: dict[str, object] = {"kind": "network"}
+    for agent, own in told.items():
+        for name, facts in capacity_constraints(own).items():
+            links[name] = {
+                "capacity": facts["capacity"],
+                "coefficients": facts["coefficients"],
+                "relays": own["relays"][name],
+            }
+            if "links" in own and "groups" in own["links"][name]:
+                for i, group in own["links"][name]["groups"].items():
+                    groups.setdefault(group, [])
+                    groups[group] = sorted({*groups[group], i})
+        if (shared := own.get("group")) is not None:
+            groups[shared["name"]] = shared["members"]
+        if (ceiling := own.get("ceiling")) is not None:
+            ceilings[agent] = ceiling
+        if "floor" in own:
+            plain["floor"] = own["floor"]
+    plain["links"] = {name: links[name] for name in sorted(links)}
+    if groups:
+        plain["groups"] = {name: groups[name] for name in sorted(groups)}
+    if ceilings:
+        plain["ceilings"] = ceilings
+    plain["valuations"] = {"agents": {agent: own["valuation"] for agent, own in told.items()}}
+    return plain

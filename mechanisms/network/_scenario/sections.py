@@ -1,0 +1,220 @@
+"""The sections of a network scenario: keys, types and ranges. docs/networks.md is their reference."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Annotated, Any, Literal
+
+from pydantic import BaseModel, Discriminator, Field, PlainValidator, Tag, model_validator
+from pydantic_core import PydanticCustomError
+
+from vicinal.interface._utility_parameters import infer_utility_family
+from vicinal.interface.section import Section, absent_reads_as
+from vicinal.topologies._files.section import GraphFileSection
+from vicinal.topologies._sections.value_types import ID_RULE, Number, Seed, Uniform, to_float
+from vicinal.topologies._sections.value_types import AgentId as Id
+
+if TYPE_CHECKING:
+    from pydantic import BaseModel
+
+
+VALUATION_FAMILY_NAMES = ("log", "exponential", "square-root", "alpha-fair", "quadratic")
+
+
+def _parse_edge(value: Any) -> tuple[str, str, float | None]:
+    if (
+        not isinstance(value, list | tuple)
+        or len(value) not in (2, 3)
+        or not all(isinstance(end, str) for end in value[:2])
+    ):
+        raise PydanticCustomError("edge", "not two nodes and a capacity")
+    return (value[0], value[1], to_float(value[2]) if len(value) == 3 and value[2] is not None else None)
+
+
+def _parameter_kind(value: Any) -> str:
+    return "drawn" if isinstance(value, dict | Uniform) else "fixed"
+
+
+FixedOrRandom = Annotated[
+    Annotated[Uniform, Tag("drawn")] | Annotated[Number, Tag("fixed")], Discriminator(_parameter_kind)
+]
+
+
+class LinkSection(Section):
+    """A link's capacity and its users. ``coefficients`` gives the capacity that each user takes per unit
+    allocated; ``agents`` is a shorthand for coefficients of 1.
+    """
+
+    capacity: Number = Field(description="a finite number > 0")
+    agents: Annotated[tuple[Id, ...], Field(strict=False)] = Field(
+        default=(), description="a list of agent ids, each with coefficient 1"
+    )
+    coefficients: dict[Id, Number] = Field(
+        default_factory=dict, description="a table: agent id = its coefficient, a finite number"
+    )
+    relays: Annotated[tuple[Id, ...], Field(strict=False)] = Field(
+        default=(), description="a list of agent ids that forward for this link without using it"
+    )
+
+
+class BackboneSection(GraphFileSection):
+    """A physical network: edges with capacities, or a graph file whose edges may have a ``capacity``."""
+
+    edges: Annotated[tuple[Annotated[Any, PlainValidator(_parse_edge)], ...], Field(strict=False)] = Field(
+        default=(), description="a list of [node, node, capacity]; the capacity may be left out"
+    )
+    capacity: Number | None = Field(
+        default=None, description="a finite number > 0: the default capacity of an edge"
+    )
+    directed: bool = Field(
+        default=False, description="true or false: whether an edge carries one direction only"
+    )
+    decimal: Literal[".", ","] | None = Field(default=None, description='the decimal mark, "." or ","')
+    demands: int = Field(
+        default=0,
+        ge=0,
+        description="a whole number >= 0: the number of demands in the file that become flows, largest first",
+    )
+
+
+class FlowSection(Section):
+    """An agent that sends traffic between two nodes. ``path`` selects the shortest route, the second
+    shortest, and so on.
+    """
+
+    source: str = Field(alias="from", min_length=1, description="a node of environment.backbone")
+    target: str = Field(alias="to", min_length=1, description="a node of environment.backbone")
+    path: int = Field(
+        default=1, ge=1, le=100, description="a whole number from 1 to 100: 1 takes the shortest path"
+    )
+    coefficient: Number = Field(default=1.0, description="a finite number > 0, on every link of the path")
+    group: Id | None = Field(
+        default=None,
+        description="this receiver's multicast group; all flows of a group must have the same source",
+    )
+
+
+class ValuationSection(Section):
+    """The family and parameters of one agent's utility function."""
+
+    family: Literal["log", "exponential", "square-root", "alpha-fair", "quadratic"] = Field(
+        description="one of " + ", ".join(VALUATION_FAMILY_NAMES)
+    )
+    w: Number | None = Field(default=None, description="a finite number >= 0; not for quadratic")
+    s: Number | None = Field(default=None, description="a finite number >= 0; not for quadratic")
+    alpha: Number | None = Field(default=None, description="a finite number > 0, for alpha-fair")
+    theta: Number | None = Field(default=None, description="a finite number < 0, for quadratic")
+    sigma: Number | None = Field(default=None, description="a finite number, for quadratic")
+
+    @model_validator(mode="before")
+    @classmethod
+    def _infer_family(cls, data: Any) -> Any:
+        family = infer_utility_family(data) if isinstance(data, dict) else None
+        return {**data, "family": family} if family else data
+
+
+class ValuationsSection(Section):
+    """The agents' utility functions. They are listed per agent, or generated from function families with
+    fixed or random parameters.
+    """
+
+    families: Annotated[tuple[str, ...], Field(strict=False, min_length=1)] = Field(
+        default=("log",), description="a list of any of " + ", ".join(VALUATION_FAMILY_NAMES)
+    )
+    w: FixedOrRandom = Field(
+        default=Uniform(uniform=(1.0, 5.0)), description="{ uniform = [lo, hi] } or a number >= 0"
+    )
+    s: FixedOrRandom = Field(default=1.0, description="{ uniform = [lo, hi] } or a number >= 0")
+    alpha: FixedOrRandom = Field(default=2.0, description="{ uniform = [lo, hi] } or a number > 0")
+    theta: FixedOrRandom = Field(default=-1.0, description="{ uniform = [lo, hi] } or a number < 0")
+    sigma: FixedOrRandom = Field(default=4.0, description="{ uniform = [lo, hi] } or a finite number")
+    seed: Seed = None
+    agents: dict[Id, ValuationSection] = Field(
+        default_factory=dict, description="a table: agent id = its utility family and fixed parameters"
+    )
+
+
+class LinkEnvironmentSection(Section):
+    """The agents' utilities and the links, given explicitly or as a backbone with flows."""
+
+    kind: Literal["network"] = Field(description="the name of an environment")
+    links: dict[Id, LinkSection] = Field(
+        default_factory=dict,
+        description=f"a table of links, named by {ID_RULE}, each with a capacity and its agents",
+    )
+    backbone: BackboneSection | None = Field(default=None, description="a table with edges or a file")
+    flows: dict[Id, FlowSection] = Field(
+        default_factory=dict, description="a table: agent id = { from = node, to = node }"
+    )
+    groups: dict[Id, Annotated[tuple[Id, ...], Field(strict=False)]] = Field(
+        default_factory=dict,
+        description="a table: group = its agents; a multicast group, or the users of a public good",
+    )
+    floor: Number | None = Field(
+        default=None,
+        description="a finite number >= 0: the minimum demand, which must not exceed any optimal amount",
+    )
+    ceilings: dict[Id, Number] = Field(
+        default_factory=dict, description="a table: agent id = its largest demand, a finite number > 0"
+    )
+    valuations: ValuationsSection = Field(default_factory=ValuationsSection, description="a table")
+
+    @classmethod
+    def located(cls, rest: tuple[str | int, ...]) -> tuple[tuple[str | int, ...], type[BaseModel]]:
+        """Convert the location of a pydantic error to the scenario keys that the user wrote. Return those
+        keys and the model of the TOML table that contains them.
+        """
+
+        return locate_nested_error(rest) or (rest, cls)
+
+
+@absent_reads_as(xi=0.02, zeta=1.0, start=1.0)
+class LinkMechanismSection(Section):
+    """The settings of a network mechanism and its price dynamics."""
+
+    name: Literal["unicast", "multicast", "linear"] = Field(description="the name of a mechanism")
+    balance: Literal["weak", "strong", "equilibrium", "everywhere"] | None = Field(
+        default=None,
+        description='"weak" or "strong"; for linear "weak", "equilibrium" or "everywhere"',
+    )
+    eta: float | None = Field(default=None, gt=0, description="a finite number > 0")
+    xi: float | None = Field(default=None, gt=0, description="a finite number > 0, for multicast")
+    zeta: float | None = Field(default=None, gt=0, description="a finite number > 0")
+    prices: Literal["fast", "newton", "padr", "proved", "constant", "strategic"] = Field(
+        default="fast", description='"fast", "newton", "padr", "proved", "constant" or "strategic"'
+    )
+    kappa: float = Field(default=1.0, gt=0, lt=2, description="a number in (0, 2)")
+    gamma: float | None = Field(
+        default=None, gt=0, description='a finite number > 0, with prices = "constant"'
+    )
+    start: float | None = Field(default=None, ge=0, description="a finite number >= 0")
+    exchange: Literal["flood", "convergecast"] | None = Field(
+        default=None, description='"flood" or "convergecast"'
+    )
+    moves: int | None = Field(
+        default=None, ge=1, le=1000, description="a whole number from 1 to 1000: price moves per step"
+    )
+
+
+Keys = tuple[str | int, ...]
+
+
+def locate_nested_error(rest: Keys) -> tuple[Keys, type[BaseModel]] | None:
+    """Convert the location of a pydantic error to scenario keys. Return the keys and the pydantic model of
+    the nested TOML table that contains them. Return None if the key is directly in [environment].
+    """
+    match rest:
+        case ("links", name, *inner) if inner:
+            return ("links", name, *inner), LinkSection
+        case ("flows", name, *inner) if inner:
+            return ("flows", name, *inner), FlowSection
+        case ("backbone", *inner) if inner:
+            return ("backbone", *inner), BackboneSection
+        case ("valuations", "agents", name, *inner) if inner:
+            return ("valuations", "agents", name, *inner), ValuationSection
+        case ("valuations", key, "drawn", "uniform", *inner):
+            return ("valuations", key, "uniform", *inner), Uniform
+        case ("valuations", key, "drawn" | "fixed", *inner):
+            return ("valuations", key, *inner), ValuationsSection
+        case ("valuations", *inner) if inner:
+            return ("valuations", *inner), ValuationsSection
+    return None

@@ -1,0 +1,82 @@
+"""Resolve the agents' utilities in a network scenario from explicit or random parameters."""
+
+from __future__ import annotations
+
+import itertools
+from types import MappingProxyType
+from typing import TYPE_CHECKING, cast
+
+import numpy as np
+
+from vicinal.interface.errors import did_you_mean, format_for_error, format_name_list, invalid
+from vicinal.mechanisms.network._protocol.contracts.valuations import VALUATION_FAMILIES, build_valuation
+from vicinal.topologies._sections.value_types import Uniform
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+    from vicinal.mechanisms.network._protocol.schema import ValuationParameters
+    from vicinal.mechanisms.network._scenario.sections import LinkEnvironmentSection
+
+
+def resolve_valuations(
+    environment: LinkEnvironmentSection,
+    agents: Sequence[str],
+    seed: int,
+    demands: Mapping[str, float] = MappingProxyType({}),
+) -> dict[str, ValuationParameters]:
+    """Return the utility family and parameters of every agent.
+
+    Agents without an explicit utility get the listed families in rotation, in order of id. Random parameters
+    are sampled from ``numpy.random.default_rng(seed)`` in the order w, s, alpha, theta, sigma, with one
+    number per agent, including those with explicit utilities. Unless w is set, an agent created from a
+    traffic demand in the backbone file uses its relative volume as w.
+
+    Raises:
+        Invalid: for an unknown agent or family, or a parameter that is out of range or not in the family.
+    """
+    section = environment.valuations
+    if unknown := sorted(set(section.agents) - set(agents)):
+        raise invalid(
+            f"environment.valuations.agents.{unknown[0]}",
+            "no such agent on a link",
+            f"one of {format_name_list(agents)}{did_you_mean(unknown[0], agents)}",
+        )
+    if wrong := [family for family in section.families if family not in VALUATION_FAMILIES]:
+        raise invalid(
+            "environment.valuations.families",
+            f"got {format_for_error(wrong[0])}",
+            f"any of {', '.join(VALUATION_FAMILIES)}{did_you_mean(wrong[0], VALUATION_FAMILIES)}",
+        )
+    rng = np.random.default_rng(seed if section.seed is None else section.seed)
+    values: dict[str, list[float]] = {}
+    for key in ("w", "s", "alpha", "theta", "sigma"):
+        rule = getattr(section, key)
+        values[key] = (
+            rng.uniform(*rule.uniform, len(agents)).tolist()
+            if isinstance(rule, Uniform)
+            else [rule] * len(agents)
+        )
+    if "w" not in section.model_fields_set:
+        values["w"] = [demands.get(agent, value) for agent, value in zip(agents, values["w"], strict=True)]
+    found: dict[str, ValuationParameters] = {}
+    turn = itertools.cycle(section.families)
+    for k, agent in enumerate(agents):
+        if agent in section.agents:
+            own = section.agents[agent].model_dump(exclude_none=True)
+            key = f"environment.valuations.agents.{agent}"
+            _, names = VALUATION_FAMILIES[own["family"]]
+            if "s" in names:
+                own.setdefault("s", 1.0)
+        else:
+            family = next(turn)
+            _, names = VALUATION_FAMILIES[family]
+            own, key = {"family": family, **{n: values[n][k] for n in names}}, "environment.valuations"
+        found[agent] = cast("ValuationParameters", own)
+        try:
+            build_valuation(found[agent])
+        except ValueError as error:
+            got, _, expected = str(error).partition("; expected ")
+            expected = expected or "parameters in range"
+            raise invalid(key, f"agent {agent}: {got}", expected) from None
+    return found

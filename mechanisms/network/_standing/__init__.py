@@ -1,0 +1,1 @@
+"""The adapter that runs the network mechanisms in a standing network."""

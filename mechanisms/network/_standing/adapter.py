@@ -1,0 +1,74 @@
+"""Adapt the link-sharing mechanisms to standing networks, whose agents keep running and allocate
+repeatedly. The agents' routes and groups are public, and their utilities are private.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, cast
+
+from vicinal._standing.adapters.base import StandingAdapter
+from vicinal.interface.errors import invalid
+from vicinal.mechanisms.network._protocol.agent.local_problem import build_contract
+from vicinal.mechanisms.network._scenario.valuations import resolve_valuations
+from vicinal.mechanisms.network._standing.pooled_links import LinksBid
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Mapping
+
+    from vicinal._standing.member.mechanism_interface import DecisionContext, MechanismRun, Vector
+    from vicinal.interface.game import PrivateInput
+    from vicinal.mechanisms.network._protocol.schema import NetworkInput, NetworkRules
+
+
+class LinksAdapter(StandingAdapter):
+    """The adapter that runs a link-sharing mechanism repeatedly. A member's private input is its utility
+    as a function of its rate. A member's fallback share says how much of each link it may use if the
+    members fail to agree on an allocation.
+    """
+
+    private_keys = ("valuations",)
+    # The bound on the allocation error is the square root of a duality gap. It can therefore confirm only
+    # about half of the digits of a double.
+    resolution = 1e-7
+
+    def check_public_settings(self) -> None:
+        self._public = self.build_private_inputs(self.spec)
+        if self.network.pooled and not self.rules.get("corners"):
+            expected = "defaults = 2 and price-taking agents, because a partition can leave a link one user"
+            raise invalid("fallback", "given", expected)
+
+    def public_settings(self) -> dict[str, Any]:
+        # If members have fallback shares (default allocations), they announce their routes every time the
+        # mechanism runs. They then need to agree beforehand only on the link capacities, which do not change
+        # when a new member joins.
+        return {"links": self.list_capacities()} if self.network.pooled else super().public_settings()
+
+    def list_capacities(self) -> dict[str, float]:
+        if self.spec.mechanism.name != "unicast":
+            return super().list_capacities()
+        links = {name: link for own in self._public.values() for name, link in own["links"].items()}
+        return {name: links[name]["capacity"] for name in sorted(links)}
+
+    def list_resources(self, member: str) -> Collection[str]:
+        return list(self._public[member]["links"])
+
+    def read_input(self, member: str, values: Mapping[str, Any], fallback: Vector) -> PrivateInput:
+        section = self.scenario_with_changes(
+            {"environment.valuations.agents": {member: dict(values)}}
+        ).environment
+        own = {**self._public[member], "valuation": resolve_valuations(section, [member], 0)[member]}
+        try:
+            build_contract(member, cast("NetworkRules", self.rules), cast("NetworkInput", own))
+        except ValueError as error:
+            got, _, expected = str(error).partition("; expected ")
+            raise invalid("input", got, expected or "another utility") from None
+        return own
+
+    def create_mechanism_run(
+        self, member: str, private: PrivateInput, occasion: DecisionContext
+    ) -> MechanismRun:
+        if not self.network.pooled:
+            return super().create_mechanism_run(member, private, occasion)
+        links = private["links"]
+        route = tuple(links[j]["coefficients"][member] if j in links else 0.0 for j in self.list_capacities())
+        return LinksBid(self, private["valuation"], route, occasion)

@@ -1,0 +1,189 @@
+"""Pool the participants' fallback shares (the link capacity that each may use if no decision is reached).
+Reallocate the pool with the unicast mechanism, and bound the distance of the result from the optimum.
+
+docs/standing-mechanisms.md derives the bound.
+"""
+
+from __future__ import annotations
+
+import math
+import sys
+from typing import TYPE_CHECKING
+
+import networkx as nx
+import numpy as np
+
+from vicinal._standing.adapters.bids import (
+    count_rounding_units,
+    hash_json_data,
+    run_mechanism,
+    verify_accuracy,
+)
+from vicinal._standing.member.mechanism_interface import (
+    AggregationTerms,
+    MechanismRun,
+    OutcomeVerdict,
+    Proposal,
+)
+from vicinal.mechanisms.network._protocol.contracts.unicast import P
+from vicinal.mechanisms.network._protocol.contracts.valuations import (
+    Valuation,
+    build_valuation,
+    demand_at_price,
+)
+from vicinal.mechanisms.network._scenario import link_network
+from vicinal.node.consensus.flooding import set_flooding
+from vicinal.node.consensus.spanning_tree import MAX_INPUT_MAGNITUDE, convergecast
+from vicinal.node.consensus.survey import survey
+from vicinal.node.protocol import shapes
+
+if TYPE_CHECKING:
+    from collections.abc import Generator, Mapping
+
+    from vicinal._standing.adapters.base import StandingAdapter
+    from vicinal._standing.member.mechanism_interface import DecisionContext, RollCall, Vector
+    from vicinal.mechanisms.network._protocol.schema import ResolvedLink, ValuationParameters
+    from vicinal.node.protocol import AgentConfig, Heard, Say
+    from vicinal.node.protocol.numbers import Vector as Array
+
+_IDLE_VALUATION: ValuationParameters = {"family": "log", "w": 0.0, "s": 1.0}
+_RELATIVE_ROUNDING = 4 * sys.float_info.epsilon
+
+
+class LinksBid(MechanismRun):
+    """One member's protocol for a single allocation decision, which divides link capacities among unicast
+    flows.
+
+    Args:
+        route: the capacity of each link that one unit of the member's rate takes; 0 for unused links.
+    """
+
+    def __init__(
+        self, adapter: StandingAdapter, utility: ValuationParameters, route: Vector, occasion: DecisionContext
+    ) -> None:
+        self._adapter, self._utility, self._occasion = adapter, utility.copy(), occasion
+        self._route = np.array(route)
+        self.fingerprint = hash_json_data(adapter.rules, utility, route, occasion.fallback, adapter.step)
+
+    def run_protocol(self, config: AgentConfig, roll: RollCall) -> Generator[Say, Heard, Proposal]:
+        pool, used = np.array(roll.pool), self._route > 0.0
+        # A member gets no rate if its utility is 0, or if it needs a link on which the participants' pooled
+        # capacity is 0. Such a member takes part only to forward messages.
+        highest = float((pool[used] / self._route[used]).min()) if self._utility["w"] else 0.0
+        route = self._route * (highest > 0.0)
+        rate, quotes, converged = yield from self._allocate(config, pool, route)
+        found = yield from convergecast(config.agent, (route * rate).tolist(), quotes)
+        load, price = np.array(found.total), np.array(found.maxima)
+        # The mechanism leaves a little capacity unused on every link, as a safety margin. Scale the rates up
+        # until a link is full, because that reduces the duality gap.
+        fill = min((pool[load > 0.0] / load[load > 0.0]).tolist(), default=1.0)
+        rate, load = min(rate * fill, highest), load * fill
+        response = _SurplusBounds(build_valuation(self._utility), float(route @ price), highest)
+        found = yield from convergecast(
+            config.agent, [min(response.bound_loss(rate), MAX_INPUT_MAGNITUDE / roll.members)]
+        )
+        gap = found.total[0] + math.fsum(price * (np.abs(pool - load) + _RELATIVE_ROUNDING * pool))
+        distance = route * max(abs(rate - response.bound_rate(gap, end)) for end in (0.0, highest))
+        payment = float(price @ (route * rate - self._occasion.fallback)) + 0.0
+        return Proposal(
+            steps=count_rounding_units(route * rate, self._adapter.step, roll.members),
+            price=tuple(price.tolist()),
+            payment=payment,
+            terms=AggregationTerms((payment, *distance.tolist()), (float(not converged),)),
+            result={"allocation": rate},
+        )
+
+    def verify_outcome(self, roll: RollCall, totals: AggregationTerms) -> OutcomeVerdict:
+        allowed = roll.members * self._adapter.step
+        return verify_accuracy(max(totals.sums[1:]), totals.sums[0], allowed, converged=not totals.maxima[0])
+
+    def _allocate(
+        self, config: AgentConfig, pool: Array, route: Array
+    ) -> Generator[Say, Heard, tuple[float, list[float], bool]]:
+        """Run the mechanism. Return this member's rate, the price that it proposed for each link, and
+        whether the run converged.
+        """
+        me, near, adapter = config.agent, config.in_neighbours, self._adapter
+        diameter = (yield from survey(me)).diameter
+        accepts = shapes.row(shapes.many(shapes.AMOUNT, len(pool), len(pool)), shapes.IDS)
+        announced = yield from set_flooding(
+            me, (tuple(route.tolist()), near), near, diameter, accepts=accepts
+        )
+        routes = {i: own for i, (own, _) in announced.items()}
+        if not any(map(any, routes.values())):
+            return 0.0, [0.0] * len(pool), True
+        graph = nx.Graph({i: [j for j in others if j in routes] for i, (_, others) in announced.items()})
+        network = _build_network(routes, graph, pool.tolist())
+        utilities = dict.fromkeys(routes, self._utility if route.any() else _IDLE_VALUATION)
+        private = link_network.private_inputs_from_network(
+            network, adapter.spec.environment, adapter.spec.mechanism, utilities
+        )[me]
+        stopping = adapter.rules["stopping"]
+        if stopping["scale"] is None:
+            # Tighten the tolerance so that the result passes the accuracy check in ``verify_outcome``. On
+            # every link, the error must be a small fraction of ``step``, the unit to which shares are
+            # rounded.
+            largest = max(map(max, routes.values()))
+            tolerance = min(stopping["tolerance"], 0.1 * adapter.step / float(pool.max()))
+            stopping = {**stopping, "scale": float(pool.max()) / largest, "tolerance": tolerance}
+        rules = {**adapter.rules, "stopping": stopping}
+        result = yield from run_mechanism(config, self._occasion.number, rules, private)
+        quotes = [max(0.0, result.quotes[f"link-{k}"][P]) if a else 0.0 for k, a in enumerate(route)]
+        return result.allocation, quotes, result.satisfied
+
+
+def _build_network(
+    routes: Mapping[str, Vector], graph: nx.Graph, pool: list[float]
+) -> link_network.LinkNetwork:
+    """Build the network of the links that the participants use. If a link's users are not connected to one
+    another directly, assign other agents to forward their messages.
+    """
+    links: dict[str, ResolvedLink] = {}
+    for k, capacity in enumerate(pool):
+        if users := {i: route[k] for i, route in routes.items() if route[k]}:
+            relays = set()
+            if not nx.is_connected(graph.subgraph(users)):
+                paths = nx.single_source_shortest_path(graph, min(users))
+                relays = {j for i in users for j in paths[i]} - users.keys()
+            links[f"link-{k}"] = {"capacity": capacity, "coefficients": users, "relays": sorted(relays)}
+    # The protocol requires every agent to use a link, so give each member without a route a dummy link.
+    rate = min(link["capacity"] / sum(link["coefficients"].values()) for link in links.values())
+    for k, (i, route) in enumerate(routes.items()):
+        if not any(route):
+            links[f"idle-{k}"] = {"capacity": rate, "coefficients": {i: 1.0}, "relays": []}
+    return link_network.LinkNetwork(dict(sorted(links.items())), {}, tuple(routes))
+
+
+class _SurplusBounds:
+    """A member's optimal rate at a given price. The methods bound how much surplus (utility minus payment)
+    the member loses at other rates.
+
+    The bounds use only slopes, because differences of utilities would be lost in rounding.
+    """
+
+    def __init__(self, utility: Valuation, price: float, highest: float) -> None:
+        self._utility, self._price = utility, price
+        self._best = demand_at_price(utility, price, 0.0, highest)
+
+    def bound_loss(self, rate: float) -> float:
+        """Return an upper bound on the surplus that the member loses at ``rate``, compared with its
+        optimal rate.
+        """
+        distance = abs(rate - self._best)
+        return distance and distance * abs(self._utility.slope(rate) - self._price)
+
+    def bound_rate(self, loss: float, end: float) -> float:
+        """Return a bound on how far the rate can move from its optimum towards ``end``. Beyond the
+        returned rate, the member loses more than ``loss`` in surplus (utility minus payment).
+        """
+        near, far = self._best, end
+        for _ in range(60 if near != far else 0):
+            rate = (near + far) / 2
+            halfway = (self._best + rate) / 2
+            # The surplus is concave, so it falls ever more steeply. From ``halfway`` to ``rate`` it falls by
+            # at least abs(rate - halfway) * abs(its slope at halfway).
+            if (rate - halfway) * (self._price - self._utility.slope(halfway)) > loss:
+                far = rate
+            else:
+                near = rate
+        return far

@@ -1,0 +1,100 @@
+"""Recompute every agent's result from the bids, for ``vicinal check``."""
+
+from __future__ import annotations
+
+import math
+from typing import TYPE_CHECKING
+
+from vicinal.mechanisms._result_fields import ExpectedField, compare_result_fields
+from vicinal.mechanisms.proportional._evaluation.equilibrium import MarketPlayers
+from vicinal.mechanisms.proportional._evaluation.planner import build_traders, smallest_capacity
+from vicinal.mechanisms.proportional._protocol.market import regret_of_bid
+from vicinal.mechanisms.proportional._protocol.network_agent import NetworkBuyer, NetworkSeller
+from vicinal.mechanisms.proportional._protocol.schema import (
+    RecordedMarketResult,
+    market_inputs,
+    market_results,
+    market_rules,
+)
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping
+
+    from vicinal.interface.checks import Check
+    from vicinal.interface.game import Game
+    from vicinal.runner._judge.recorded_run import RecordedRun
+
+
+def check_market_run(evidence: RecordedRun) -> Iterator[Check]:
+    """Yield the checks for ``vicinal check``. The first one recomputes the agents' results from their bids;
+    the rest are the mechanism's usual checks.
+    """
+    game, results = evidence.loaded.game(), evidence.results
+    fields = (
+        _expected_network_fields
+        if market_rules(game)["mechanism"] == "proportional-network"
+        else _expected_market_fields
+    )
+    roles = [ExpectedField(i, "role", own["role"]) for i, own in market_inputs(game).items()]
+    yield compare_result_fields(results, [*roles, *fields(game, market_results(results))])
+    yield from evidence.loaded.family.plugin_hooks.checks(evidence.judged())
+
+
+def _expected_market_fields(
+    game: Game, results: Mapping[str, RecordedMarketResult]
+) -> Iterator[ExpectedField]:
+    players, unit, source = MarketPlayers.from_game(game), smallest_capacity(game), "its bid and total"
+    for i, result in results.items():
+        bid, total = float(result["bid"]), float(result["total"])
+        price = players.market.price(max(total, 0.0))
+        yield ExpectedField(i, "price", price, source="its total")
+        if (side := players.sides.get(i)) is None:
+            yield ExpectedField(i, "bid", 0.0)
+            yield from _expected_resource_fields(i)
+            continue
+        amount = side.amount(bid, total)
+        yield ExpectedField(i, "bid", max(bid, 0.0))
+        yield ExpectedField(i, "allocation", [amount], unit, source)
+        yield ExpectedField(i, "tax", side.tax(amount, price), price * unit, source)
+        money = max(price * unit, abs(side.value(max(amount, 0.0))))
+        yield ExpectedField(i, "regret", regret_of_bid(side, max(bid, 0.0), total - bid), money, source)
+
+
+def _expected_network_fields(
+    game: Game, results: Mapping[str, RecordedMarketResult]
+) -> Iterator[ExpectedField]:
+    sides, unit, source = build_traders(game), smallest_capacity(game), "its bids"
+    bids = {i: {e: float(bid) for e, bid in results[i]["bids"].items()} for i in sides}
+    totals = _bid_totals_by_edge(bids, sides)
+    for i, side in sides.items():
+        own = bids[i]
+        amount, tax = side.outcome(side.amounts(own, totals), own, totals)
+        others = {e: max(0.0, totals[e] - bid) for e, bid in own.items()}
+        money = max((totals[e] for e in own), default=0.0)
+        edges = {*game.graph.successors(i), *own}
+        yield ExpectedField(i, "bids", {e: max(bid, 0.0) for e, bid in own.items()})
+        yield ExpectedField(i, "allocation", [amount], unit, source)
+        yield ExpectedField(i, "tax", tax, money, source)
+        yield ExpectedField(i, "regret", side.regret(own, others), money, source)
+        yield ExpectedField(i, "totals", {e: totals.get(e, 0.0) for e in edges}, source="all bids")
+    for e in sorted(results.keys() - sides.keys()):
+        yield ExpectedField(e, "bids", {})
+        yield ExpectedField(e, "totals", {e: totals.get(e, 0.0)}, source="all bids")
+        yield from _expected_resource_fields(e)
+
+
+def _bid_totals_by_edge(
+    bids: Mapping[str, Mapping[str, float]], sides: Mapping[str, NetworkBuyer | NetworkSeller]
+) -> dict[str, float]:
+    """Return the sum of bids on each edge, or 0 for an edge on which no consumer bids."""
+    edges = sorted({e for own in bids.values() for e in own})
+    asked = {
+        e: math.fsum(own.get(e, 0.0) for i, own in bids.items() if isinstance(sides[i], NetworkBuyer))
+        for e in edges
+    }
+    return {e: math.fsum(own.get(e, 0.0) for own in bids.values()) if asked[e] > 0.0 else 0.0 for e in edges}
+
+
+def _expected_resource_fields(agent: str) -> Iterator[ExpectedField]:
+    for field, value in (("allocation", [0.0]), ("tax", 0.0), ("regret", 0.0)):
+        yield ExpectedField(agent, field, value)

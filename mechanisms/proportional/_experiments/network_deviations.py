@@ -1,0 +1,50 @@
+"""Payoffs of players that misreport their valuation or cost in a market on a network."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from vicinal.interface.deviations import DeviationModel
+from vicinal.interface.strategies import STRATEGIES
+from vicinal.mechanisms.proportional._protocol.schema import market_results
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+    from vicinal.interface.deviations import Payoff
+    from vicinal.interface.game import Game, Results
+    from vicinal.interface.strategies import Strategy
+    from vicinal.mechanisms.proportional._protocol.network_agent import NetworkBuyer, NetworkSeller
+
+
+class NetworkMarketDeviations(DeviationModel):
+    """Deviations in which a player bids as if its valuation or cost function were scaled or shifted."""
+
+    protocol = "vicinal.mechanisms.proportional._protocol.strategies:misreporting_network_protocol"
+    strategies: Mapping[str, type[Any]] = {name: STRATEGIES[name] for name in ("scale", "shift")}
+
+    def unilateral_payoffs(self, game: Game, results: Results, agents: Sequence[str]) -> Mapping[str, Payoff]:
+        """Return each player's payoff as a function of its strategy, if the others keep their final bids."""
+        from vicinal.mechanisms.proportional._evaluation.planner import build_traders
+
+        sides = build_traders(game)
+
+        def held(agent: str) -> Payoff:
+            if agent not in sides:
+                return lambda strategy, round_: 0.0  # an agent that only prices an edge has no payoff
+            result = market_results(results)[agent]
+            others = {e: max(0.0, result["totals"][e] - b) for e, b in result["bids"].items()}
+            return lambda strategy, round_: _deviation_payoff(sides[agent], strategy, others)
+
+        return {agent: held(agent) for agent in agents}
+
+
+def _deviation_payoff(
+    side: NetworkBuyer | NetworkSeller, strategy: Strategy, others: Mapping[str, float]
+) -> float:
+    from vicinal.mechanisms.proportional._protocol.strategies import ReportedCurve
+
+    lie = strategy.lie(False)
+    return float(
+        side.misreport_payoff(lambda curve: curve if lie.truth else ReportedCurve(curve, lie), others)
+    )

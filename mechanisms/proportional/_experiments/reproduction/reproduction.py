@@ -1,0 +1,61 @@
+"""Reproduce the results of Kuleshov and Vetta from recorded runs."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import asdict
+from typing import TYPE_CHECKING
+
+from vicinal.mechanisms.proportional._experiments.reproduction import figures
+from vicinal.mechanisms.proportional._experiments.reproduction.cases import generate_market_cases
+from vicinal.mechanisms.proportional._experiments.reproduction.run_case import MarketRun, run_market_case
+from vicinal.mechanisms.proportional._experiments.reproduction.verdicts import evaluate_claims
+from vicinal.runner._record import directory
+from vicinal.runner._record.parquet import RecordError
+from vicinal.runner._show.figures.canvas import PlotUnavailable
+from vicinal.runner.errors import UserError
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+    from pathlib import Path
+
+    from vicinal.interface.reproduction import Claim, ReproduceOptions
+
+RUNS_FILE = "runs.json"
+
+
+class MarketReproduction:
+    """The experiments that reproduce Kuleshov and Vetta's results on two-sided markets.
+
+    They cover worst-case welfare ratios, single-consumer markets, cost and price exponents, and round counts.
+    """
+
+    def play(self, wish: ReproduceOptions) -> None:
+        """Run all markets in lockstep, saving the results after each one."""
+        if wish.over is not None:
+            raise UserError(f"--over {wish.over} is not supported: this reproduction runs only in lockstep")
+        if wish.seeds is not None:
+            raise UserError(
+                f"--seeds {wish.seeds} is not supported: the markets are fixed by the paper's proof"
+            )
+        played: list[MarketRun] = []
+        for case in generate_market_cases(quick=wish.quick):
+            played.append(run_market_case(case))
+            directory.write_json(wish.out / RUNS_FILE, [asdict(one) for one in played])
+            if not wish.quiet:
+                one = played[-1]
+                size = f"{one.consumers} consumers, {one.suppliers} suppliers"
+                where = one.market or f"{one.at:g}"
+                wish.told(f"{one.family}, {where}, {one.dynamics}: {size}, ratio {one.ratio:.6f}")
+
+    def report(self, where: Path, warn: Callable[[str], None]) -> tuple[list[Claim], list[Path]]:
+        """Evaluate the claims and plot the figures from the recorded runs."""
+        try:
+            runs = [MarketRun(**row) for row in json.loads((where / RUNS_FILE).read_text("utf-8"))]
+        except (ValueError, TypeError) as error:
+            raise RecordError(f"{where / RUNS_FILE}: {error}") from error
+        try:
+            return evaluate_claims(runs), figures.plot_all_figures(runs, where)
+        except PlotUnavailable as error:
+            warn(str(error))
+            return evaluate_claims(runs), []

@@ -1,0 +1,169 @@
+"""Compare the published claims with the results of the runs."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from vicinal.interface.reproduction import Claim, Verdict
+from vicinal.mechanisms.proportional._experiments.reproduction.cases import (
+    PUBLISHED_MONOPSONY_RATIO,
+    REFERENCE_ROUNDS,
+)
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Sequence
+
+    from vicinal.mechanisms.proportional._experiments.reproduction.run_case import MarketRun
+
+# Tolerances for comparing worst-case welfare ratios with the published ones. SIX_DIGITS applies to the ratio
+# for two suppliers, 0.588727. ALMOST applies to the limit for many suppliers, 0.64, which the runs
+# approximate with 100 suppliers.
+TWO_SUPPLIER_TOLERANCE, MANY_SUPPLIER_TOLERANCE = 1e-6, 1e-4
+MONOPSONY_NOTE = (
+    "the paper's number is the slope of the costs where the ratio is least, and not that ratio: with V(d) = "
+    "d and C(s) = 0.7321 s²/2 it is (2 + √3)/(3√3) = 0.718234 for many suppliers; docs/two-sided-markets.md"
+)
+SMOOTH_FAMILY_NOTE = (
+    "the paper defines no such family; this one is docs/two-sided-markets.md's, with quadratic costs"
+)
+
+
+def _verdict(same: bool) -> Verdict:
+    return "same" if same else "differs"
+
+
+def evaluate_claims(runs: Sequence[MarketRun]) -> list[Claim]:
+    """Compare each published claim with the runs that test it, and return the verdicts."""
+    return [
+        *_competition_claims(runs),
+        *_monopsony_claims(runs),
+        *_cost_claims(runs),
+        *_remaining_claims(runs),
+        *_round_count_claims(runs),
+    ]
+
+
+def welfare_ratios_of_experiment(
+    runs: Sequence[MarketRun], family: str, market: str | None = None
+) -> dict[float, float]:
+    """Return one experiment's ratios of equilibrium to optimal welfare, keyed by the parameter that it varies
+    (such as the number of consumers).
+
+    ``family`` names the experiment, and ``market`` optionally selects one of its markets.
+    """
+    return {run.at: run.ratio for run in runs if run.family == family and market in (None, run.market)}
+
+
+def extrapolate_ratio(ratios: dict[float, float]) -> float:
+    """Estimate the ratio of equilibrium to optimal welfare for infinitely many consumers.
+
+    This extrapolates from the two largest markets in ``ratios``, assuming that the error with Q consumers is
+    proportional to 1/(Q-1).
+    """
+    (q, first), (more, second) = sorted(ratios.items())[-2:]
+    return ((more - 1) * second - (q - 1) * first) / (more - q)
+
+
+def _competition_claims(runs: Sequence[MarketRun]) -> Iterator[Claim]:
+    found = {r: welfare_ratios_of_experiment(runs, "worst", f"R = {r}") for r in (2, 10, 100)}
+    found = {r: ratios for r, ratios in found.items() if len(ratios) > 1}
+    for r, where, printed, value, near in (
+        (2, "Corollary 1", "0.588727", 0.588727, TWO_SUPPLIER_TOLERANCE),
+        (100, "Corollary 2", "0.64, R → ∞", 0.64, MANY_SUPPLIER_TOLERANCE),
+    ):
+        if r in found:
+            least, q = extrapolate_ratio(found[r]), max(found[r])
+            ours = f"{least:.6f}, R = {r} ({found[r][q]:.6f} at Q = {q:g})"
+            same = abs(least - value) <= near
+            yield Claim(where, "worst ratio", printed, ours, _verdict(same))
+    if len(found) > 1:
+        limits = [extrapolate_ratio(ratios) for ratios in found.values()]
+        ours = " < ".join(f"{x:.4f}" for x in limits)
+        word = _verdict(limits == sorted(limits))
+        yield Claim("Section 3", "more suppliers waste less", "rises with R", ours, word)
+        falling = all(
+            list(ratios.values()) == sorted(ratios.values(), reverse=True) for ratios in found.values()
+        )
+        ours = " > ".join(f"{x:.4f}" for x in found[2].values()) if 2 in found else "falls"
+        yield Claim("", "more consumers waste more", "falls with Q", ours, _verdict(falling))
+
+
+def _monopsony_claims(runs: Sequence[MarketRun]) -> Iterator[Claim]:
+    least = min((run for run in runs if run.family == "monopsony" and run.suppliers >= 1000), default=None,
+                key=lambda run: run.ratio)  # fmt: skip
+    if least is None:
+        yield Claim(
+            "Corollary 3",
+            "worst ratio, Q = 1",
+            f"{PUBLISHED_MONOPSONY_RATIO:.4f}",
+            "",
+            "open",
+            "needs 1000 suppliers",
+        )
+        return
+    ours = f"{least.ratio:.6f}, R = {least.suppliers}"
+    same = least.ratio >= PUBLISHED_MONOPSONY_RATIO - 5e-5
+    verdict = _verdict(same)
+    note = "" if same else MONOPSONY_NOTE
+    yield Claim(
+        "Corollary 3",
+        "worst ratio, Q = 1",
+        f"{PUBLISHED_MONOPSONY_RATIO:.4f}",
+        ours,
+        verdict,
+        note,
+        known=not same,
+    )
+
+
+def _cost_claims(runs: Sequence[MarketRun]) -> Iterator[Claim]:
+    if len(monomial := welfare_ratios_of_experiment(runs, "monomial")) > 1:
+        scaled = [d * d * ratio for d, ratio in sorted(monomial.items())]
+        ours = ", ".join(f"{ratio:.3f}" for ratio in monomial.values())
+        word = _verdict(scaled == sorted(scaled))
+        what = f"costs s^(1+1/d), d = {min(monomial):g} to {max(monomial):g}"
+        yield Claim("Corollary 4", what, "Ω(1/d²)", ours, word, "d² times the ratio rises with d")
+    if linear := welfare_ratios_of_experiment(runs, "linear"):
+        ours = ", ".join(f"{ratio:.3f}" for ratio in linear.values())
+        near = all(abs(ratio - (1.0 - slope)) < 0.01 for slope, ratio in linear.items())
+        note = f"slopes {', '.join(f'{slope:g}' for slope in linear)}: the ratio is 1 minus the slope"
+        yield Claim("Section 3", "linear costs", "0", f"{ours} → 0", _verdict(near), note)
+
+
+def _remaining_claims(runs: Sequence[MarketRun]) -> Iterator[Claim]:
+    for run in runs:
+        if run.family == "price takers":
+            word = _verdict(abs(run.ratio - 1.0) < 1e-9)
+            yield Claim("Theorem 1", "price takers reach the optimum", "1", f"{run.ratio:.9f}", word)
+    prices: dict[str, list[float]] = {}
+    for run in runs:
+        if run.family == "rounds":
+            prices.setdefault(run.market, []).append(run.price)
+    if several := [own for own in prices.values() if len(own) > 1]:
+        spread = max(max(own) / min(own) - 1.0 for own in several)
+        ours = f"{len(several)} markets, prices within {spread:.0e}"
+        word = _verdict(spread < 1e-8)
+        yield Claim("Theorem 2", "one equilibrium, whatever the dynamics", "unique", ours, word)
+    if len(smooth := welfare_ratios_of_experiment(runs, "smooth")) > 1:
+        ours = ", ".join(f"{ratio:.3f}" for ratio in smooth.values())
+        best = max(smooth, key=lambda c: smooth[c]) == 1.0
+        what = f"proportional is best, c = {min(smooth):g} to {max(smooth):g}"
+        yield Claim("Theorem 6", what, "c = 1", ours, _verdict(best), SMOOTH_FAMILY_NOTE)
+
+
+def _round_count_claims(runs: Sequence[MarketRun]) -> Iterator[Claim]:
+    """Check that the runs need at most 10 % more rounds than a centralised simulation of the same markets."""
+    for dynamics in ("posting", "sequential", "damped"):
+        own = {run.market: run for run in runs if run.family == "rounds" and run.dynamics == dynamics}
+        if not own:
+            continue
+        targets = {name: REFERENCE_ROUNDS[name][dynamics] or 0 for name in own}
+        near = all(
+            run.reached is not None and run.reached <= 1.1 * targets[name] for name, run in own.items()
+        )
+        expected, ours = (
+            ", ".join(map(str, targets.values())),
+            ", ".join(str(run.reached) for run in own.values()),
+        )
+        note = f"simulated without agents; markets: {'; '.join(REFERENCE_ROUNDS)}"
+        yield Claim("Rounds", dynamics, expected, ours, _verdict(near), note)

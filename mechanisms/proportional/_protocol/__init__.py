@@ -1,0 +1,1 @@
+"""The code of two-sided markets that runs inside an agent."""

@@ -1,0 +1,126 @@
+"""The private valuation curves of consumers and cost curves of suppliers."""
+
+from __future__ import annotations
+
+import math
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any, ClassVar, Protocol
+
+from vicinal.node.protocol._user_code import format_user_error_location
+from vicinal.node.protocol.imports import import_object
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from vicinal.mechanisms.proportional._protocol.schema import CurveParameters
+
+
+class ValueCurve(Protocol):
+    """A valuation or cost function. A custom class must implement the methods ``value`` and ``slope``."""
+
+    def value(self, x: float) -> float:
+        """Return the value or cost of an amount x >= 0."""
+        ...
+
+    def slope(self, x: float) -> float:
+        """Return the derivative at x, one-sided at the ends of the domain."""
+        ...
+
+
+@dataclass(frozen=True, slots=True)
+class LinearCurve:
+    """The valuation or cost ``slope * x``."""
+
+    keys: ClassVar[Mapping[str, str]] = {"slope": "money per unit"}
+    rate: float
+
+    def value(self, x: float) -> float:
+        """Return the value or cost of the amount x."""
+        return self.rate * x
+
+    def slope(self, x: float) -> float:
+        """Return the derivative, which is constant."""
+        return self.rate
+
+
+@dataclass(frozen=True, slots=True)
+class LogCurve:
+    """The valuation ``weight * log(1 + x / scale)``."""
+
+    keys: ClassVar[Mapping[str, str]] = {"weight": "money", "scale": "units"}
+    weight: float
+    scale: float
+
+    def value(self, x: float) -> float:
+        """Return the value of the amount x."""
+        return self.weight * math.log1p(x / self.scale)
+
+    def slope(self, x: float) -> float:
+        """Return the marginal value at x."""
+        return self.weight / (self.scale + x)
+
+
+@dataclass(frozen=True, slots=True)
+class QuadraticCost:
+    """The cost ``slope * x**2 / 2``."""
+
+    keys: ClassVar[Mapping[str, str]] = {"slope": "money per unit squared"}
+    rate: float
+
+    def value(self, x: float) -> float:
+        """Return the cost of the amount x."""
+        return 0.5 * self.rate * x * x
+
+    def slope(self, x: float) -> float:
+        """Return the marginal cost at x."""
+        return self.rate * x
+
+
+@dataclass(frozen=True, slots=True)
+class PowerCost:
+    """The cost ``factor * x**exponent``, with exponent >= 1."""
+
+    keys: ClassVar[Mapping[str, str]] = {"factor": "money", "exponent": ">= 1"}
+    factor: float
+    exponent: float
+
+    def value(self, x: float) -> float:
+        """Return the cost of the amount x."""
+        return float(self.factor * x**self.exponent)
+
+    def slope(self, x: float) -> float:
+        """Return the marginal cost at x."""
+        return float(self.factor * self.exponent * x ** (self.exponent - 1.0))
+
+
+CURVE_FORMS: Mapping[str, type[Any]] = {
+    "linear": LinearCurve,
+    "log": LogCurve,
+    "quadratic": QuadraticCost,
+    "power": PowerCost,
+}
+VALUATION_FORMS, COST_FORMS = ("linear", "log"), ("quadratic", "power", "linear")
+
+
+def build_curve(own: CurveParameters) -> ValueCurve:
+    """Build a valuation or cost function from the dict ``own``. Its key ``form`` is a built-in name or
+    ``module:Class``, and its other keys are the parameters.
+
+    Raises:
+        ValueError: if the form is unknown or its constructor fails.
+    """
+    given: dict[str, Any] = {key: value for key, value in own.items() if key != "form"}
+    name = own["form"]
+    if name in CURVE_FORMS:
+        return CURVE_FORMS[name](*(float(given[key]) for key in CURVE_FORMS[name].keys))  # type: ignore[no-any-return]
+    made: Any = import_object(name)
+    try:
+        found: ValueCurve = made(**given)
+    except Exception as error:  # a custom class may raise any exception; report it as the cause
+        raise ValueError(
+            f"{name}: {type(error).__name__}: {error}{format_user_error_location(error)}"
+        ) from error
+    for method in ("value", "slope"):
+        if not callable(getattr(found, method, None)):
+            raise ValueError(f"{name}: has no method {method}; expected value(x) and slope(x)")
+    return found

@@ -1,0 +1,128 @@
+"""A consumer on a network, which bids on every edge of its routes from source to sink."""
+
+from __future__ import annotations
+
+import math
+from collections import deque
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from vicinal.mechanisms.proportional._protocol.routing import edge_loads, optimal_route_flows
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+    from vicinal.mechanisms.proportional._protocol.curves import ValueCurve
+    from vicinal.mechanisms.proportional._protocol.routing import MarginalCosts, Route
+
+Arcs = dict[str, tuple[str, str]]  # maps an edge's name to (start node, end node)
+EdgeValues = dict[str, float]  # maps an edge's name to a bid, an amount or a capacity
+
+
+@dataclass(frozen=True, slots=True)
+class FlowConsumer:
+    """A consumer that buys a flow through a network, with methods for its best responses and its payoff.
+
+    Attributes:
+        curve: the valuation V of the flow from source to sink.
+        source, sink: nodes of the network.
+        arcs: the edges of the consumer's routes.
+        routes: all simple paths from source to sink.
+        suppliers: the total capacity K of each edge.
+    """
+
+    curve: ValueCurve
+    source: str
+    sink: str
+    arcs: Arcs
+    routes: Sequence[Route]
+    suppliers: Mapping[str, float]
+
+    def strategic_flows(self, prices: Mapping[str, float], start: Sequence[float]) -> list[float]:
+        """Return the consumer's desired flow on each route at these edge prices, given that its own bids
+        raise the prices.
+
+        On every route in use, V'(F) equals the sum of p/(1 - f/K) over its edges.
+        """
+
+        def marginal(e: str, price: float) -> MarginalCosts:
+            r = self.suppliers[e]
+            return {e: lambda f: price * r / (r - f) if f < r else math.inf}
+
+        costs = {name: cost for e in self.arcs for name, cost in marginal(e, prices[e]).items()}
+        return optimal_route_flows(
+            self.routes, self.curve.slope, costs, self._edge_capacities(self.arcs), start
+        )
+
+    def best_bids(self, others: Mapping[str, float]) -> EdgeValues:
+        """Return the consumer's best bid on each edge, given the other players' total bids. Routes are
+        unusable if they contain an edge on which no other player bids.
+        """
+        open_ = [route for route in self.routes if all(others[e] > 0.0 for e in route)]
+        if not open_:
+            return dict.fromkeys(self.arcs, 0.0)
+        edges = sorted({e for route in open_ for e in route})
+
+        def marginal(e: str) -> MarginalCosts:
+            r, rest = self.suppliers[e], others[e]
+            return {e: lambda f: rest * r / (r - f) ** 2 if f < r else math.inf}
+
+        costs = {name: cost for e in edges for name, cost in marginal(e).items()}
+        flows = optimal_route_flows(
+            open_, self.curve.slope, costs, self._edge_capacities(edges), [0.0] * len(open_)
+        )
+        loads = edge_loads(open_, flows, list(self.arcs))
+        return {e: others[e] * f / (self.suppliers[e] - f) for e, f in loads.items()}
+
+    def amounts(self, bids: Mapping[str, float], totals: Mapping[str, float]) -> EdgeValues:
+        """Return how much capacity the consumer's bids buy on each edge."""
+        return {e: self.suppliers[e] * b / totals[e] if totals[e] > 0.0 else 0.0 for e, b in bids.items()}
+
+    def payoff(self, bids: Mapping[str, float], others: Mapping[str, float]) -> float:
+        """Return the consumer's payoff: the value of the largest flow that it can send, minus its bids. A bid
+        counts only if another player also bids on that edge.
+        """
+        there = {e: b if others[e] > 0.0 else 0.0 for e, b in bids.items()}
+        totals = {e: b + others[e] for e, b in there.items()}
+        return self.curve.value(self.max_flow(self.amounts(there, totals))) - math.fsum(there.values())
+
+    def regret(self, bids: Mapping[str, float], others: Mapping[str, float]) -> float:
+        """Return the gain in money from switching to the best response."""
+        return max(0.0, self.payoff(self.best_bids(others), others) - self.payoff(bids, others))
+
+    def max_flow(self, amounts: Mapping[str, float]) -> float:
+        """Return the maximum flow from source to sink with these edge capacities (Edmonds-Karp)."""
+        left = {(*self.arcs[e], e, 1): x for e, x in amounts.items()}
+        left |= {(b, a, e, -1): 0.0 for a, b, e, _ in left}
+        total, least = 0.0, 1e-15 * max(amounts.values(), default=0.0)
+        while way := self._shortest_augmenting_path(left, least):
+            more = min(left[arc] for arc in way)
+            for a, b, e, sign in way:
+                left[a, b, e, sign] -= more
+                left[b, a, e, -sign] += more
+            total += more
+        return total
+
+    def _shortest_augmenting_path(
+        self, left: Mapping[tuple[str, str, str, int], float], least: float
+    ) -> list[tuple[str, str, str, int]]:
+        """Return a shortest augmenting path from source to sink, or [] if there is none. Only edges with a
+        residual capacity above ``least`` are used.
+        """
+        came: dict[str, tuple[str, str, str, int] | None] = {self.source: None}
+        queue = deque([self.source])
+        while queue and self.sink not in came:
+            here = queue.popleft()
+            for arc, x in left.items():
+                if arc[0] == here and arc[1] not in came and x > least:
+                    came[arc[1]] = arc
+                    queue.append(arc[1])
+        way: list[tuple[str, str, str, int]] = []
+        last = came.get(self.sink)
+        while last is not None:
+            way.append(last)
+            last = came[last[0]]
+        return way
+
+    def _edge_capacities(self, edges: Sequence[str] | Arcs) -> EdgeValues:
+        return {e: float(self.suppliers[e]) for e in edges}

@@ -1,0 +1,74 @@
+"""Optimal flows over several routes whose edges have increasing marginal costs."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable, Mapping
+from typing import TYPE_CHECKING
+
+from vicinal.mechanisms.proportional._protocol.roots import find_decreasing_root
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+Route = tuple[str, ...]  # names of edges
+MarginalCosts = Mapping[str, Callable[[float], float]]
+
+# Coordinate ascent stops after _MOST passes over the routes, or once no flow changes by more than _STILL
+# times the largest flow.
+_MAX_PASSES, _FLOW_TOLERANCE = 50, 1e-13
+
+
+def optimal_route_flows(
+    routes: Sequence[Route],
+    slope: Callable[[float], float],
+    marginal: MarginalCosts,
+    room: Mapping[str, float],
+    start: Sequence[float],
+) -> list[float]:
+    """Return the nonnegative flow on each route that maximises the value of the total flow minus the costs of
+    all edges.
+
+    The method is coordinate ascent over routes. The objective is smooth and concave, so the iteration
+    converges to the maximum, and does so quickly from a nearby start.
+
+    Args:
+        routes: each route as a tuple of edges.
+        slope: the decreasing marginal value V'.
+        marginal: each edge's increasing marginal cost as a function of its load.
+        room: each edge's capacity.
+        start: the initial flow on each route.
+    """
+    if not routes:
+        return []
+    flows = list(start)
+    loads = dict.fromkeys(room, 0.0)
+    for route, flow in zip(routes, flows, strict=True):
+        for e in route:
+            loads[e] += flow
+    for _ in range(_MAX_PASSES):
+        moved = 0.0
+        for k, route in enumerate(routes):
+            before, rest = flows[k], math.fsum(flows[:k] + flows[k + 1 :])
+            others = [(marginal[e], max(0.0, loads[e] - before)) for e in route]
+
+            def gain(x: float, rest: float = rest, others: list = others) -> float:  # type: ignore[type-arg]
+                return slope(rest + x) - math.fsum(cost(load + x) for cost, load in others)
+
+            most = min(room[e] - load for e, (_, load) in zip(route, others, strict=True))
+            flows[k] = find_decreasing_root(gain, 0.0, max(0.0, most))
+            for e, (_, load) in zip(route, others, strict=True):
+                loads[e] = load + flows[k]
+            moved = max(moved, abs(flows[k] - before))
+        if moved <= _FLOW_TOLERANCE * max(flows) or len(routes) == 1:
+            break
+    return flows
+
+
+def edge_loads(routes: Sequence[Route], flows: Sequence[float], edges: Sequence[str]) -> dict[str, float]:
+    """Return the total flow on each edge."""
+    found = dict.fromkeys(edges, 0.0)
+    for route, flow in zip(routes, flows, strict=True):
+        for e in route:
+            found[e] += flow
+    return found

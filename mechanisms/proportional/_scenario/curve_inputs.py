@@ -1,0 +1,203 @@
+"""Validate the valuation and cost curves of a scenario, and convert them into players' private inputs."""
+
+from __future__ import annotations
+
+import math
+from typing import TYPE_CHECKING, Any, cast
+
+from vicinal.interface.errors import Invalid, Problem, format_for_error
+from vicinal.mechanisms.proportional._protocol.bidding import CONSUMER
+from vicinal.mechanisms.proportional._protocol.curves import CURVE_FORMS, build_curve
+from vicinal.mechanisms.proportional._protocol.market import MAX_MONEY
+from vicinal.node.protocol._user_code import format_user_error_location
+from vicinal.topologies._sections.value_types import Uniform
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+    import numpy as np
+
+    from vicinal.mechanisms.proportional._protocol.curves import ValueCurve
+    from vicinal.mechanisms.proportional._protocol.schema import CurveParameters, MarketInput
+    from vicinal.mechanisms.proportional._scenario.sections import CurveSection, PlayerSection
+
+PARAMETER_NAMES = ("slope", "weight", "scale", "factor", "exponent")
+# The number of sample points at which a custom valuation or cost function is validated. They span the amounts
+# that the player can trade.
+SAMPLE_POINTS = 65
+# The relative rounding error allowed when comparing a curve's slopes. Without it, rounding could make a
+# linear curve fail the test for concavity or convexity.
+SLOPE_ROUNDING = 1e-9
+
+
+def sample_curve_parameters(
+    section: CurveSection, allowed: Sequence[str], key: str, rng: np.random.Generator, *, drawn: bool = True
+) -> CurveParameters:
+    """Return a valuation or cost curve as a dict of its functional form and parameters. Random parameters are
+    sampled in the order in which the form declares them.
+
+    Raises:
+        Invalid: naming the key that is missing, superfluous or out of range.
+    """
+    given = {name: value for name in PARAMETER_NAMES if (value := getattr(section, name)) is not None}
+    if ":" in section.form:
+        if given:
+            name = next(iter(given))
+            raise Invalid(
+                Problem(
+                    f"{key}.{name}", "given", "no such key; put a class's parameters in the table arguments"
+                )
+            )
+        needed: Mapping[str, Any] = section.arguments or {}
+        given = dict(needed)
+    elif section.form not in allowed:
+        expected = f"{', '.join(map(format_for_error, allowed))} or module:Class"
+        raise Invalid(Problem(f"{key}.form", f"got {format_for_error(section.form)}", expected))
+    else:
+        if section.arguments is not None:
+            raise Invalid(Problem(f"{key}.arguments", "given", "no such key unless form is module:Class"))
+        needed = CURVE_FORMS[section.form].keys
+        if missing := [name for name in needed if name not in given]:
+            raise Invalid(
+                Problem(
+                    f"{key}.{missing[0]}", "missing", f"a number > 0, with {format_for_error(section.form)}"
+                )
+            )
+        if more := [name for name in given if name not in needed]:
+            expected = f"no such key, because form = {format_for_error(section.form)}"
+            raise Invalid(Problem(f"{key}.{more[0]}", "given", expected))
+    numbers: dict[str, Any] = {}
+    for name in needed:
+        value = given[name]
+        if isinstance(value, Uniform):
+            if not drawn:
+                expected = "a number: players listed individually cannot have random parameters"
+                raise Invalid(Problem(f"{key}.{name}", f"got {format_for_error(value.uniform)}", expected))
+            value = float(rng.uniform(*value.uniform))
+        if section.form in CURVE_FORMS and (wanted := _describe_violated_range(name, value)):
+            raise Invalid(Problem(f"{key}.{name}", f"got {value!r}", wanted))
+        numbers[name] = list(value) if isinstance(value, tuple) else value
+    return cast("CurveParameters", {"form": section.form, **numbers})
+
+
+def _describe_violated_range(name: str, value: float) -> str | None:
+    """Check one parameter of a curve. Return None if it is valid, or else a description of its
+    allowed range.
+    """
+    if name == "exponent":
+        return None if value >= 1.0 else "a number >= 1, or the cost is not convex"
+    if name == "scale":
+        return None if value > 0.0 else "a number > 0; for weight log(x), use 1e-9 of a supplier's capacity"
+    return None if value >= 0.0 else "a number >= 0"
+
+
+def capacity_entry(player: PlayerSection, key: str) -> dict[str, float]:
+    """Return ``{"capacity": value}`` for a supplier's private input, or {} if the scenario sets none."""
+    if player.capacity is None:
+        return {}
+    if player.cost is None:
+        raise Invalid(Problem(f"{key}.capacity", "given", "no such key: only suppliers have a capacity"))
+    return {"capacity": player.capacity}
+
+
+def reject_features_after_0_1(own: Mapping[str, MarketInput], defaults: int) -> None:
+    """Reject features that version 0.1 lacked, if the scenario asks for that version's behaviour (``defaults
+    = 1``).
+
+    Raise Invalid for supplier capacities, and for valuations or costs that are zero.
+    """
+    for i, one in own.items() if defaults == 1 else ():
+        curve = one.get("valuation") or one.get("cost") or {"form": ""}
+        if "capacity" in one or (curve["form"] in CURVE_FORMS and 0.0 in curve.values()):
+            raise Invalid(
+                Problem("defaults", "got 1", f"2, because {i} has a capacity or a curve that is zero")
+            )
+
+
+def curve_to_section(curve: CurveParameters) -> dict[str, object]:
+    """Convert a curve back to its representation in a scenario file."""
+    if ":" not in curve["form"]:
+        return dict(curve)
+    return {"form": curve["form"], "arguments": {key: x for key, x in curve.items() if key != "form"}}
+
+
+def curve_sections_by_key(players: Mapping[str, PlayerSection]) -> dict[str, CurveSection]:
+    """Return the players' valuation and cost tables, keyed by their dotted path in the scenario."""
+    return {
+        f"environment.players.{i}.{name}": curve
+        for i, player in players.items()
+        for name in ("valuation", "cost")
+        if (curve := getattr(player, name)) is not None
+    }
+
+
+def custom_curve_classes(curves: Mapping[str, CurveSection]) -> dict[str, str]:
+    """Return the import path (``module:Class``) of each user-defined valuation or cost function, by scenario
+    key.
+    """
+    return {f"{key}.form": curve.form for key, curve in curves.items() if ":" in curve.form}
+
+
+def validate_player_curve(agent: str, own: MarketInput, supply: float, key: str) -> None:
+    """Validate a player's valuation or cost function over all amounts that it may buy or supply.
+
+    Raises:
+        Invalid: naming the agent, the amount and the defect.
+    """
+    buys = own["role"] == CONSUMER
+    spec = own["valuation"] if buys else own["cost"]
+    if spec["form"] in CURVE_FORMS:
+        if (first := build_curve(spec).slope(0.0)) > MAX_MONEY:
+            got = f"agent {agent}: the slope at 0 is {first:.3g}"
+            raise Invalid(Problem(key, got, f"at most {MAX_MONEY:.3g}; use a larger unit of money"))
+        if buys and first * supply > MAX_MONEY:
+            got = f"agent {agent}: at its value for a first unit, all supply is worth {first * supply:.3g}"
+            raise Invalid(Problem(key, got, f"at most {MAX_MONEY:.3g}; use a larger unit of money"))
+        return
+    try:
+        wrong = find_curve_flaw(
+            build_curve(spec), valuation=buys, most=supply if buys else own.get("capacity", 1.0)
+        )
+    except Exception as error:  # a custom curve may raise anything; report it now, before an agent crashes
+        wrong = (
+            f"{type(error).__name__}: {error}{format_user_error_location(error)}",
+            "a curve that can be evaluated everywhere",
+        )
+    if wrong is not None:
+        raise Invalid(Problem(key, f"agent {agent}: {spec['form']}: {wrong[0]}", wrong[1]))
+
+
+def find_curve_flaw(curve: ValueCurve, *, valuation: bool, most: float) -> tuple[str, str] | None:
+    """Validate a valuation or cost function for amounts from 0 to ``most``. Return None if it is valid.
+    Otherwise return two texts: what is wrong, and what was expected.
+
+    Slopes are compared with values: the average slope between two points must lie between their slopes.
+    """
+    places = [most * k / (SAMPLE_POINTS - 1) for k in range(SAMPLE_POINTS)]
+    values, slopes = [curve.value(x) for x in places], [curve.slope(x) for x in places]
+    for name, numbers in (("value", values), ("slope", slopes)):
+        for x, y in zip(places, numbers, strict=True):
+            if not isinstance(y, int | float) or not math.isfinite(y):
+                return f"{name}({x:g}) is {y!r}", f"a finite number everywhere on [0, {most:g}]"
+    if valuation and values[0] < 0.0:
+        return f"value(0) is {values[0]!r}", "a valuation that is nowhere negative"
+    if not valuation and values[0] != 0.0:
+        return f"value(0) is {values[0]!r}", "0: supplying nothing must cost nothing"
+    slack = SLOPE_ROUNDING * max(map(abs, slopes))
+    bends, word = (-1.0, "concave") if valuation else (1.0, "convex")
+    for k in range(1, SAMPLE_POINTS):
+        a, b, rise = places[k - 1], places[k], values[k] - values[k - 1]
+        if not rise > 0.0:
+            return f"the value does not increase from {a:g} to {b:g}", "a strictly increasing curve"
+        if bends * (slopes[k] - slopes[k - 1]) < -slack:
+            return (
+                f"the slope goes from {slopes[k - 1]:.6g} at {a:g} to {slopes[k]:.6g} at {b:g}",
+                f"a {word} curve",
+            )
+        low, high = sorted((slopes[k - 1], slopes[k]))
+        room = slack * (b - a) + SLOPE_ROUNDING * max(map(abs, values))
+        if not (b - a) * low - room <= rise <= (b - a) * high + room:
+            said = f"{low:.6g} to {high:.6g}"
+            got = f"from {a:g} to {b:g} the value rises by {rise:.6g}, but the slopes are {said}"
+            return got, "slope(x) to be the derivative of value(x)"
+    return None

@@ -1,0 +1,246 @@
+"""The environment of a market for one good, with listed or randomly generated players."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, ClassVar, cast
+
+import numpy as np
+
+from vicinal.interface.environment import Environment
+from vicinal.interface.errors import Invalid, Problem, format_for_error, format_name_list
+from vicinal.interface.mechanism import lazy_method
+from vicinal.interface.suggestions import did_you_mean
+from vicinal.mechanisms.proportional._protocol.agent import RESOURCE
+from vicinal.mechanisms.proportional._protocol.bidding import CONSUMER, SUPPLIER, minimum_suppliers
+from vicinal.mechanisms.proportional._protocol.curves import COST_FORMS, VALUATION_FORMS, build_curve
+from vicinal.mechanisms.proportional._protocol.schema import MarketInput, MarketRules, market_inputs
+from vicinal.mechanisms.proportional._scenario.curve_inputs import (
+    capacity_entry,
+    curve_sections_by_key,
+    curve_to_section,
+    custom_curve_classes,
+    reject_features_after_0_1,
+    sample_curve_parameters,
+    validate_player_curve,
+)
+from vicinal.mechanisms.proportional._scenario.sections import MarketSection
+from vicinal.topologies.model import SharedLinkTopology
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+    from pathlib import Path
+
+    import networkx as nx
+
+    from vicinal.interface.game import Amounts, Game, PrivateInput
+    from vicinal.interface.legend import Legend
+    from vicinal.interface.section import Section
+    from vicinal.topologies.model import Scenario
+
+
+class TwoSidedMarket(Environment):
+    """A market for one good, with consumers and capacity-limited suppliers. An optional resource agent
+    collects and sums their bids.
+    """
+
+    kind = "two-sided-market"
+    standing_adapter_path = "vicinal.mechanisms.proportional._standing:MarketAdapter"
+    agent_table = "environment.players"
+    all_want = False
+    section: ClassVar[type[Section]] = MarketSection
+    mechanism = "proportional"
+    estimate_problem_size = lazy_method(
+        "vicinal.mechanisms.proportional._scenario.footprint:count_problem_size"
+    )
+
+    def graph(self, spec: Scenario, folder: Path) -> tuple[nx.DiGraph, bool] | None:
+        """Return the communication graph for the setting ``links = "hub"``, or None for other topologies. The
+        graph is a star centred on the agent that sums the bids.
+        """
+        if not isinstance(spec.topology, SharedLinkTopology):
+            return None
+        if spec.topology.links != "hub":
+            expected = '"hub" (a star around the resource agent), or any other topology of the players'
+            raise Invalid(Problem("topology.links", f"got {format_for_error(spec.topology.links)}", expected))
+        import networkx as nx
+
+        market = spec.environment
+        players = sorted(market.players) or _generate_player_ids(market)
+        if market.resource in players:
+            expected = "an id that no player has"
+            raise Invalid(
+                Problem("environment.resource", f"got {format_for_error(market.resource)}", expected)
+            )
+        graph: nx.DiGraph = nx.DiGraph()
+        graph.add_nodes_from(sorted([*players, market.resource]))
+        for i in players:
+            graph.add_edges_from([(i, market.resource), (market.resource, i)])
+        return graph, False
+
+    def build(self, spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, PrivateInput]:
+        """Return each agent's private input: its market role, and its validated valuation or cost
+        function.
+        """
+        market = spec.environment
+        players = [i for i in graph if i != market.resource]
+        own = (
+            listed_private_inputs(market, players)
+            if market.players
+            else _sample_private_inputs(market, players, spec.seed)
+        )
+        suppliers = sum(one["role"] == SUPPLIER for one in own.values())
+        rules = {"answers": None, **spec.mechanism.model_dump(), "safeguarded": spec.defaults > 1}
+        if suppliers < minimum_suppliers(cast("MarketRules", rules)):
+            expected = (
+                "at least 2: a monopolist would raise its bid without limit, unless "
+                'mechanism.answers = "price-taking" with power = 1'
+            )
+            raise Invalid(
+                Problem("environment.players", "one supplier" if suppliers else "no supplier", expected)
+            )
+        if suppliers == len(own):
+            raise Invalid(Problem("environment.players", "no consumer", "at least 1"))
+        reject_features_after_0_1(own, spec.defaults)
+        supply = sum(one.get("capacity", 1.0) for one in own.values() if one["role"] == SUPPLIER)
+        for i, one in own.items():
+            key = f"environment.players.{i}" if market.players else "environment"
+            validate_player_curve(i, one, supply, key)
+        if market.resource in graph:
+            own[market.resource] = {"role": RESOURCE}
+        return {i: dict(own[i]) for i in graph}
+
+    def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, Any]:
+        """Return an [environment] section that lists every player explicitly."""
+        players = {}
+        for i, one in own.items():
+            if one["role"] != RESOURCE:
+                key = "valuation" if one["role"] == CONSUMER else "cost"
+                players[i] = {key: curve_to_section(one[key])}
+                if "capacity" in one:
+                    players[i]["capacity"] = one["capacity"]
+        kind, resource = spec.environment.kind, spec.environment.resource
+        return {"environment": {"kind": kind, "resource": resource, "players": players}}
+
+    def classes(self, spec: Scenario) -> Mapping[str, str]:
+        """Return the import paths of the scenario's custom curves."""
+        market = spec.environment
+        every = {
+            f"environment.{name}[{k}]": curve
+            for name in ("valuations", "costs")
+            for k, curve in enumerate(getattr(market, name))
+        }
+        return custom_curve_classes(every | curve_sections_by_key(market.players))
+
+    def optimum(self, game: Game) -> Amounts:
+        """Return how much each player buys or supplies at the welfare optimum."""
+        from vicinal.mechanisms.proportional._evaluation.equilibrium import MarketPlayers
+
+        return {i: [x] for i, x in MarketPlayers.from_game(game).optimum().amounts.items()}
+
+    def value(self, own: PrivateInput, amounts: Sequence[float]) -> float:
+        """Return a consumer's valuation of the amount, or minus a supplier's cost of it. Return 0 for the
+        resource agent, which only sums the bids.
+        """
+        if own["role"] == RESOURCE:
+            return 0.0
+        amount = float(amounts[0])
+        if own["role"] == CONSUMER:
+            return build_curve(own["valuation"]).value(amount)
+        return -build_curve(own["cost"]).value(amount) if amount > 0.0 else 0.0
+
+    def describe_private_input(self, own: PrivateInput) -> tuple[str, Mapping[str, Any]]:
+        """Describe an agent for display. Return a heading, and the agent's role with its valuation or cost
+        function.
+        """
+        curve = own.get("valuation") or own.get("cost") or {}
+        if "capacity" in own:
+            curve = {**curve, "capacity": own["capacity"]}
+        return "[environment]  private: valuation or cost", {"role": own["role"], **curve}
+
+    def legend(self, game: Game) -> Legend:
+        """Return a legend that marks consumers, suppliers and the resource agent."""
+        from vicinal.interface.legend import Legend
+
+        roles = {i: own["role"] for i, own in market_inputs(game).items()}
+        called = {RESOURCE: "the resource: adds up all bids"}
+        return Legend(
+            roles={i: called.get(role, role) for i, role in roles.items()},
+            givers=frozenset(i for i, role in roles.items() if role == SUPPLIER),
+        )
+
+
+def _generate_player_ids(market: MarketSection) -> list[str]:
+    """Generate ids for the requested numbers of consumers and suppliers."""
+    for key in ("consumers", "suppliers"):
+        if getattr(market, key) is None:
+            raise Invalid(
+                Problem(f"environment.{key}", "missing", "a number, or a table environment.players")
+            )
+    found = []
+    for letter, count in (("c", market.consumers), ("s", market.suppliers)):
+        width = len(str((count or 1) - 1))
+        found += [f"{letter}{k:0{width}d}" for k in range(count or 0)]
+    return found
+
+
+def listed_private_inputs(market: MarketSection, players: Sequence[str]) -> dict[str, MarketInput]:
+    """Build the private inputs from the table ``environment.players``."""
+    for key in ("consumers", "suppliers", "valuations", "costs"):
+        if getattr(market, key):
+            expected = "no such key beside environment.players"
+            raise Invalid(Problem(f"environment.{key}", "given", expected))
+    if unknown := sorted(set(market.players) - set(players)):
+        near = f"one of {format_name_list(tuple(players))}{did_you_mean(unknown[0], players)}"
+        raise Invalid(Problem(f"environment.players.{unknown[0]}", "no such agent in the topology", near))
+    if missing := [i for i in players if i not in market.players]:
+        raise Invalid(
+            Problem(
+                "environment.players", f"no entry for {format_name_list(missing)}", "a table for every agent"
+            )
+        )
+    rng = np.random.default_rng(0)  # unused, because listed players have no random parameters
+    found: dict[str, MarketInput] = {}
+    for i in players:
+        one, key = market.players[i], f"environment.players.{i}"
+        if (one.valuation is None) == (one.cost is None):
+            got = "neither valuation nor cost" if one.cost is None else "both valuation and cost"
+            raise Invalid(Problem(key, got, "one of them: a consumer has a valuation, a supplier a cost"))
+        if one.valuation is not None:
+            curve = sample_curve_parameters(
+                one.valuation, VALUATION_FORMS, f"{key}.valuation", rng, drawn=False
+            )
+            found[i] = {"role": CONSUMER, "valuation": curve}
+        elif one.cost is not None:
+            found[i] = {
+                "role": SUPPLIER,
+                "cost": sample_curve_parameters(one.cost, COST_FORMS, f"{key}.cost", rng, drawn=False),
+            }
+        if entry := capacity_entry(one, key):
+            found[i]["capacity"] = entry["capacity"]
+    return found
+
+
+def _sample_private_inputs(
+    market: MarketSection, players: Sequence[str], seed: int
+) -> dict[str, MarketInput]:
+    """Sample each player's valuation or cost function, in order of id. The first ``market.consumers`` players
+    are consumers, and the rest are suppliers.
+
+    For each player, the form is sampled first (if there are several), then its parameters.
+    """
+    names = _generate_player_ids(market)
+    if len(names) != len(players):
+        got = f"{market.consumers} consumers and {market.suppliers} suppliers"
+        expected = f"as many as the topology has players, {len(players)}"
+        raise Invalid(Problem("environment", got, expected))
+    rng, found = np.random.default_rng(seed), dict[str, MarketInput]()
+    for k, i in enumerate(sorted(players)):
+        buys = k < (market.consumers or 0)
+        name, sections = ("valuations", market.valuations) if buys else ("costs", market.costs)
+        if not sections:
+            raise Invalid(Problem(f"environment.{name}", "missing", "a list of at least one table with form"))
+        which = int(rng.random() * len(sections)) if len(sections) > 1 else 0
+        key, allowed = f"environment.{name}[{which}]", VALUATION_FORMS if buys else COST_FORMS
+        curve = sample_curve_parameters(sections[which], allowed, key, rng)
+        found[i] = {"role": CONSUMER, "valuation": curve} if buys else {"role": SUPPLIER, "cost": curve}
+    return found

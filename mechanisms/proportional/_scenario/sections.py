@@ -1,0 +1,168 @@
+"""The scenario sections of two-sided markets."""
+
+from __future__ import annotations
+
+from typing import Annotated, Any, Literal
+
+from pydantic import Discriminator, Field, Tag, model_validator
+
+from vicinal.interface._utility_parameters import FAMILY_PARAMETERS, infer_utility_family
+from vicinal.interface.section import Section
+from vicinal.topologies._sections.value_types import (
+    ID_RULE,
+    AgentId,
+    Edge,
+    Number,
+    Parameter,
+    Uniform,
+    conflicting_key_error,
+    distribution_tag,
+)
+
+FixedOrUniform = Annotated[
+    Annotated[Uniform, Tag("uniform")] | Annotated[Number, Tag("fixed")], Discriminator(distribution_tag)
+]
+NUMBER_DESCRIPTION = "a finite number, or {uniform = [lo, hi]} for a random one"
+
+
+class CurveSection(Section):
+    """A valuation or cost: a built-in form with parameters, or a custom class with arguments."""
+
+    form: str = Field(
+        description='"log" or "linear" for a valuation, "quadratic", "power" or "linear" for a cost, or '
+        '"module:Class"'
+    )
+    slope: FixedOrUniform | None = Field(
+        default=None, description=f"{NUMBER_DESCRIPTION}; used by linear and quadratic"
+    )
+    weight: FixedOrUniform | None = Field(default=None, description=f"{NUMBER_DESCRIPTION}; used by log")
+    scale: FixedOrUniform | None = Field(default=None, description=f"{NUMBER_DESCRIPTION}; used by log")
+    factor: FixedOrUniform | None = Field(default=None, description=f"{NUMBER_DESCRIPTION}; used by power")
+    exponent: FixedOrUniform | None = Field(default=None, description=f"{NUMBER_DESCRIPTION}; used by power")
+    arguments: dict[str, Parameter] | None = Field(
+        default=None, description="a table of constructor arguments, if form is module:Class"
+    )
+
+
+class PlayerSection(Section):
+    """One player: a consumer if it has a valuation, or a supplier if it has a cost."""
+
+    valuation: CurveSection | None = Field(default=None, description="a table with form, for a consumer")
+    cost: CurveSection | None = Field(default=None, description="a table with form, for a supplier")
+    capacity: float | None = Field(
+        default=None,
+        ge=1e-18,
+        le=1e18,
+        description="the most that a supplier can supply, from 1e-18 to 1e18; by default 1",
+    )
+    # These keys let a scenario write a consumer's utility function in the same format as in other
+    # environments. They are converted to ``valuation``.
+    family: str | None = Field(default=None, exclude=True, description='"log" or "quadratic", for a consumer')
+    w: Number | None = Field(default=None, exclude=True, description="the weight of w log(1 + x/s)")
+    s: Number | None = Field(default=None, exclude=True, description="the scale of w log(1 + x/s); default 1")
+    theta: Number | None = Field(default=None, exclude=True, description="0: valuations must not decrease")
+    sigma: Number | None = Field(default=None, exclude=True, description="the slope of a linear valuation")
+
+    @model_validator(mode="before")
+    @classmethod
+    def _convert_utility(cls, data: Any) -> Any:
+        keys = ("family", "w", "s", "theta", "sigma")
+        if not isinstance(data, dict) or not (utility := {key: data[key] for key in keys if key in data}):
+            return data
+        if data.keys() & {"valuation", "cost"}:
+            key, value = next(iter(utility.items()))
+            raise conflicting_key_error(key, value, "no such key beside a valuation or a cost")
+        family = infer_utility_family(utility)
+        if family not in tuple(FAMILY_PARAMETERS) or utility.keys() - {"family", *FAMILY_PARAMETERS[family]}:
+            raise conflicting_key_error(
+                "family", family, '"log" with w and s, or "quadratic" with theta = 0 and sigma'
+            )
+        if family == "log":
+            valuation = {"form": "log", "weight": utility.get("w"), "scale": utility.get("s", 1.0)}
+        elif utility.get("theta") == 0:
+            valuation = {"form": "linear", "slope": utility.get("sigma")}
+        else:
+            raise conflicting_key_error(
+                "theta", utility.get("theta"), "0, because a market needs increasing valuations"
+            )
+        return {key: value for key, value in data.items() if key not in keys} | {"valuation": valuation}
+
+
+class MarketSection(Section):
+    """The [environment] section: the consumers and suppliers of one good."""
+
+    kind: str = Field(description="the name of an environment")
+    resource: AgentId = Field(
+        default="market", description=f"the id of the agent that clears the market: {ID_RULE}"
+    )
+    consumers: int | None = Field(
+        default=None, ge=1, le=100_000, description="a whole number >= 1, at most 100000"
+    )
+    suppliers: int | None = Field(
+        default=None, ge=2, le=100_000, description="a whole number >= 2, at most 100000"
+    )
+    valuations: Annotated[tuple[CurveSection, ...], Field(strict=False)] = Field(
+        default=(), description="a list of tables with form, from which every consumer draws one"
+    )
+    costs: Annotated[tuple[CurveSection, ...], Field(strict=False)] = Field(
+        default=(), description="a list of tables with form, from which every supplier draws one"
+    )
+    players: dict[AgentId, PlayerSection] = Field(
+        default_factory=dict,
+        description="a table of players, each with a valuation or a cost; replaces random players",
+    )
+
+
+class MarketMechanismSection(Section):
+    """The [mechanism] section: the bidding dynamics and the pricing rule."""
+
+    name: Literal["proportional", "proportional-gossip"] = Field(description="the name of a mechanism")
+    dynamics: Literal["posting", "sequential", "damped"] = Field(
+        default="posting", description='"posting", "sequential" or "damped"'
+    )
+    answers: Literal["strategic", "price-taking"] = Field(
+        default="strategic", description='"strategic" or "price-taking"'
+    )
+    power: float = Field(
+        default=1.0,
+        ge=1,
+        le=10,
+        description="a number from 1 to 10: c of the smooth family; 1 is proportional",
+    )
+    guarantee: bool = Field(
+        default=False,
+        description="true or false: whether to require the worst-case welfare guarantee, which "
+        "needs costs whose slope starts at 0 and is convex",
+    )
+
+
+class GossipSection(MarketMechanismSection):
+    """The [mechanism] section of a market whose players sum their bids among themselves."""
+
+    sums: Literal["gossip", "tree"] = Field(default="gossip", description='"gossip" or "tree"')
+
+
+class NetworkPlayerSection(PlayerSection):
+    """One player on a network: a consumer with a source and a sink, or a supplier on an edge."""
+
+    source: AgentId | None = Field(default=None, description="the node where a consumer's flow starts")
+    sink: AgentId | None = Field(default=None, description="the node where a consumer's flow ends")
+    edge: AgentId | None = Field(default=None, description="the edge that a supplier serves")
+
+
+class NetworkMarketSection(Section):
+    """The [environment] section of a network market: its edges and players."""
+
+    kind: str = Field(description="the name of an environment")
+    edges: dict[AgentId, Edge] = Field(
+        description=f"a table of edges, each [from, to], two nodes; edges are agents, named by {ID_RULE}"
+    )
+    players: dict[AgentId, NetworkPlayerSection] = Field(
+        description="a table of players: consumers have valuation, source and sink, suppliers cost and edge"
+    )
+
+
+class NetworkMechanismSection(Section):
+    """The [mechanism] section of a network market, which has no options."""
+
+    name: Literal["proportional-network"] = Field(description="the name of a mechanism")

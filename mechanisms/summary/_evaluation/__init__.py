@@ -1,0 +1,1 @@
+"""The central evaluation of finished runs of the summary mechanism."""

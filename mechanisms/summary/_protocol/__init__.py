@@ -1,0 +1,1 @@
+"""The code of the summary mechanism that runs inside an agent."""

@@ -1,0 +1,65 @@
+"""Prepare an agent of the summary mechanism for the price search. This search finds the equilibrium price
+directly, and replaces the repeated best responses.
+"""
+
+from __future__ import annotations
+
+import math
+from functools import partial
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from vicinal.mechanisms.game._schema import goods_rules
+from vicinal.mechanisms.goods._protocol.price_search.network_sums import sum_by_tree
+from vicinal.mechanisms.goods._protocol.price_search.participant import (
+    FreeDisposalMixin,
+    SearchParticipant,
+    equal_share,
+)
+from vicinal.mechanisms.summary._protocol.contracts import AnchoredContract, AnchoredPublicContract
+from vicinal.mechanisms.summary._protocol.weights import SummaryParameters
+
+if TYPE_CHECKING:
+    from vicinal.mechanisms.goods._protocol.scales import ProblemScales
+    from vicinal.mechanisms.summary._protocol.tree_position import TreePosition
+    from vicinal.node.consensus.spanning_tree import ConvergecastResult
+    from vicinal.node.protocol import AgentConfig
+    from vicinal.node.utilities import Utility
+
+
+class _UpperLimitContract(FreeDisposalMixin, AnchoredContract):
+    pass
+
+
+def prepare_price_search(
+    part: AgentConfig, utility: Utility, tree: ConvergecastResult, place: TreePosition, scales: ProblemScales
+) -> SearchParticipant:
+    """Prepare one agent for the price search on a spanning tree. The outcome follows the "anchored" variant
+    of the summary mechanism, with the same weight for every agent.
+    """
+    rules, n = goods_rules(part.rules), tree.agents
+    public, weight = "features" in rules, np.full(utility.goods, 1.0 / n)
+    terms = SummaryParameters(
+        weight=weight,
+        rest=1.0 - weight,
+        delta=n * scales.penalty if public else n / scales.penalty,
+        stretch=1.0,
+        norm=(weight, {j: weight * branch.agents for j, branch in tree.behind.items()}),
+        by_good=True,
+        limit=1.0,
+        amplification=math.inf,
+        distance=math.inf,
+        sensitivity=math.inf,
+        largest=1.0 / n,
+    )
+    kind = (
+        AnchoredPublicContract
+        if public
+        else _UpperLimitContract
+        if rules.get("at_most")
+        else AnchoredContract
+    )
+    contract = kind(place, utility, terms, equal_share(rules, n))
+    contract.penalty = scales.penalty
+    return SearchParticipant(rules, scales, contract, n, tree.diameter, partial(sum_by_tree, tree))

@@ -1,0 +1,17 @@
+"""The protocol of a deviating agent in the summary mechanism."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from vicinal.mechanisms.goods._protocol.strategies import adapt_deviating_strategy
+from vicinal.mechanisms.summary._protocol.agent import run_summary_agent
+
+if TYPE_CHECKING:
+    from vicinal.interface.strategies.strategy import Strategy
+    from vicinal.node.protocol import AgentConfig, Protocol
+
+
+def deviating_protocol(part: AgentConfig, resume: tuple[object, ...] | None, strategy: Strategy) -> Protocol:
+    """Return the protocol of an agent that follows ``strategy`` in the summary mechanism."""
+    return run_summary_agent(part, resume, adapt_deviating_strategy(part.agent, strategy))

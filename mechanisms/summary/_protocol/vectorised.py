@@ -1,0 +1,101 @@
+"""The vectorised form of the summary mechanism's protocol ``scalable``. It keeps the messages of many agents
+in one array.
+
+Messages and results are bit-identical to those of ``scalable``, so sums must be taken in the same order. The
+tree is built by one protocol per agent, unless ``_whole_network`` applies.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from vicinal.mechanisms.game._schema import goods_rules
+from vicinal.mechanisms.game._stalls import mark_if_stalled, sufficient_rounds
+from vicinal.mechanisms.game.vectorised import VectorisedPlaySetup, estimate_message_bytes, play_vectorised
+from vicinal.mechanisms.goods._protocol.agent import utility_of
+from vicinal.mechanisms.goods._protocol.price_search.protocol import reply_bytes, search_price
+from vicinal.mechanisms.summary._protocol.agent import (
+    build_convergence_test,
+    compute_checked_parameters,
+    contract_class_and_share,
+    initial_telemetry,
+    run_setup_phase,
+)
+from vicinal.mechanisms.summary._protocol.stacked_messages import StackedMessageIndex, SummaryContractBatch
+from vicinal.mechanisms.summary._protocol.weights import stack_parameters
+from vicinal.mechanisms.summary._protocol.whole_network import start_whole_network
+from vicinal.node.consensus._vectorised.stopping_rules import VectorisedTreeCounters
+from vicinal.node.protocol.block import step_protocols_in_turn
+from vicinal.node.utilities.batch import UtilityBatch
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from vicinal.node.protocol import AgentConfig, AgentId
+    from vicinal.node.protocol.block import Block
+
+
+def fits(part: AgentConfig) -> bool:
+    """Return whether the vectorised implementation supports these rules."""
+    rules = goods_rules(part.rules)
+    return rules["learning"] == "cournot" and not rules.get("bounded") and not rules.get("detect_stall")
+
+
+def longest(part: AgentConfig, agents: int) -> int:
+    """Return an upper bound on the size of the agent's messages, in bytes. The bound grows with the number
+    of neighbours.
+    """
+    return estimate_message_bytes(part, len(part.in_neighbours)) + reply_bytes(part)
+
+
+def block(parts: Mapping[AgentId, AgentConfig]) -> Block:
+    """Run the summary mechanism for a group of agents at once. Each agent gets the same result as from the
+    per-agent protocol ``scalable``.
+
+    Args:
+        parts: member -> its configuration, which must satisfy ``fits``.
+
+    Raises:
+        Misaligned: if members stop in different rounds.
+        Diverged, ValueError, NoGuarantee: see ``scalable``.
+    """
+    members = tuple(sorted(parts))
+    if (whole := start_whole_network({i: parts[i] for i in members})) is not None:
+        return (yield from whole)
+    rules = goods_rules(parts[members[0]].rules)
+    utilities = {i: utility_of(parts[i]) for i in members}
+    ground = yield from step_protocols_in_turn(
+        {i: run_setup_phase(parts[i], utilities[i]) for i in members}, {i: parts[i].hears for i in members}
+    )
+    searches = {i: search_price(seat) for i in members if (seat := ground[i]._seat(parts[i], utilities[i]))}
+    if searches:
+        return (yield from step_protocols_in_turn(searches, {i: parts[i].hears for i in members}))
+    first = ground[members[0]]
+    rules, tree = first.rules_with_default_scale(rules), first.tree
+    try:
+        agreed = {i: compute_checked_parameters(ground[i].tree, utilities[i], rules) for i in members}
+    except Exception as error:
+        # Every agent in the group would raise the same error, so name the first one.
+        error.add_note(f"agent {members[0]}, round {tree.rounds} (roles)")
+        raise
+    terms = list(agreed.values())
+    rest = build_convergence_test(terms[0], rules, tree.agents)
+    limit = sufficient_rounds(rules, terms[0].bound(tree.diameter), tree.diameter)
+    setting = VectorisedPlaySetup(
+        members,
+        "play+tree-counters",
+        rest,
+        initial_telemetry(terms[0], tree, rest),
+        measured=frozenset(i for i in members if parts[i].record_every),
+        max_rounds=limit or rules["stopping"].get("max_rounds"),
+    )
+    kind, share = contract_class_and_share(rules, tree.agents)
+    rows = StackedMessageIndex(members, [ground[i].place for i in members], terms)
+    contracts = kind.of_many(UtilityBatch(utilities), stack_parameters(terms), share)
+    if scales := first.derived_scales(rules):
+        contracts.penalty = scales.penalty
+    crowd = SummaryContractBatch(rows, contracts)
+    played = yield from play_vectorised(
+        setting, crowd, VectorisedTreeCounters({i: ground[i].tree for i in members})
+    )
+    return {i: ground[i].result(agreed[i], mark_if_stalled(played[i], limit)) for i in members}

@@ -1,0 +1,178 @@
+"""Conformance checks that run any mechanism on a scenario and test its integration with the runner."""
+
+from __future__ import annotations
+
+import json
+import tempfile
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from vicinal.mechanisms.testing import validator_fuzzing
+from vicinal.mechanisms.testing.report import Finding, Report, WorstCase
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping
+
+    from vicinal.runner._judge.result import Result
+    from vicinal.topologies import LoadedScenario
+
+# A deviation counts as profitable if it gains more than this fraction of the payoff scale.
+PROFITABLE_GAIN_FRACTION = 1e-6
+# The round limit for a run with a cheating agent. That run is only a smoke test; the gain from cheating is
+# measured separately, at the honest equilibrium.
+MAX_DEVIATION_ROUNDS = 30
+
+
+def check_scenario(scenario: str | Path | LoadedScenario, *, storms: int = 10) -> Report:
+    """Run a scenario without a broker, and check that its mechanism works with the rest of vicinal. For
+    example, its results must be serialisable and must not change under network faults.
+
+    Args:
+        scenario: a file, the name of a bundled scenario, or a loaded scenario. A small one is enough.
+        storms: the number of random fault schedules (message loss, crashes, state loss, cuts) to run.
+    Returns:
+        A report with one finding per property. Each of the mechanism's own checks adds a finding that is
+            named ``law: NAME`` and printed as ``check: NAME``.
+    """
+    from vicinal.runner import run
+    from vicinal.topologies import LoadedScenario, load_scenario
+
+    loaded = scenario if isinstance(scenario, LoadedScenario) else load_scenario(scenario)
+    findings = [_check_no_slow_imports(loaded), _check_saved_scenario_reloads(loaded)]
+    with tempfile.TemporaryDirectory() as folder:
+        result = run(
+            loaded,
+            lockstep=loaded.spec.synchrony.mode == "rounds",
+            virtual=True,
+            plot=False,
+            out=f"{folder}/r",
+        )
+    findings += [
+        _check_result_serialises(result),
+        _check_displayed_quantities(result),
+        *_collect_run_findings(result),
+        _check_message_validators(loaded),
+    ]
+    findings += [_check_same_result_under_faults(loaded, storms), _check_cheating_unprofitable(loaded)]
+    return Report(f"{loaded.spec.mechanism.name} on {loaded.spec.name}", tuple(findings))
+
+
+def _check_no_slow_imports(loaded: LoadedScenario) -> Finding:
+    """Check that the agents' protocol module imports no slow-loading package."""
+    from vicinal.interface.plugins import find_slow_import
+    from vicinal.interface.registry import protocol_path
+
+    life = protocol_path(loaded.contract(), free=loaded.spec.synchrony.mode == "free")
+    found = find_slow_import(life.partition(":")[0])
+    return Finding(
+        "agents start fast", float(found is not None), 0.0, f"{life} imports {found}" if found else ""
+    )
+
+
+def _check_saved_scenario_reloads(loaded: LoadedScenario) -> Finding:
+    """Check that a saved scenario is self-contained. Save it with all values made explicit, load it from
+    another directory, and compare it with the original.
+    """
+    from vicinal.topologies import load_scenario
+
+    worst = WorstCase()
+    with tempfile.TemporaryDirectory() as folder:
+        path = Path(folder) / "resolved.json"
+        path.write_text(json.dumps(loaded.resolved(), allow_nan=False), "utf-8")
+        again = load_scenario(path)
+    for what in ("hash", "utilities", "rules"):
+        if getattr(again, what) != getattr(loaded, what):
+            worst.count(f"Environment.resolve changes the scenario's {what}")
+    return worst.finding("loads again", 0.0)
+
+
+def _check_result_serialises(result: Result) -> Finding:
+    """Check that the result serialises to JSON without NaN and without losing fields."""
+    try:
+        plain = json.loads(json.dumps(result.as_dict(), allow_nan=False))
+    except (TypeError, ValueError) as error:
+        return Finding("result is JSON", 1.0, 0.0, f"Mechanism.judge: {error}")
+    lost = [name for name in result.numbers if name not in plain]
+    return Finding("result is JSON", float(len(lost)), 0.0, ", ".join(lost))
+
+
+def _check_displayed_quantities(result: Result) -> Finding:
+    """Check the data that the mechanism offers for display, such as allocations. It must name only existing
+    agents, and each vector must be as long as the reference vector that it is compared with.
+    """
+    worst, there = WorstCase(), {agent for part in result.components for agent in part.agents}
+    for quantity in result.quantities:
+        if quantity.of == "agent" and (strange := set(quantity.values) - there):
+            worst.count(f"{quantity.name}: {sorted(strange)[0]} is not an agent")
+        for name, values in quantity.values.items():
+            if name in quantity.targets and len(quantity.targets[name]) != len(values):
+                worst.count(
+                    f"{quantity.name}: {name} has {len(values)} values, but its target has "
+                    f"{len(quantity.targets[name])}"
+                )
+    return worst.finding("quantities fit", 0.0)
+
+
+def _collect_run_findings(result: Result) -> Iterator[Finding]:
+    """Yield a finding for convergence and one for each of the mechanism's own checks."""
+    restless = result.stopped_unsatisfied
+    yield Finding("converged", float(restless), 0.0, "agents stopped without converging" if restless else "")
+    for law in result.list_run_checks():
+        if law.verdict in ("pass", "fail"):
+            number = law.number if law.number is not None else 1.0
+            allowed = (law.tolerance or 0.0) if law.flaw is None else -1.0
+            yield Finding(f"law: {law.name}", number, allowed, law.flaw or law.reason)
+
+
+def _check_message_validators(loaded: LoadedScenario) -> Finding:
+    """Check that message validators accept or reject malformed messages without raising."""
+    if loaded.spec.synchrony.mode == "free":
+        return Finding(validator_fuzzing.VALIDATOR_CHECK_NAME, None, 0.0, "not checked in asynchronous mode")
+    return validator_fuzzing.check_validators_never_raise(loaded.parts("malformed"))
+
+
+def _check_same_result_under_faults(loaded: LoadedScenario, storms: int) -> Finding:
+    """Check that runs under random faults give the same result as a fault-free run, bit for bit."""
+    from vicinal.runner._simulate.run_cases import run_seed
+
+    worst = WorstCase()
+    for seed in range(storms):
+        verdict = run_seed(seed, [loaded])
+        if verdict.violations:
+            worst.count(f"vicinal simulate --seeds {seed}: {verdict.violations[0]}")
+    return worst.finding("storms change nothing", 0.0)
+
+
+def _check_cheating_unprofitable(loaded: LoadedScenario) -> Finding:
+    """Check that cheating does not pay. The scenario's first agent tries each of the mechanism's built-in
+    cheating strategies, while the others keep their honest messages.
+    """
+    from vicinal.runner._deviate.experiment import (
+        DeviateOptions,
+        measure_deviation_gains,
+        run_honest_baseline,
+    )
+    from vicinal.runner._deviate.trial import ExperimentSetup
+
+    lies = loaded.family.plugin_hooks.deviations
+    if lies is None or loaded.spec.synchrony.mode == "free":
+        return Finding(
+            "no lie pays",
+            None,
+            PROFITABLE_GAIN_FRACTION,
+            "the mechanism has no deviation model" if lies is None else "not checked in asynchronous mode",
+        )
+    worst, agent = WorstCase(), loaded.agents[0]
+    stage = ExperimentSetup.of(loaded)
+    honest = run_honest_baseline(stage, (agent,))
+    kinds: Mapping[str, Any] = lies.strategies
+    for name, kind in kinds.items():
+        sizes = tuple(
+            sorted({*kind.sizes[:1], *kind.sizes[-1:], *([] if kind.honest is None else [kind.honest])})
+        )
+        report = measure_deviation_gains(
+            stage, DeviateOptions((agent,), name, sizes, rounds=MAX_DEVIATION_ROUNDS), known=honest
+        )
+        gain, _, size = report.best_unilateral_deviation
+        worst.see(gain / report.scale, f"{agent} gains {gain:.3g} by {name} {size:g}")
+    return worst.finding("no lie pays", PROFITABLE_GAIN_FRACTION)

@@ -1,0 +1,190 @@
+"""Compare a trading post's outcome with the optimum and with each agent's best response."""
+
+from __future__ import annotations
+
+import math
+from typing import TYPE_CHECKING, Any
+
+from vicinal.interface._comparison import relative_error
+from vicinal.interface.checks import DEVIATION, EFFICIENCY, FEASIBILITY, Check, inapplicable, measured, shown
+from vicinal.mechanisms.trading._evaluation import optimum, plot_series
+from vicinal.mechanisms.trading._evaluation.central_post import CentralTradingPost
+from vicinal.mechanisms.trading._evaluation.optimum import power_mean
+from vicinal.mechanisms.trading._protocol.schema import trading_results, trading_rules
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from vicinal.interface.game import FinishedRun
+    from vicinal.runner._judge.result import Result
+
+# The allowed rounding error when checking that the costs of an agent's bids add up to its budget of 1.
+BUDGET_ROUNDING = 1e-9
+# The fraction by which rounding may push a link's load above its capacity. Rounding errors grow when the
+# welfare exponent rho is near 1, because shares are computed with the power 1 / (1 - rho).
+CAPACITY_ROUNDING = 1e-12
+# A stand-in for infinity, which JSON cannot store. It is reported as the relative gain of an agent that has
+# no bandwidth but could get some.
+INFINITE_GAIN = 1e300
+
+
+def judge(run: FinishedRun) -> dict[str, Any]:
+    """Compare the agents' bandwidths with the optimum and with their best responses, separately in each
+    connected component.
+
+    Returns:
+        allocation, optimal_allocation: agent -> [u_i], as reached and as centrally computed.
+        allocation_error: their largest difference, relative to the largest optimal amount.
+        bids: agent -> link -> the cost of its bid; None for a free request.
+        prices: the factor q of each link's price curve q x^(1-rho).
+        free_links: the number of links with price 0.
+        used: the fraction of each supply that agents can use.
+        welfare, optimal_welfare: the power mean, with exponent rho, over agents that can reach their links.
+        missing: the relative shortfall from the optimal welfare.
+        regret: the largest gain from other bids, relative to the agent's amount.
+        misreport: the largest relative difference between a reported amount and the amount that the reported
+            bids yield.
+        budget: the largest |sum of costs - 1|.
+        overshoot: the largest relative excess over a supply, in the outcome or any recorded round.
+        tolerance: copied from the rules.
+        proved: whether the tolerance is guaranteed; false in asynchronous mode.
+        declared_coefficients: present if the cost of a bid depends on a coefficient that its bidder declares.
+    """
+    rules, results = trading_rules(run.game), trading_results(run.results)
+    rho = float(rules["rho"])
+    found: dict[str, Any] = {
+        key: {} for key in ("allocation", "optimal_allocation", "bids", "prices", "used")
+    }
+    worst = dict.fromkeys(("missing", "regret", "misreport", "budget", "overshoot"), 0.0)
+    for part in run.finished_components:
+        game = run.game.among(part.agents)
+        ideal, links, needs = (
+            optimum.optimal_bandwidths(game, rho),
+            optimum.link_capacities(game.private),
+            optimum.reachable_needs(game),
+        )
+        served = {i: own for i, own in needs.items() if own and i in part.reported}
+        amounts = {i: float(results[i]["allocation"][0]) for i in needs if i in part.reported}
+        bids = {i: dict(results[i]["costs"]) for i in served}
+        demands = optimum.demands_per_job(game)
+        post = CentralTradingPost(links, served, rho, demands)
+        # Asynchronous agents stop at different times, so recompute the amounts from their last bids.
+        if run.free and not part.unheard:
+            amounts |= post.utilities(bids)
+        found["allocation"] |= {i: [u] for i, u in amounts.items()}
+        found["optimal_allocation"] |= {i: [ideal[i]] for i in amounts}
+        found["bids"] |= bids
+        found["prices"] |= {j: q for i in part.reported for j, q in results[i]["prices"].items()}
+        load = {
+            j: math.fsum(demands[i][j] * amounts[i] for i, own in served.items() if j in own) / s
+            for j, s in links.items()
+        }
+        found["used"] |= load
+        if not served:
+            continue
+        had, could = [amounts[i] for i in served], [ideal[i] for i in served]
+        numbers = {
+            "missing": 1.0 - power_mean(had, rho) / power_mean(could, rho),
+            "budget": max(abs(math.fsum(c or 0.0 for c in own.values()) - 1.0) for own in bids.values()),
+            "overshoot": max(load.values()) - 1.0,
+            "regret": max(_relative_gain(float(results[i]["could"]), amounts[i]) for i in served),
+        }
+        if not part.unheard:  # recomputing the outcome needs every agent's bids
+            numbers["regret"] = min(max(post.regrets(bids).values()), INFINITE_GAIN)
+            given = post.utilities(bids)
+            numbers["misreport"] = max(abs(_relative_gain(amounts[i], x)) for i, x in given.items())
+        worst = {key: max(value, numbers.get(key, 0.0)) for key, value in worst.items()}
+    best = {i: x for i, (x,) in found["optimal_allocation"].items()}
+    off = max((abs(found["allocation"][i][0] - x) for i, x in best.items()), default=0.0)
+    if run.record is not None and run.finished_components and not run.free:
+        worst["overshoot"] = max(worst["overshoot"], _worst_recorded_overload(run))
+    # Exclude agents that are cut off from a needed link, because their bandwidth is always 0.
+    there = [i for i, x in best.items() if x]
+    return {
+        **found,
+        **worst,
+        "allocation_error": min(relative_error(off, *best.values()), INFINITE_GAIN),
+        "free_links": sum(not q for q in found["prices"].values()),
+        "welfare": optimum.allocation_welfare(run.game, {i: found["allocation"][i] for i in there}),
+        "optimal_welfare": optimum.allocation_welfare(run.game, {i: [best[i]] for i in there}),
+        "tolerance": float(rules["stopping"]["tolerance"]),
+        "proved": not run.free,
+        **({"declared_coefficients": True} if rho and "coefficients" in rules else {}),
+    }
+
+
+def _relative_gain(more: float, amount: float) -> float:
+    """Return an agent's relative gain if its bandwidth changes from ``amount`` to ``more``."""
+    return more / amount - 1.0 if amount else (INFINITE_GAIN if more else 0.0)
+
+
+def _worst_recorded_overload(run: FinishedRun) -> float:
+    assert run.record is not None
+    part = run.finished_components[0]
+    loads = (plot_series.link_load_series(piece, run.game, part) for piece in run.record._scan(part.epoch))
+    return max((float(found[1].max()) - 1.0 for found in loads if found and found[1].size), default=0.0)
+
+
+def trading_post_checks(found: Result) -> Iterator[Check]:
+    """Yield the checks of optimal welfare, equilibrium, agents' budgets and link capacities. The first two
+    allow an error up to the stopping tolerance.
+    """
+    tolerance = found.tolerance
+    group = "outcome against the planner's optimum"
+    yield shown(
+        "welfare", found.welfare, f"power mean of amounts; {found.optimal_welfare:.9g} at most", group=group
+    )
+    text = "relative shortfall from the optimal welfare"
+    if found.proved:
+        yield measured(
+            EFFICIENCY, found.missing, tolerance, f"{text}; limited by stopping.tolerance", group=group
+        )
+    else:
+        yield _unproved_check(EFFICIENCY, found.missing, text, group)
+    off = f"{found.allocation_error:.1e}"
+    yield shown(
+        "amounts",
+        found.allocation_error,
+        "largest error, relative to the largest amount",
+        value=off,
+        group=group,
+    )
+    group = "guarantees"
+    flaw = (
+        None
+        if found.misreport <= BUDGET_ROUNDING
+        else f"an agent's amount differs by {found.misreport:.1e} from the amount that its bids buy"
+    )
+    text = "largest gain from other bids, relative to the agent's amount"
+    if found.proved:
+        most, text = tolerance * (1.0 + BUDGET_ROUNDING), f"{text}; limited by stopping.tolerance"
+        yield measured(DEVIATION, found.regret, most, text, flaw, group=group)
+    else:
+        yield _unproved_check(DEVIATION, found.regret, text, group)
+    yield measured(
+        FEASIBILITY,
+        max(found.overshoot, 0.0),
+        CAPACITY_ROUNDING,
+        "largest excess over a supply, in any round; only rounding is allowed",
+        group=group,
+    )
+    yield measured(
+        "budgets",
+        found.budget,
+        BUDGET_ROUNDING,
+        "largest |sum of bid costs - 1|; only rounding is allowed",
+        group=group,
+    )
+    if found.numbers.get("declared_coefficients"):
+        text = "with rho other than 0, costs depend on declared coefficients: false ones may pay"
+        yield inapplicable("truthful-coefficients", text)
+    links = f"{found.free_links} of {len(found.prices)}"
+    yield shown(
+        "free links", found.free_links, "links that are not scarce cost nothing", value=links, group=group
+    )
+
+
+def _unproved_check(name: str, number: float, text: str, group: str) -> Check:
+    return shown(
+        name, number, f"{text}; no guarantee in asynchronous mode", value=f"{number:.1e}", group=group
+    )

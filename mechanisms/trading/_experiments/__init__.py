@@ -1,0 +1,1 @@
+"""Deviation experiments, simulation workloads and reproductions for the trading post."""

@@ -1,0 +1,197 @@
+"""Compare the claims of Plaut's paper on the trading post with recorded runs."""
+
+from __future__ import annotations
+
+import math
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any
+
+from vicinal.interface.reproduction import Claim
+from vicinal.mechanisms.trading._evaluation.central_post import CentralTradingPost
+from vicinal.mechanisms.trading._experiments.reproduction import figures
+from vicinal.runner._record.directory import read_json_object
+from vicinal.runner._record.parquet import RecordError
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator, Mapping
+    from pathlib import Path
+
+    from vicinal.interface.reproduction import ReproduceOptions, Verdict
+    from vicinal.mechanisms.trading._evaluation.central_post import BidProfile
+
+MISREPORT_SCENARIO = "trading-lie-5"
+RHOS = (-10.0, -1.0, -0.5, 0.0, 0.4, 0.5, 0.9, 0.99)
+QUICK_RHOS = (-1.0, 0.0, 0.5)
+STOPPING_TOLERANCE = 1e-7
+COMPARISON_TOLERANCE = 1e-5
+# The tolerance for comparing an agent's bandwidth with the published value.
+PUBLISHED_TOLERANCE = 1e-3
+
+
+@dataclass(frozen=True, slots=True)
+class MisreportRunPair:
+    """Two recorded runs of Plaut's example on misreporting. In one, all agents are truthful. In the other,
+    agent 4 also claims the common link, which it does not need.
+
+    Attributes:
+        rho: the exponent, or -inf for maxmin.
+        truth, lie: the contents of each run's ``result.json``.
+    """
+
+    rho: float
+    truth: Mapping[str, Any]
+    lie: Mapping[str, Any]
+
+    def misreporter_bandwidths(self) -> tuple[float, float]:
+        """Return the bandwidth of agent 4, first in the truthful run and then in the run where it
+        misreports.
+        """
+        return self.truth["allocation"]["a4"][0], self.lie["allocation"]["a4"][0]
+
+
+class PlautReproduction:
+    """The experiments that reproduce Plaut's results on equilibria, price curves and misreported needs."""
+
+    def play(self, wish: ReproduceOptions) -> None:
+        """Run the misreporting example from Plaut's paper for each welfare exponent rho. Run it once
+        truthfully, and once with an agent claiming an extra link.
+
+        If ``wish.over`` is set, the runs use an MQTT broker, and cover only rho = 0 and max-min fairness.
+        """
+        from vicinal.runner.api import run
+
+        rhos = (0.0,) if wish.over else QUICK_RHOS if wish.quick else RHOS
+        carried = {"hosts": 2} if wish.over else {"lockstep": True}
+        for rho in (-math.inf, *rhos):
+            for what, needs in (("truth", []), ("lie", ['environment.needs.a4=["core","l1","l3","l5"]'])):
+                found = run(
+                    MISREPORT_SCENARIO,
+                    overrides=[
+                        *_mechanism_overrides(rho),
+                        *needs,
+                        f"stopping.tolerance={STOPPING_TOLERANCE}",
+                        'topology.links="hub"',
+                    ],
+                    out=wish.out / f"{run_directory_prefix(rho)}-{what}",
+                    plot=False,
+                    **carried,
+                )
+                wish.told(f"rho = {rho:g}, {what}: {found.play_rounds} rounds") if not wish.quiet else None
+
+    def report(self, where: Path, warn: Callable[[str], None]) -> tuple[list[Claim], list[Path]]:
+        """Evaluate the claims and plot the figures from the runs in a directory.
+
+        Raises:
+            RecordError: if the directory has no runs.
+        """
+        from vicinal.runner._show.figures.canvas import PlotUnavailable
+
+        pairs = list(_load_run_pairs(where))
+        if not pairs:
+            raise RecordError(
+                f"{where}: no recorded runs; expected folders such as rho-0-truth and rho-0-lie"
+            )
+        claims = [*_misreport_claims(pairs), *_equilibrium_claims(pairs), _wasteful_equilibrium_claim()]
+        try:
+            drawn = [
+                figures.plot_misreport_gains(pairs, where / "lies.png"),
+                figures.plot_price_curves(pairs, where / "price-curves.png"),
+            ]
+        except PlotUnavailable as error:
+            warn(str(error))
+            drawn = []
+        return claims, drawn
+
+
+def run_directory_prefix(rho: float) -> str:
+    """Return the directory name prefix for the runs with welfare exponent rho. The truthful run and the
+    misreporting run share it.
+    """
+    return "maxmin" if rho == -math.inf else f"rho-{rho:g}"
+
+
+def _mechanism_overrides(rho: float) -> list[str]:
+    if rho == -math.inf:
+        return ['mechanism={name="maxmin"}']
+    return [f"mechanism.rho={rho}"]
+
+
+def _load_run_pairs(where: Path) -> Iterator[MisreportRunPair]:
+    for rho in (-math.inf, *RHOS):
+        paths = [where / f"{run_directory_prefix(rho)}-{what}" / "result.json" for what in ("truth", "lie")]
+        if all(path.is_file() for path in paths):
+            yield MisreportRunPair(rho, *(read_json_object(path) for path in paths))
+
+
+def published_truthful_bandwidth(rho: float) -> float:
+    """Return the bandwidth that lemma 5.1 of Plaut's paper predicts for agent 4 if all agents are truthful.
+
+    The amount is 1/3 if the unconstrained formula would overload the common link.
+    """
+    if rho == -math.inf:
+        return 0.5
+    return max(1.0 / 3.0, 1.0 - 1.0 / (1.0 + math.pow(2.0 / 3.0, 1.0 / (1.0 - rho))))
+
+
+def _misreport_claims(pairs: list[MisreportRunPair]) -> Iterator[Claim]:
+    """Compare the runs with Plaut's theorems 5.1 and 5.2, which concern agents that misreport the links
+    that they need.
+    """
+    for pair in pairs:
+        rho, (truth, lie) = pair.rho, pair.misreporter_bandwidths()
+        where = "maxmin" if rho == -math.inf else f"rho = {rho:g}"
+        expected = published_truthful_bandwidth(rho)
+        same = abs(truth - expected) <= PUBLISHED_TOLERANCE
+        yield Claim(
+            where,
+            "amount of agent 4, all truthful",
+            f"{expected:.4f}",
+            f"{truth:.4f}",
+            "same" if same else "differs",
+        )
+        gains = lie > truth + COMPARISON_TOLERANCE
+        yield Claim(
+            where,
+            "agent 4 gains by claiming the common link",
+            "no" if rho == -math.inf else "yes",
+            f"{'yes' if gains else 'no'}: {lie:.4f}",
+            "same" if gains == (rho > -math.inf) else "differs",
+        )
+
+
+def _equilibrium_claims(pairs: list[MisreportRunPair]) -> Iterator[Claim]:
+    """Yield comparisons of the runs with Plaut's theorems 3.1 and 4.1 on equilibria, welfare and prices."""
+    runs = [run for pair in pairs if pair.rho > -math.inf for run in (pair.truth, pair.lie)]
+    powers = [1.0 - pair.rho for pair in pairs if pair.rho > -math.inf for _ in range(2)]
+    if not runs:
+        return
+    missing, regret = max(run["missing"] for run in runs), max(run["regret"] for run in runs)
+    spent = max(
+        abs(math.fsum(run["prices"][j] for j in own) * run["allocation"][i][0] ** power - 1.0)
+        for run, power in zip(runs, powers, strict=True)
+        for i, own in run["bids"].items()
+    )
+    where = "ATP(rho)"
+    for claim, number, most in (
+        ("agents end in an equilibrium: gain by other bids", regret, STOPPING_TOLERANCE),
+        ("it maximises welfare: relative shortfall", missing, STOPPING_TOLERANCE),
+        ("it has price curves q x^(1-rho): budget error", spent, COMPARISON_TOLERANCE),
+    ):
+        verdict: Verdict = "same" if number <= most else "differs"
+        yield Claim(where, claim, "0", f"{max(number, 0.0):.1e}", verdict)
+
+
+def _wasteful_equilibrium_claim() -> Claim:
+    """Test Plaut's theorem 4.1, which says that every equilibrium is optimal, on a counterexample."""
+    post = CentralTradingPost({"l1": 1.0, "l2": 10.0}, {"a1": ("l1", "l2"), "a2": ("l2",)}, 0.0)
+    bids: BidProfile = {"a1": {"l1": 0.01, "l2": 0.99}, "a2": {"l2": 1.0}}
+    optimal = post.is_certified(bids) or not post.is_equilibrium(bids)
+    return Claim(
+        "ATP(rho)",
+        "every equilibrium is optimal",
+        "yes",
+        "yes" if optimal else f"no: amounts 1 and {post.utilities(bids)['a2']:.3f}, the optimum has 1 and 9",
+        "same" if optimal else "differs",
+        "" if optimal else "an agent limited by an unshared link may waste money on shared links (T2)",
+        known=True,
+    )

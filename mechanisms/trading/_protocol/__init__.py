@@ -1,0 +1,1 @@
+"""The code of the trading post that runs inside an agent."""

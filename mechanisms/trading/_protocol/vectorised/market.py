@@ -1,0 +1,190 @@
+"""The bids and links of a group of agents, stored in arrays for vectorised execution. This module also
+converts the arrays to and from messages for agents outside the group.
+"""
+
+from __future__ import annotations
+
+import math
+from typing import TYPE_CHECKING, NamedTuple
+
+import numpy as np
+
+from vicinal.mechanisms.trading._protocol.agent import BiddingRoundOutcome
+from vicinal.mechanisms.trading._protocol.bidder import LinkBidder
+from vicinal.mechanisms.trading._protocol.schema import (
+    BidTerms,
+    LinkBid,
+    NamedPriceReply,
+    trading_input,
+    trading_rules,
+)
+from vicinal.mechanisms.trading._protocol.vectorised.bidders import BidderArrays
+from vicinal.mechanisms.trading._protocol.vectorised.links import LinkArrays
+from vicinal.node.protocol.segments import Segments
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Mapping, Sequence
+
+    from vicinal.node.protocol import AgentConfig, AgentId
+    from vicinal.node.protocol.numbers import Flags
+
+
+class ClosedRound(NamedTuple):
+    """The outcome of one bidding round for a group of agents. ``costs`` has one entry per bid, ``prices`` one
+    per link, and the other fields one per agent.
+    """
+
+    allocation: list[float]
+    costs: list[float]
+    prices: list[float]
+    could: list[float]
+    regret: list[float]
+
+
+class MarketBatch:
+    """The bidders and links of a vectorised group of agents.
+
+    Each round calls ``bids``, ``process_bids``, ``price_replies`` and ``process_replies`` in this order.
+
+    Args:
+        parts: the members' configurations, in array order.
+
+    Attributes:
+        telling: the members that bid on a link held by another agent.
+    """
+
+    def __init__(self, parts: Sequence[AgentConfig]) -> None:
+        self._parts = parts
+        opening = sorted(
+            (k, link, holder, cost)
+            for k, part in enumerate(parts)
+            for holder, bids in LinkBidder(part).bids_by_recipient().items()
+            for link, cost, *_ in bids
+        )
+        self.telling = {parts[k].agent for k, _, holder, _ in opening if holder != parts[k].agent}
+        self._wanted = [(link, holder) for _, link, holder, _ in opening]
+        self._by_bidder = Segments(np.array([bid[0] for bid in opening], dtype=np.intp), len(parts))
+        self._bidders = BidderArrays(
+            trading_rules(parts[0]), self._by_bidder, np.array([bid[3] for bid in opening])
+        )
+
+        held = [(k, *link) for k, part in enumerate(parts) for link in trading_input(part)["holds"].items()]
+        self._names = [name for _, name, _ in held]
+        self._by_holder = Segments(np.array([k for k, _, _ in held], dtype=np.intp), len(parts))
+        self._links = LinkArrays(
+            trading_rules(parts[0]), np.array([supply for _, _, supply in held], dtype=np.float64)
+        )
+
+        # Links managed by agents outside this vectorised group are numbered after the group's own links.
+        self._number = {(name, parts[k].agent): row for row, (k, name, _) in enumerate(held)}
+        rows = [self._number.setdefault(link, len(self._number)) for link in self._wanted]
+        self._link_of = np.array(rows, dtype=np.intp)
+        self._abroad, self._here = list(self._number)[len(held) :], self._link_of < len(held)
+
+        self._bids = self._bidders.bids()
+        self._before = np.full_like(self._bids, np.nan)
+        self._foreign: dict[tuple[int, AgentId], BidTerms] = {}
+        self._grants = np.zeros((0, 5))
+
+    def bids(self, k: int) -> dict[AgentId, tuple[LinkBid, ...]]:
+        """Return the bids that the group's k-th agent sends, keyed by recipient.
+
+        Each bid goes to the agent that manages its link. Unlike ``LinkBidder.bids_by_recipient``, this omits
+        bids that the agent would send to itself.
+        """
+        said: dict[AgentId, tuple[LinkBid, ...]] = {}
+        own = self._by_bidder.slices[k]
+        for (link, holder), (cost, *rest) in zip(self._wanted[own], self._bids[own].tolist(), strict=True):
+            if holder != self._parts[k].agent:
+                said[holder] = (*said.get(holder, ()), (link, _nan_to_free_request(cost), *rest))
+        return said
+
+    def current_spending(self, k: int) -> tuple[float, ...]:
+        """Return what the group's k-th agent currently spends on each link, for stall detection."""
+        return tuple(
+            _nan_to_free_request(cost) or 0.0 for cost in self._bids[self._by_bidder.slices[k], 0].tolist()
+        )
+
+    def disable_momentum(self) -> None:
+        """Switch to the safer price update without momentum. This applies only if the scenario leaves the
+        choice open (``mechanism.response = "auto"``).
+        """
+        self._links.disable_momentum()
+
+    def process_bids(self, told: Iterable[tuple[AgentId, AgentId, Sequence[LinkBid]]]) -> None:
+        """Pass this round's bids to the links that the group manages, and update their prices. ``told`` holds
+        the validated bids from outside the group, as (sender, recipient, bids).
+        """
+        foreign = {(self._number[bid[0], i], j): bid[1:] for j, i, bids in told for bid in bids}
+        rows = np.append(self._link_of[self._here], np.array([row for row, _ in foreign], dtype=np.intp))
+        order, none = np.argsort(rows, kind="stable"), (None,) * 4
+        bids, before = (
+            np.vstack([own[self._here], np.array(theirs, dtype=np.float64).reshape(-1, 4)])[order]
+            for own, theirs in (
+                (self._bids, list(foreign.values())),
+                (self._before, [self._foreign.get(key, none) for key in foreign]),
+            )
+        )
+        with np.errstate(all="ignore"):  # np.where also evaluates the branch that it discards
+            self._links.process_bids(Segments(rows[order], len(self._names)), bids, before)
+        self._before, self._foreign, self._grants = self._bids, foreign, self._links.price_replies
+        if not (finite := np.isfinite(self._grants).all(axis=1)).all():
+            raise ValueError(f"the price of link {self._names[int(np.argmin(finite))]} is not finite")
+
+    def price_replies(self, k: int) -> tuple[NamedPriceReply, ...]:
+        """Return the price replies that the group's k-th agent broadcasts for the links that it manages. The
+        format is that of ``HostedLinks.price_replies``.
+        """
+        own = self._by_holder.slices[k]
+        grants = zip(self._names[own], self._grants[own].tolist(), strict=True)
+        return tuple(
+            (name, price, paid, rest, supply, bool(fits))
+            for name, (price, paid, rest, supply, fits) in grants
+        )
+
+    def process_replies(self, said: Mapping[AgentId, Sequence[NamedPriceReply]]) -> None:
+        """Pass the links' price replies to the group's bidders, which then choose new bids. ``said`` holds
+        the validated replies from agents outside the group.
+        """
+        foreign = {(grant[0], j): grant[1:] for j, grants in said.items() for grant in grants}
+        theirs = np.array([foreign[link] for link in self._abroad], dtype=np.float64).reshape(-1, 5)
+        with np.errstate(all="ignore"):
+            self._bidders.process_replies(np.vstack([self._grants, theirs])[self._link_of])
+        self._bids = self._bidders.bids()
+
+    def latest_complete_round(self) -> tuple[ClosedRound, Flags]:
+        """Return the most recent complete outcome of a bidding round, and which agents had converged in that
+        round.
+
+        That round is the second to last.
+        """
+        bidders, links = self._bidders, self._links
+        columns = bidders.allocation, bidders.costs, links.was, bidders.could, bidders.regret
+        quiet = bidders.satisfied & ~self._by_holder.any(~links.settled)
+        return ClosedRound(*(column.tolist() for column in columns)), quiet
+
+    def agent_outcome(self, closed: ClosedRound, k: int) -> BiddingRoundOutcome:
+        """Extract the k-th agent's outcome from ``closed``, the group's outcome of one bidding round."""
+        own = self._by_bidder.slices[k]
+        bids = zip(self._wanted[own], closed.costs[own], strict=True)
+        costs = {link: _nan_to_free_request(cost) for (link, _), cost in bids}
+        prices, allocation, _ = self.agent_measurements(closed, k)
+        return BiddingRoundOutcome(allocation, costs, prices, closed.could[k])
+
+    def agent_measurements(
+        self, closed: ClosedRound, k: int
+    ) -> tuple[dict[str, float], tuple[float, ...], float | None]:
+        """Extract the k-th agent's link prices, allocation and regret from ``closed``, the whole group's
+        outcome of one bidding round.
+        """
+        held, regret = self._by_holder.slices[k], closed.regret[k]
+        own = trading_input(self._parts[k])
+        return (
+            dict(zip(self._names[held], closed.prices[held], strict=True)),
+            (closed.allocation[k],) if own["needs"] or "idle" in own else (),
+            None if math.isnan(regret) else regret,
+        )
+
+
+def _nan_to_free_request(cost: float) -> float | None:
+    return None if math.isnan(cost) else cost

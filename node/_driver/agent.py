@@ -1,0 +1,598 @@
+"""The driver of one agent. It publishes the messages that the agent's protocol yields, and passes the
+neighbours' messages to that protocol.
+
+The driver has no I/O and no event loop. It is given messages and the time, and calls ``publish``, so the same
+code runs on the virtual network and over a broker.
+
+**Rounds.** In rounds mode an agent advances once it has the current round's message from every active
+neighbour (``rounds``). In asynchronous mode it advances at every tick, using each neighbour's newest message
+(``ticks``). Both modes implement ``Synchroniser``. A message is retransmitted until the neighbour's next
+message acknowledges it; broker acknowledgements are not used.
+
+**Incarnations.** Each process that runs an agent has an incarnation number. With a store, received messages
+are logged before any message that depends on them is sent (``durability``). The next incarnation replays the
+log and sends identical messages, so neighbours see only a pause. Neighbours accept an incarnation once they
+receive its status. The agent subscribes to its own status topic; if it sees a higher number there, caused by
+a clock reset or a forgery, it moves above that number. If two processes claim the same agent, one of them
+exits (``presence``).
+
+**Epochs.** An epoch is one computation from the agents' inputs to their results, with a fixed set of
+neighbours. Every message carries the epoch number. An agent opens the next epoch if it has lost state that
+its neighbours depend on, or if it excludes or readmits a neighbour. An agent that learns of a newer epoch
+restarts in it, so each connected component ends in one epoch with one result. Results of earlier epochs are
+void. Restarts caused by neighbours are rate-limited (``restarts``).
+
+**Absence.** A neighbour that has left permanently is absent. A silent neighbour is awaited or, with ``on_down
+= "continue"``, becomes absent after a grace period (``liveness`` suspects, ``membership`` decides,
+``neighbours`` holds the state). A partitioned network thus computes one result per component, and a common
+result in a new epoch after the partition heals.
+
+**Termination.** An agent with a result lingers while a neighbour may still need its last message, and
+restarts if a new epoch begins. After that its state is ``gone``.
+"""
+
+from __future__ import annotations
+
+import math
+from collections import Counter
+from dataclasses import replace
+from functools import partial
+from typing import TYPE_CHECKING, Any
+from typing import Protocol as Interface
+
+from vicinal.broker import topics
+from vicinal.broker.codec import COUNT_LIMIT, Malformed, Message
+from vicinal.node._driver import status
+from vicinal.node._driver.durability import RecoveryStorage
+from vicinal.node._driver.membership import MembershipHandler
+from vicinal.node._driver.neighbours import NeighbourStates
+from vicinal.node._driver.presence import StatusPublisher
+from vicinal.node._driver.protocol_instance import LinkTopics, Outgoing, ProtocolInstance
+from vicinal.node._driver.restart_limiter import MAX_EPOCH_JUMP, RestartLimiter
+from vicinal.node._driver.retransmission_timer import timeout_stretch_factor
+from vicinal.node._driver.round_synchroniser import RoundSynchroniser
+from vicinal.node._driver.states import GONE, JOINING, LINGERING, PLAYING
+from vicinal.node._driver.store import Store, StoredState
+from vicinal.node._driver.telemetry import TelemetryBuffer
+from vicinal.node._driver.tick_synchroniser import TickSynchroniser
+from vicinal.node._driver.traffic import MessageCounters
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    from vicinal.node._driver.synchroniser import Synchroniser
+    from vicinal.node.protocol import Protocol
+    from vicinal.node.protocol.agent_config import AgentConfig, AgentId
+
+    ProtocolFactory = Callable[[AgentConfig, Any], Protocol]
+
+# Seconds to wait for silent neighbours to acknowledge the last round. The result is already final; the agent
+# stays only to retransmit its last message.
+LINGER_SECONDS = 10.0
+# Rounds between two saved snapshots of the protocol's state. A longer interval means a longer message log,
+# which takes more disk space and recovery time; each snapshot takes three fsyncs.
+SNAPSHOT_INTERVAL_ROUNDS = 64
+
+
+class Publish(Interface):
+    """A function that publishes a message without blocking."""
+
+    def __call__(self, topic: str, payload: bytes, *, retain: bool = False) -> None: ...
+
+
+class AgentDriver:
+    """The driver that runs one agent's protocol on a network.
+
+    Args:
+        part: the agent's configuration.
+        factory: creates the protocol from a snapshot or None, and a configuration that lists only the active
+            neighbours.
+        publish: sends a message to the network.
+        clock: returns monotonic seconds.
+        nonce: distinguishes processes that claim the same agent. A later process has a larger nonce.
+        incarnation: the lowest incarnation number to use. The store may require a higher one.
+        forgotten: the incarnation number for a restarted agent whose store is empty.
+        store: durable storage for crash recovery, or None.
+        snapshot_every: rounds between two snapshots, for protocols that offer them.
+        crowd: the number of agents in this process.
+        ask: subscribes to topics again, so that the broker resends their retained messages.
+    Attributes:
+        state: ``joining``, then ``is_running``, then ``lingering`` while a neighbour may still need the last
+            message, then ``gone``.
+        incarnation: the current incarnation number.
+        conversation: the running protocol instance, with its round, messages and result.
+        keeper: the synchroniser, which decides when the protocol advances.
+        announcer: publishes statuses and heartbeats.
+        neighbours: the known state of each neighbour.
+        membership: decides which neighbours are active.
+        hears, peers: the active in-neighbours, and the active neighbours in either direction; ascending.
+        quitted: whether the agent has left permanently.
+        forgot: whether this incarnation started without the state of the previous one.
+        amnesic: whether the new epoch that this state loss requires has yet to be opened.
+        first_round_at: the clock time at which round 0 completed, or None.
+        rejected: the number of dropped messages, by reason.
+        restarts: counts and limits the restarts caused by neighbours.
+        traffic: counters of sent and received messages.
+        memory: the wrapper around the store.
+        crowd, pace: the number of agents in the process, and the resulting factor on the heartbeat interval.
+    """
+
+    def __init__(
+        self,
+        part: AgentConfig,
+        factory: ProtocolFactory,
+        publish: Publish,
+        clock: Callable[[], float],
+        nonce: str,
+        incarnation: int = 0,
+        forgotten: int = 0,
+        store: Store | None = None,
+        snapshot_every: int = SNAPSHOT_INTERVAL_ROUNDS,
+        crowd: int = 1,
+        ask: Callable[[Sequence[str]], None] = lambda names: None,
+    ) -> None:
+        self.id: AgentId = part.agent
+        self.crowd, self.pace = crowd, timeout_stretch_factor(crowd)
+        self.run = part.run
+        self.state = JOINING
+        self.first_round_at: float | None = None
+        self.rejected: Counter[str] = Counter()
+        self.restarts = RestartLimiter(clock(), self.pace)
+        self.traffic = MessageCounters()
+
+        self.clock = clock
+        self._part, self._factory, self._publish = part, factory, publish
+        self._snapshot_every = snapshot_every
+        self.memory = RecoveryStorage(self.id, store)
+        self.incarnation, left = self.memory.load_and_start_incarnation(incarnation, forgotten)
+        # Note whether this agent lost its state in a restart. If so, it can rejoin only by making its
+        # neighbours start the computation over.
+        self.amnesic = self.forgot = self.incarnation > 0 and left is None
+        self.neighbours = NeighbourStates(part, clock(), self.pace, () if left is None else left.absent)
+        self.quitted = False
+        self._since = 0 if left is None else left.round + len(left.log)
+        self.telemetry = TelemetryBuffer(part.run, part.agent, self.incarnation, part.record_every)
+
+        digest = status.digest_with_launch_id(part.digest(), part.seal)
+        self.announcer = StatusPublisher(self, publish, digest, nonce)
+        self.membership = MembershipHandler(self, digest, ask)
+        self.keeper: Synchroniser = self.create_synchroniser()
+        try:
+            if left is not None:
+                self.telemetry.restore(left.telemetry, left.round)
+            self.conversation = self._create_protocol_instance(left.epoch if left is not None else 0, left)
+            if left is not None:
+                self.keeper.replay_log(left)
+            for measured in self.conversation.remade:
+                self.telemetry.add_round(*measured)
+            self.conversation.remade.clear()
+        except Malformed:
+            # The stored state has a valid checksum but cannot be decoded, so another program wrote it. Treat
+            # it as lost.
+            self.amnesic = self.forgot = True
+            self._reset_protocol(0)
+
+    def create_synchroniser(self) -> Synchroniser:
+        """Create the synchroniser that decides when the protocol advances: after each complete round of
+        messages, or on a timer in asynchronous mode.
+        """
+        return RoundSynchroniser(self) if self._part.tick is None else TickSynchroniser(self, self._part.tick)
+
+    def _create_protocol_instance(self, epoch: int, left: StoredState | None = None) -> ProtocolInstance:
+        """Create an instance of the agent's protocol that runs with all neighbours that have not been
+        excluded.
+        """
+        links = self._update_link_topics()
+        factory = partial(self._factory, replace(self.neighbours.current_config, epoch=epoch))
+        return ProtocolInstance(self.id, links, factory, epoch, left, free=self.is_asynchronous)
+
+    def _update_link_topics(self) -> LinkTopics:
+        """Update the lists of active neighbours and return the topics for sending to them."""
+        neighbours = self.neighbours
+        self.hears, self.peers = neighbours.hears, neighbours.peers
+        exclusive = bool(neighbours.absent)
+        return LinkTopics(neighbours.current_config, self.incarnation, self._since, exclusive=exclusive)
+
+    def _reset_protocol(self, epoch: int) -> None:
+        """Reset the protocol to its initial state, to begin the computation numbered ``epoch``."""
+        self._since = 0
+        self.neighbours.prepare_restart(self.clock())
+        self.conversation = self._create_protocol_instance(epoch)
+        self.keeper.clear_buffered_messages()
+
+    # Current state
+
+    @property
+    def round(self) -> int:
+        """The current round, from 0. In asynchronous mode, the number of ticks so far."""
+        return self.conversation.round
+
+    @property
+    def epoch(self) -> int:
+        """The number of the current attempt at the computation. It grows when the agents start over, because
+        one has lost its state or the set of participants has changed.
+        """
+        return self.conversation.epoch
+
+    @property
+    def result(self) -> Any:
+        """The protocol's return value, or None while it is running."""
+        return self.conversation.result
+
+    @property
+    def is_asynchronous(self) -> bool:
+        """Whether the agent runs asynchronously instead of in rounds."""
+        return self._part.free
+
+    @property
+    def is_running(self) -> bool:
+        """Whether the protocol is running."""
+        return self.state is PLAYING
+
+    @property
+    def has_joined(self) -> bool:
+        """Whether the agent is past its start-up phase (``joining``), in which it announces itself to its
+        neighbours.
+        """
+        return self.state is not JOINING
+
+    def suspected_neighbours(self) -> dict[AgentId, str]:
+        """Return the active neighbours that seem to have failed, each as ``suspect`` or ``down``."""
+        return self.neighbours.suspected_neighbours()
+
+    def waiting_for(self) -> Sequence[AgentId]:
+        """Return the neighbours that this agent is waiting for. It waits for their first status while
+        joining, for their messages while running, and for their acknowledgements once it has finished.
+        """
+        if self.state is PLAYING:
+            return tuple(self.keeper.awaited_neighbours())
+        known = self.neighbours
+        there = {JOINING: known.greeted, LINGERING: known.done, GONE: known.lives.keys()}[self.state]
+        return known.waiting_for(there)
+
+    # Subscriptions and announcements
+
+    def subscriptions(self) -> dict[str, AgentId]:
+        """Return the topics that this agent subscribes to, each mapped to the agent that publishes on it."""
+        wanted = {self.announcer.topic: self.id}
+        for j in self.neighbours.everybody:
+            wanted[topics.status(self.run, j)] = j
+            wanted[topics.to(self.run, j, self.id)] = j
+        for j in self._part.hears:
+            wanted[topics.say(self.run, j)] = j
+        return wanted
+
+    def announce_ready(self) -> None:
+        """Announce to the neighbours that this agent is ready to receive.
+
+        Call this only after all subscriptions are acknowledged, because neighbours may send immediately.
+        """
+        self.neighbours.start_grace_period(self.clock())
+        self.announcer.publish_status()
+
+    def handle_reconnection(self) -> None:
+        """Announce the agent on a new connection, and retransmit messages that may have been lost."""
+        self.announce_ready()
+        if self.quitted:
+            return
+        self.telemetry.mark_for_retransmission()
+        self.keeper.resend_after_interruption(self.clock())
+
+    def trust_local_agents(self, names: frozenset[AgentId]) -> None:
+        """Tell the failure detector not to suspect the agents in ``names`` when they are silent. These
+        agents run in this process, and no faults are injected on the links to them.
+        """
+        now = self.clock()
+        self.neighbours.liveness.trust_local_agents(names, now)
+        self.announcer.postpone_heartbeat(now)
+
+    def leave_permanently(self) -> None:
+        """Leave the run permanently. Unfinished neighbours continue without this agent."""
+        self.quitted = True
+        self.conversation.close()
+        self.state = GONE
+        self.announcer.publish_status()
+
+    def raise_incarnation(self, above: int) -> None:
+        """Increase this process's incarnation (restart) number so that it exceeds ``above``. If several
+        processes claim to run the same agent, neighbours accept only the one with the highest number.
+        """
+        # The incarnation (restart) number must fit in a message header, so cap it. If two processes run this
+        # agent and both reach the cap, neighbours accept both.
+        self.incarnation = min(above + 1, COUNT_LIMIT - 1)
+        self.memory.save_incarnation(self.incarnation)
+        if self.state is JOINING:
+            # Another process has been running this agent, and the messages that it sent are unknown here.
+            # Recover as if the agent had lost its state.
+            self.amnesic = self.forgot = True
+            self.telemetry = TelemetryBuffer(self.run, self.id, self.incarnation, self._part.record_every)
+            self._reset_protocol(0)
+        else:
+            self._since = self.round
+            self.conversation.update_message_headers(self._update_link_topics())
+        self.announce_ready()
+
+    # Incoming messages
+
+    def count_dropped_message(self, kind: str) -> None:
+        """Count a message that was dropped."""
+        self.rejected[kind] += 1
+
+    def receive_status(self, src: AgentId, payload: bytes) -> None:
+        """Handle a neighbour's status, or a status that the broker echoes on this agent's own topic.
+
+        Raises:
+            DuplicateAgent: if another process runs this agent and this process must exit.
+            ContractMismatch: if a neighbour uses different rules.
+        """
+        if not payload or self.quitted:
+            # Ignore an empty payload, which only clears a retained status. Ignore every status once this
+            # agent has left the run.
+            return
+        try:
+            heard = status.decode_status(payload)
+        except Malformed as error:
+            return self.count_dropped_message(error.kind)
+        if heard.launch_id != self._part.seal:
+            # The broker has retained this status from an earlier run that had the same run id.
+            return self.count_dropped_message("foreign-run")
+        if src == self.id:
+            if self.announcer.handle_own_status(heard):
+                self.start_when_ready()
+        elif src in self.neighbours.lives:
+            self.membership.handle_status(src, heard)
+        else:
+            self.count_dropped_message("stranger")
+
+    def receive(self, message: Message) -> None:
+        """Handle a decoded message, in any state. The caller has checked its topic, run and sender.
+
+        Raises:
+            Misaligned: if a neighbour is in another protocol in the same round.
+            AgentError: if this agent's own protocol failed.
+        """
+        src, known = message.src, self.neighbours
+        if self.quitted:
+            return
+        life = known.lives.get(src)
+        if life is None:
+            return self.count_dropped_message("stranger")
+        epoch = self.conversation.epoch
+        if message.epoch != epoch and self.is_epoch_too_far_ahead(message.epoch):
+            return self.count_dropped_message("far-epoch")
+        if message.incarnation != life:
+            if self.is_asynchronous and message.incarnation > life and src not in known.greeted:
+                # The neighbour has restarted, but the status message that announced this was lost. Mark the
+                # neighbour as possibly failed, which makes this agent request its status.
+                known.liveness.record_last_will(src, self.clock())
+            return self.count_dropped_message(
+                "stale-incarnation" if message.incarnation < life else "unannounced-life"
+            )
+        known.liveness.record_message(src, self.clock())
+        if src in known.absent:
+            # The excluded neighbour is alive and still sends to this agent, so readmit it.
+            return self.membership.readmit_neighbour(src, message.epoch)
+        if message.epoch != epoch:
+            if message.epoch < epoch:
+                return self.count_dropped_message("stale-epoch")
+            known.record_participation(src, message.epoch)
+            if self.amnesic:
+                # Do not join the computation that the neighbour has restarted. This agent has lost its state,
+                # and is about to make all agents start over anyway.
+                return self.count_dropped_message("stale-epoch")
+            if not self.admit_restart_request(src):
+                return None
+            self.enter_epoch(message.epoch)
+        self.keeper.receive_message(message)
+
+    def handle_retransmit_request(self, newest: Message) -> None:
+        """Handle a neighbour's retransmission request. ``newest`` is the latest message in the request."""
+        src, known = newest.src, self.neighbours
+        if newest.epoch == self.epoch and src in known.lives and src not in known.absent and not self.quitted:
+            self.keeper.handle_retransmit_request(newest)
+
+    # Membership changes
+
+    def exclude_neighbours(self, who: dict[AgentId, str]) -> None:
+        """Exclude neighbours from the computation, restarting it if necessary."""
+        self.neighbours.exclude(who, self.clock())
+        if self.state is JOINING and self.conversation.saying is None:
+            # No message has been sent yet, so the protocol can be replaced without making the neighbours
+            # restart.
+            self.conversation.close()
+            self.conversation = self._create_protocol_instance(self.epoch)
+            # Discard all received messages, because some may come from excluded neighbours. The other
+            # neighbours will retransmit theirs.
+            self.keeper.clear_buffered_messages()
+            # Save which neighbours are excluded, since the agent must know them if it restarts.
+            if not self.amnesic:
+                self._reset_recovery_data()
+            self.start_when_ready()
+        elif (
+            self.is_asynchronous
+            and self.conversation.saying is not None
+            and self.conversation.saying.survives
+        ):
+            self.disconnect_neighbours({})
+            self.keeper.drop_neighbours(tuple(sorted(who)))
+        else:
+            self.open_epoch()
+
+    def disconnect_neighbours(self, who: dict[AgentId, str]) -> None:
+        """Stop exchanging messages with these neighbours, without restarting the computation."""
+        if who:
+            self.neighbours.exclude(who, self.clock())
+        self.conversation.switch_neighbours(self._update_link_topics())
+
+    # Restarting the computation (each attempt is an epoch)
+
+    def is_epoch_too_far_ahead(self, epoch: int) -> bool:
+        """Return whether a received epoch number is too far ahead of this agent's to be accepted. Epoch
+        numbers count the restarts of the computation.
+        """
+        return epoch > self.epoch + MAX_EPOCH_JUMP
+
+    def admit_restart_request(self, src: AgentId) -> bool:
+        """Return whether this neighbour may make the agent restart the computation. Such restarts are
+        rate-limited, and this call counts as an attempt.
+
+        Refusing is safe, because an honest neighbour repeats its message.
+        """
+        if self.restarts.admit_restart(src, self.clock()):
+            return True
+        self.count_dropped_message("epoch-storm")
+        return False
+
+    def open_epoch(self) -> None:
+        """Open a new epoch, which makes all connected agents restart the computation."""
+        self.enter_epoch(1 + max(self.epoch, *self.neighbours.epochs.values()))
+
+    def enter_epoch(self, epoch: int) -> None:
+        """Abandon the current computation and restart from the inputs in a newer epoch."""
+        self.conversation.close()
+        self._reset_protocol(epoch)
+        self.telemetry.begin_stream(epoch)
+        self._reset_recovery_data()
+        if self.state is not JOINING:
+            self.state = PLAYING
+            self._start_protocol()
+            self.announce_ready()
+            self.keeper.advance()  # an agent without active neighbours advances immediately
+
+    def _reset_recovery_data(self) -> None:
+        """Replace the agent's saved recovery data with the initial state of the current computation."""
+        absent = tuple(self.neighbours.absent)
+        self.memory.replace_saved_state(
+            StoredState(self.epoch, telemetry=self.telemetry.serialise(), absent=absent)
+        )
+
+    # Running the protocol
+
+    def start_when_ready(self) -> None:
+        """Start or resume the protocol if the agent is ready. The agent must first receive its own status
+        message back from the broker. In a synchronous run, it normally also waits for every neighbour's
+        status.
+        """
+        if self.state is not JOINING or not self.announcer.echoed:
+            return
+        # Decide whether to wait for the neighbours' status messages. An agent that recovered its final result
+        # does not wait, since they may have left. An agent that lost its state must wait: it will restart the
+        # computation, and needs an attempt number (epoch) that no neighbour has used.
+        if (
+            not self.neighbours.all_announced
+            and (self.keeper.barrier or self.amnesic)
+            and not self.conversation.finished
+        ):
+            return
+        if self.amnesic:
+            self.amnesic = False
+            self.open_epoch()
+        self.state = PLAYING
+        self.announcer.publish_status()
+        if self.conversation.saying is None:
+            self._start_protocol()
+        else:  # the protocol was restored from saved state after a restart
+            self.keeper.resend_after_interruption(self.clock())
+            if self.conversation.finished:
+                self.finish()
+        self.keeper.advance()
+
+    def _start_protocol(self) -> None:
+        """Start the protocol and send its first message."""
+        if self.conversation.step(None):
+            self.publish_current_message()
+        else:
+            self.finish()
+
+    def publish_current_message(self) -> None:
+        """Publish the message that the protocol has just yielded."""
+        now, conversation, traffic = self.clock(), self.conversation, self.traffic
+        self.keeper.record_message_sent(now)
+        if conversation.round and self.first_round_at is None:
+            self.first_round_at = now
+        self.announcer.postpone_heartbeat(now)
+        for topic, payload in conversation.kept[-1]:
+            self._publish(topic, payload)
+            traffic.sent_bytes += len(payload)
+        traffic.sent += len(conversation.kept[-1])
+        if (measured := conversation.current_measurements) is not None:
+            self.telemetry.add_round(*measured)
+
+    def retransmit(self, messages: Outgoing) -> None:
+        """Retransmit messages."""
+        for topic, payload in messages:
+            self._publish(topic, payload)
+        self.traffic.resent += len(messages)
+
+    def save_snapshot_if_due(self) -> None:
+        """Save a snapshot of the protocol for crash recovery, replacing the earlier snapshot and message log.
+        Do nothing if no snapshot is due or the protocol offers none.
+        """
+        saved = self.conversation.snapshot(self._snapshot_every)
+        if saved is not None:
+            saved.telemetry = self.telemetry.serialise()
+            saved.absent = tuple(self.neighbours.absent)
+            self.keeper.add_state_to_snapshot(saved)
+            self.memory.replace_saved_state(saved)
+
+    def finish(self) -> None:
+        """Mark the protocol as finished. The agent stays in the state ``lingering``, so that neighbours
+        can still request its last message.
+        """
+        self.state = LINGERING
+        # Do not wait for acknowledgements on edges that the protocol stopped using because they went silent.
+        if self.is_asynchronous and "bypass" in self._part.rules:
+            edges = getattr(self.conversation.result, "bypassed", ())
+            self.neighbours.done.update(j for j in self.peers if tuple(sorted((self.id, j))) in edges)
+        # Announce that this agent has finished, which also acknowledges the neighbours' last messages.
+        self.announcer.publish_status()
+        self.keeper.record_protocol_finished(self.clock())
+        self.leave_when_acknowledged()
+
+    def leave_when_acknowledged(self) -> None:
+        """Leave the run if this agent has finished and all neighbours have acknowledged its last message."""
+        if self.state is LINGERING and self.neighbours.done.issuperset(self.peers):
+            self._leave()
+
+    def _leave(self) -> None:
+        self.state = GONE
+        self.announcer.publish_status()
+
+    # Timers
+
+    @property
+    def deadline(self) -> float:
+        """The clock time at which ``tick`` is next due, unless a round completes first."""
+        if self.state is GONE:
+            return self.announcer.due if self.sends_heartbeats_when_done else math.inf
+        return min(self.keeper.deadline, self.membership.look_at, self.announcer.due)
+
+    @property
+    def needs_precise_timer(self) -> bool:
+        """Whether a retransmission timer is running. If so, ``tick`` must be called at ``deadline`` with
+        millisecond precision.
+        """
+        return self.keeper.needs_precise_timer and self.state is not GONE
+
+    @property
+    def sends_heartbeats_when_done(self) -> bool:
+        """Whether this agent still sends heartbeats although it has finished. It does so while a missing
+        neighbour may return.
+        """
+        return self.state is GONE and not self.quitted and self.neighbours.may_still_restart
+
+    def tick(self, now: float) -> None:
+        """Run the timers that are due: failure detection, heartbeats and the synchroniser."""
+        if self.state is GONE:
+            if self.sends_heartbeats_when_done and now >= self.announcer.due:
+                self.announcer.publish_heartbeat(now)
+            return
+        wanted = now >= self.membership.look_at and self.membership.check_silent_neighbours(now)
+        self.announcer.publish_heartbeat_if_due(now, wanted=wanted)
+        if self.state is LINGERING:
+            silence = self.neighbours.liveness.seconds_of_silence(self.waiting_for(), now)
+            if silence > LINGER_SECONDS * self.pace:
+                self.keeper.retransmit_needed_messages()  # retransmit once more before leaving
+                return self._leave()
+        if now >= self.keeper.deadline:
+            self.keeper.tick(now)

@@ -1,0 +1,84 @@
+"""Save an agent's state so that it survives restarts, and keep the agent running if saving fails."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from vicinal.node._driver.store import Store, StoredState
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    from vicinal.node.protocol.agent_config import AgentId
+
+
+class RecoveryStorage:
+    """A wrapper around an agent's optional crash-recovery storage. It stops writing after the first I/O
+    error.
+
+    Args:
+        agent: the agent's id, for the failure message.
+        store: the store, or None to keep nothing.
+    Attributes:
+        failure: a description of the store's failure, or None.
+        kept: whether the agent has a store.
+    """
+
+    def __init__(self, agent: AgentId, store: Store | None) -> None:
+        self.failure: str | None = None
+        self._agent, self._store, self.kept = agent, store, store is not None
+
+    def __bool__(self) -> bool:
+        """Return whether the agent has storage for crash recovery."""
+        return self.kept
+
+    def load_and_start_incarnation(self, incarnation: int, forgotten: int) -> tuple[int, StoredState | None]:
+        """Load the state saved before a restart. Also choose and save this process's incarnation number,
+        which grows each time the agent starts.
+
+        Args:
+            incarnation: the lowest incarnation number to use.
+            forgotten: the number to use if the store records no earlier incarnation.
+        Returns:
+            The incarnation number, and the stored state or None if it is missing or unreadable.
+        """
+        if self._store is None:
+            return max(incarnation, forgotten), None
+        try:
+            last, left = self._store.load()
+        except OSError as error:
+            last, left = -1, None
+            self._record_failure(error)
+        life = max(incarnation, last + 1 if last >= 0 else forgotten)
+        self.save_incarnation(life)
+        if not life:
+            # Save an empty state at the first start, so that after a restart the agent can distinguish
+            # "nothing sent yet" from "state lost".
+            self.replace_saved_state(StoredState())
+        return life, left
+
+    def save_incarnation(self, life: int) -> None:
+        """Save the agent's incarnation number, which grows each time the agent restarts."""
+        self._write_unless_failed(lambda store: store.begin(life))
+
+    def replace_saved_state(self, saved: StoredState) -> None:
+        """Replace the agent's saved snapshot and message log with this state."""
+        self._write_unless_failed(lambda store: store.reset(saved))
+
+    def log_messages(self, heard: Sequence[bytes]) -> None:
+        """Append received messages to the crash-recovery log, and return once they are written."""
+        self._write_unless_failed(lambda store: store.append(heard))
+
+    def _write_unless_failed(self, action: Callable[[Store], None]) -> None:
+        """Apply a write operation to the agent's storage. If it raises an I/O error, record the error and
+        skip all later operations.
+        """
+        if self._store is None or self.failure is not None:
+            return
+        try:
+            action(self._store)
+        except OSError as error:
+            self._record_failure(error)
+
+    def _record_failure(self, error: OSError) -> None:
+        self.failure = f"agent {self._agent} is no longer durable: {error.strerror or error}"

@@ -1,0 +1,296 @@
+"""Durable storage that lets an agent recover its exact state after a crash.
+
+A store holds a protocol snapshot from the start of some round, the previous round's outgoing message (for
+retransmission), and a log of all messages received since. The driver logs a message before sending anything
+that depends on it. This suffices because protocols are deterministic.
+"""
+
+from __future__ import annotations
+
+import os
+import struct
+import zlib
+from dataclasses import dataclass, field, replace
+from typing import TYPE_CHECKING, Any, Protocol
+
+from vicinal.broker import codec
+from vicinal.broker._system.portability import O_BINARY, sync_directory
+from vicinal.broker.codec import Malformed
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+    from pathlib import Path
+
+# The file format version. Version 2, which lacks the hash of the agent's inputs, can still be read.
+VERSION = 3
+_LOG_VERSION = 2
+# Each file entry begins with its length and its CRC-32.
+_ENTRY_HEADER = struct.Struct("<II")
+# A log entry may have at most this many bytes. It holds one round's messages, each of which has at most
+# codec.SIZE_LIMIT bytes.
+ENTRY_LIMIT = 1 << 28
+
+
+class StoreMismatch(OSError):
+    """The stored files belong to a different run, agent, format version or set of rules.
+
+    The agent treats this like any store failure: it warns, continues without a store and leaves the files
+    unchanged.
+    """
+
+
+@dataclass(slots=True)
+class StoredState:
+    """The data that an agent saves for crash recovery: a protocol snapshot and the messages received since.
+
+    Attributes:
+        epoch: the epoch of the stored computation.
+        round: the round of the snapshot, at which the log starts.
+        snapshot: the packed value for ``protocol(resume=...)``; None means a fresh start in round 0.
+        previous: the packed outgoing message of the previous round, or None.
+        telemetry: measurements that may not be recorded yet (``TelemetryBuffer.serialise``), or None.
+        newest: in asynchronous mode, each neighbour's newest payload at the time of the snapshot.
+        absent: the neighbours excluded from the computation.
+        log: the payloads received since the snapshot, one tuple per round. In asynchronous mode, one tuple
+            per tick with the payloads that were new at that tick.
+    """
+
+    epoch: int = 0
+    round: int = 0
+    snapshot: bytes | None = None
+    previous: bytes | None = None
+    telemetry: bytes | None = None
+    newest: tuple[bytes, ...] = ()
+    absent: tuple[str, ...] = ()
+    log: list[tuple[bytes, ...]] = field(default_factory=list)
+
+
+class Store(Protocol):
+    """The interface of an agent's durable storage. Each write completes before the call returns.
+
+    Every method may raise OSError. The driver then warns and continues without the store.
+    """
+
+    def load(self) -> tuple[int, StoredState | None]:
+        """Return the saved incarnation (restart) number and the saved state. The number is -1 if none was
+        saved, and the state is None if it is missing or unreadable.
+        """
+
+    def begin(self, incarnation: int) -> None:
+        """Save the agent's new incarnation number, which grows each time the agent restarts."""
+
+    def reset(self, saved: StoredState) -> None:
+        """Replace the saved state with this snapshot, and empty the log of received messages."""
+
+    def append(self, heard: Sequence[bytes]) -> None:
+        """Add the messages received in one round to the crash-recovery log."""
+
+
+class MemoryStore:
+    """Crash-recovery storage in memory, for tests and the virtual network. It survives only simulated
+    crashes.
+    """
+
+    def __init__(self) -> None:
+        self.incarnation = -1
+        self.saved: StoredState | None = None
+
+    def load(self) -> tuple[int, StoredState | None]:
+        """Return the saved incarnation (restart) number and state, or (-1, None) if nothing was saved."""
+        return self.incarnation, self.saved
+
+    def begin(self, incarnation: int) -> None:
+        """Remember the agent's new incarnation number, which grows each time the agent restarts."""
+        self.incarnation = incarnation
+
+    def reset(self, saved: StoredState) -> None:
+        """Replace the saved state with this snapshot, and empty the log of received messages."""
+        self.saved = replace(saved, log=[])
+
+    def append(self, heard: Sequence[bytes]) -> None:
+        """Add the messages received in one round to the in-memory log."""
+        assert self.saved is not None
+        self.saved.log.append(tuple(heard))
+
+
+class DiskStore:
+    """An agent's crash-recovery storage, kept in three small files. It survives a process crash and, if
+    ``sync`` is set, a machine crash.
+
+    Args:
+        directory: the store's own folder, created with mode 0700 at the first write.
+        identity: identifies the run, agent and rules. Files with another identity are refused.
+        sync: whether ``append`` calls fdatasync before returning.
+        inputs: digest of the agent's inputs. A state that was saved with another digest is not loaded, so the
+            agent opens a new epoch. A state without one is loaded and adopts this one.
+    """
+
+    def __init__(self, directory: Path, identity: str, *, sync: bool, inputs: str | None = None) -> None:
+        self._inputs = inputs
+        self.directory, self.identity, self.sync = directory, identity, sync
+        self._log = -1
+
+    def load(self) -> tuple[int, StoredState | None]:
+        """Read the agent's last incarnation (restart) number and its saved state from disk.
+
+        Raises:
+            StoreMismatch: if the files belong to another run, agent or format version.
+        """
+        life = self._read_record_file("life")
+        incarnation = life[0] if life is not None and type(life[0]) is int else -1
+        saved = self._load_saved_state()
+        if saved is not None:
+            saved.log = self._read_log(saved)
+        return incarnation, saved
+
+    def begin(self, incarnation: int) -> None:
+        """Write the agent's new incarnation (restart) number to disk. If the saved snapshot lacks the hash of
+        the agent's inputs, add it.
+        """
+        self.directory.mkdir(mode=0o700, parents=True, exist_ok=True)
+        self._write_record_file("life", (incarnation,))
+        snapshot = self._read_record_file("snapshot")
+        if self._inputs is not None and snapshot and snapshot[-1] is None:
+            self._write_record_file("snapshot", (*snapshot[:-1], self._inputs))
+
+    def reset(self, saved: StoredState) -> None:
+        """Replace the stored state atomically: a crash leaves either the old state or the new one."""
+        # The header of the message log names the snapshot that the log continues. If a crash leaves the old
+        # log beside the new snapshot, the old log is therefore ignored.
+        where, words = (saved.epoch, saved.round), (saved.snapshot, saved.previous)
+        self._write_record_file(
+            "snapshot", (*where, *words, saved.telemetry, saved.newest, saved.absent, self._inputs)
+        )
+        self._open_log(saved, fresh=True)
+
+    def append(self, heard: Sequence[bytes]) -> None:
+        """Append the messages received in one round to the log file, and flush it to disk if
+        ``sync`` is set.
+        """
+        if self._log < 0:
+            saved = self._load_saved_state()
+            assert saved is not None, "append before any reset"
+            self._open_log(saved, fresh=False)
+        _write_all(self._log, _encode_entry(tuple(heard)))
+        if self.sync:
+            _datasync(self._log)
+
+    def close(self) -> None:
+        """Close the log file."""
+        if self._log >= 0:
+            os.close(self._log)
+            self._log = -1
+
+    def _load_saved_state(self) -> StoredState | None:
+        values = self._read_record_file("snapshot")
+        match values:
+            case (
+                int(epoch),
+                int(round_),
+                (bytes() | None) as snapshot,
+                (bytes() | None) as previous,
+                (bytes() | None) as telemetry,
+                tuple() as newest,
+                tuple() as absent,
+                (str() | None) as inputs,
+            ) if all(type(n) is bytes for n in newest) and all(type(j) is str for j in absent):
+                if None not in (inputs, self._inputs) and inputs != self._inputs:
+                    # The saved state is unusable because the agent's inputs have changed. Replaying it would
+                    # not reproduce the messages that the neighbours received.
+                    return None
+                return StoredState(epoch, round_, snapshot, previous, telemetry, newest, absent)
+            case _:
+                return None
+
+    def _read_record_file(self, name: str) -> tuple[object, ...] | None:
+        """Read a file that holds one checksummed record, and return the record's content. Return None if the
+        file is missing, truncated or corrupt.
+        """
+        try:
+            data = (self.directory / name).read_bytes()
+        except FileNotFoundError:
+            return None
+        entries, _ = _decode_intact_entries(data)
+        if len(entries) != 1 or len(entries[0]) != 3:
+            return None
+        version, identity, content = entries[0]
+        if version not in (2, VERSION) or identity != self.identity:
+            raise StoreMismatch(
+                f"{self.directory / name} holds version {version!r} of {identity!r}, "
+                f"expected version {VERSION} of {self.identity!r}; the store was not used or changed"
+            )
+        if type(content) is not tuple:
+            return None
+        return (*content, None) if version == 2 and name == "snapshot" else content
+
+    def _write_record_file(self, name: str, content: tuple[object, ...]) -> None:
+        """Atomically replace the named file with one checksummed record that holds ``content``."""
+        path, temporary = self.directory / name, self.directory / f"{name}.new"
+        fd = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | O_BINARY, 0o600)
+        try:
+            _write_all(fd, _encode_entry((VERSION, self.identity, content)))
+            os.fsync(fd)
+        finally:
+            os.close(fd)
+        os.replace(temporary, path)
+        sync_directory(self.directory)
+
+    def _open_log(self, saved: StoredState, *, fresh: bool) -> None:
+        self.close()
+        path = self.directory / "log"
+        if not fresh:
+            # Remove a partly written last entry, which would make later entries unreadable.
+            entries, whole = _decode_intact_entries(path.read_bytes()) if path.exists() else ([], 0)
+            fresh = not entries or entries[0] != (_LOG_VERSION, saved.epoch, saved.round)
+            if not fresh:
+                os.truncate(path, whole)
+        flags = os.O_WRONLY | os.O_CREAT | os.O_APPEND | (os.O_TRUNC if fresh else 0)
+        self._log = os.open(path, flags | O_BINARY, 0o600)
+        if fresh:
+            _write_all(self._log, _encode_entry((_LOG_VERSION, saved.epoch, saved.round)))
+            if self.sync:
+                _datasync(self._log)
+
+    def _read_log(self, saved: StoredState) -> list[tuple[bytes, ...]]:
+        try:
+            entries, _ = _decode_intact_entries((self.directory / "log").read_bytes())
+        except FileNotFoundError:
+            return []
+        if not entries or entries[0] != (_LOG_VERSION, saved.epoch, saved.round):
+            return []  # this log belongs to an earlier snapshot
+        return [entry for entry in entries[1:] if all(type(payload) is bytes for payload in entry)]
+
+
+def _encode_entry(content: tuple[object, ...]) -> bytes:
+    data = codec.pack(content)
+    return _ENTRY_HEADER.pack(len(data), zlib.crc32(data)) + data
+
+
+def _decode_intact_entries(data: bytes) -> tuple[list[tuple[Any, ...]], int]:
+    """Return the intact entries at the start of a file, and their total size in bytes."""
+    entries, start = [], 0
+    while start + _ENTRY_HEADER.size <= len(data):
+        length, check = _ENTRY_HEADER.unpack_from(data, start)
+        body = data[start + _ENTRY_HEADER.size : start + _ENTRY_HEADER.size + length]
+        if length > ENTRY_LIMIT or len(body) < length or zlib.crc32(body) != check:
+            break
+        try:
+            content = codec.unpack(body, limit=ENTRY_LIMIT)
+        except Malformed:
+            break
+        if type(content) is not tuple:
+            break
+        entries.append(content)
+        start += _ENTRY_HEADER.size + length
+    return entries, start
+
+
+# macOS has no fdatasync, so use fsync there. On macOS, fsync does not flush the disk's own cache, but the
+# data still survives a process crash.
+_datasync = getattr(os, "fdatasync", os.fsync)
+
+
+def _write_all(fd: int, data: bytes) -> None:
+    view = memoryview(data)
+    while view:
+        view = view[os.write(fd, view) :]

@@ -1,0 +1,261 @@
+"""Batch an agent's measurements and keep them until the recorder acknowledges them.
+
+Recording must not slow agents down, so batches are published without waiting. They can be lost if the broker
+or the recorder's connection fails. Each batch therefore stays in a bounded buffer and is retransmitted until
+the recorder has written it.
+
+Rows are numbered from 0 within an epoch, across incarnations: an agent that recovers from its store produces
+the same rows with the same numbers. The recorder can thus distinguish duplicates, temporary gaps and
+permanent gaps.
+"""
+
+from __future__ import annotations
+
+import math
+import time
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from vicinal.broker import codec, topics
+from vicinal.broker.codec import Malformed
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+VERSION = 2
+# The buffer size for unacknowledged batches, in bytes. On overflow the oldest batch is dropped and counted,
+# and the recorder is informed. 1 MiB holds about a minute of two numbers per round at 1,000 rounds per
+# second.
+MAX_BUFFER_BYTES = 1 << 20
+# The maximum number of rows (each holds one round's measurements) per published batch. With 64 values per
+# row, a batch then takes a quarter of the message size limit.
+MAX_BATCH_ROWS = 512
+# The batch size (ROWS) and the buffer size (LIMIT) assume that an agent measures this many values per round.
+# If it measures k times as many, a batch holds only ROWS / k rounds, so that the batch still fits in a
+# message. The buffer then grows by the factor k, so that it holds the same number of rounds.
+_NOMINAL_COLUMNS = 64
+# The initial and maximum retransmission timeouts in seconds; the timeout doubles each time. The recorder
+# writes and acknowledges once per second.
+RETRANSMIT_DELAY_RANGE = (5.0, 40.0)
+
+# The identifier of a series of measurements. An agent records one series per attempt at the computation. The
+# identifier holds the number of the attempt (epoch) and the agent's restart number (incarnation) at the time
+# of the first measurement.
+StreamId = tuple[int, int]
+
+
+@dataclass(slots=True)
+class _MeasurementBatch:
+    """The measurements of ``count`` consecutively recorded rounds, which are published together.
+
+    Each round is one row, and the rows are numbered from ``first``. The marker that ends a sequence of
+    measurements also counts as a row.
+    """
+
+    stream: StreamId
+    first: int
+    count: int
+    last: bool
+    body: bytes
+    sent: bool = False
+
+
+class TelemetryBuffer:
+    """One agent's buffer of measurements, kept as (round, time, values) rows and published in batches. A new
+    batch starts whenever the names of the measured values change.
+
+    Args:
+        run, agent: the ids of the run and the agent.
+        incarnation: the agent's incarnation number.
+        every: rounds between two recorded rows; 0 records nothing.
+    Attributes:
+        topic: the topic on which batches are published.
+        latest: the newest value of every column, for progress displays.
+        skipped: the number of rows omitted because a value was not finite.
+        dropped: the number of rows lost to buffer overflow.
+    """
+
+    def __init__(self, run: str, agent: str, incarnation: int, every: int) -> None:
+        self.topic = topics.telemetry(run, agent)
+        self.latest: dict[str, float] = {}
+        self.skipped = self.dropped = 0
+        self._incarnation, self._every = incarnation, every
+        self._kept: list[_MeasurementBatch] = []  # a list, because even an empty deque takes 600 bytes
+        self._bytes = 0
+        # The factor by which batches shrink and the buffer grows when rounds have many measured values. It is
+        # the largest number of values measured in one round so far, divided by _COLUMNS and rounded up.
+        self._width = 1
+        self._again_at, self._pause = math.inf, RETRANSMIT_DELAY_RANGE[0]
+        self._columns: tuple[str, ...] = ()
+        self._open_batch()
+        self.begin_stream(0)
+
+    def begin_stream(self, epoch: int) -> None:
+        """Start a new sequence of measurements, numbered from 0, for the computation numbered ``epoch``."""
+        self._close_batch()
+        self._stream: StreamId = (epoch, self._incarnation)
+        self._next = self._recorded = 0
+        self._columns, self._ended = (), False
+        self._measured: int | None = None  # the round of the last measurement, even if it was not recorded
+
+    def add_round(self, round_: int, record: Mapping[str, float]) -> None:
+        """Buffer one round's measurements if that round is to be recorded. If any value is NaN or
+        infinite, skip the whole round.
+        """
+        if not all(map(math.isfinite, record.values())):
+            self.skipped += 1
+            return
+        self.latest.update(record)
+        columns = tuple(record)
+        # Only every n-th round is to be recorded, but a protocol need not take a measurement in exactly those
+        # rounds. Therefore record this measurement if any round since the previous measurement was to be
+        # recorded.
+        since, self._measured = 1 if self._measured is None else max(1, round_ - self._measured), round_
+        # Always record a round that measures different quantities than the previous one. Constants are
+        # measured only once, and would otherwise be lost.
+        if not self._every or (columns == self._columns and round_ % self._every >= since):
+            return
+        if columns != self._columns or len(self._rows) >= MAX_BATCH_ROWS // self._width:
+            self._close_batch()
+            self._columns = columns
+            self._widen(columns)
+        index, self._next = self._next, self._next + 1
+        if index < self._recorded:
+            return  # This measurement was recreated during crash recovery, and the recorder already has it.
+        self._rounds.append(round_)
+        self._times.append(time.time())
+        self._rows.append(tuple(record.values()))
+
+    def __len__(self) -> int:
+        """Return the number of rounds whose measurements are waiting to be published."""
+        return len(self._rows) + sum(batch.count for batch in self._kept if not batch.sent)
+
+    @property
+    def all_acknowledged(self) -> bool:
+        """Whether the recorder has acknowledged all measurements."""
+        return not self._rows and not self._kept
+
+    def take_due_payloads(self, now: float, *, last: bool = False) -> list[bytes]:
+        """Return the payloads to publish now: new batches and overdue retransmissions.
+
+        Args:
+            now: the current time in seconds, always from the same clock.
+            last: whether to end the stream with a final marker batch.
+        """
+        self._close_batch()
+        if last and self._every and not self._ended:
+            self._buffer_batch(
+                _MeasurementBatch(self._stream, self._next, 1, True, _encode_batch_body((), [], [], []))
+            )
+            self._next, self._ended = self._next + 1, True
+        if now >= self._again_at:
+            self.mark_for_retransmission()
+            self._pause = min(2.0 * self._pause, RETRANSMIT_DELAY_RANGE[1])
+        payloads = []
+        floors: dict[StreamId, int] = {}
+        for batch in self._kept:
+            floor = floors.setdefault(batch.stream, batch.first)
+            if not batch.sent:
+                batch.sent = True
+                head = (VERSION, self._incarnation, *batch.stream, floor, batch.first, batch.last)
+                # Join the batch's header (7 values) and its already encoded body (4 values) into one
+                # MessagePack array. The byte 0x9b starts an array of 11 values.
+                payloads.append(b"\x9b" + codec.pack(head)[1:] + batch.body[1:])
+        if payloads:
+            self._again_at = now + self._pause
+        return payloads
+
+    def mark_for_retransmission(self) -> None:
+        """Mark all unacknowledged batches for retransmission, after the agent or the recorder reconnects."""
+        for batch in self._kept:
+            batch.sent = False
+        self._again_at = math.inf
+
+    def drop_acknowledged(self, stream: StreamId, rows: int) -> None:
+        """Drop the buffered measurements that the recorder has acknowledged. The acknowledgement covers the
+        first ``rows`` measurements of the series ``stream``.
+        """
+        if stream == self._stream:
+            self._recorded = max(self._recorded, rows)
+        before = len(self._kept)
+        self._kept = [b for b in self._kept if b.stream != stream or b.first + b.count > rows]
+        if len(self._kept) < before:
+            self._bytes = sum(len(batch.body) for batch in self._kept)
+            self._pause = RETRANSMIT_DELAY_RANGE[0]
+        if not self._kept:
+            self._again_at = math.inf
+
+    def discard(self) -> None:
+        """Discard all buffered measurements. Used when there is no recorder."""
+        self._kept.clear()
+        self._open_batch()
+        self._bytes, self._again_at = 0, math.inf
+
+    # Crash recovery
+
+    def serialise(self) -> bytes:
+        """Serialise the measurement buffer, to be saved with the agent's snapshot. ``restore`` is the
+        inverse.
+        """
+        self._close_batch()
+        kept = tuple((*b.stream, b.first, b.count, b.last, b.body) for b in self._kept)
+        return codec.pack((*self._stream, self._next, self._columns, kept))
+
+    def restore(self, state: bytes | None, round_: int = 0) -> None:
+        """Restore the measurement buffer from the bytes that ``state()`` returned in the given round. If
+        ``state`` is None, start from the initial state.
+
+        Raises:
+            Malformed: if the bytes are not a telemetry state.
+        """
+        if state is None:
+            self._stream = (0, 0)
+            return
+        match codec.unpack(state, len(state)):
+            case (int(epoch), int(origin), int(following), tuple() as columns, tuple() as kept):
+                self._stream, self._next, self._columns = (epoch, origin), following, columns
+                self._measured = round_ - 1 if round_ else None
+                self._widen(columns)
+                self._width = max(
+                    self._width, math.ceil(sum(len(batch[-1]) for batch in kept) / MAX_BUFFER_BYTES)
+                )
+                for epoch, origin, first, count, last, body in kept:
+                    self._buffer_batch(_MeasurementBatch((epoch, origin), first, count, last, body))
+            case _:
+                raise Malformed("telemetry", "not the state of an agent's telemetry")
+
+    # Batching
+
+    def _widen(self, columns: tuple[str, ...]) -> None:
+        self._width = max(self._width, math.ceil(len(columns) / _NOMINAL_COLUMNS))
+
+    def _open_batch(self) -> None:
+        self._rounds: list[int] = []
+        self._times: list[float] = []
+        self._rows: list[tuple[float, ...]] = []
+
+    def _close_batch(self) -> None:
+        if self._rows:
+            body = _encode_batch_body(self._columns, self._rounds, self._times, self._rows)
+            count = len(self._rows)
+            self._buffer_batch(_MeasurementBatch(self._stream, self._next - count, count, False, body))
+            self._open_batch()
+
+    def _buffer_batch(self, batch: _MeasurementBatch) -> None:
+        self._kept.append(batch)
+        self._bytes += len(batch.body)
+        while self._bytes > MAX_BUFFER_BYTES * self._width:
+            oldest = self._kept.pop(0)
+            self._bytes -= len(oldest.body)
+            self.dropped += oldest.count
+
+
+def _encode_batch_body(
+    columns: tuple[str, ...], rounds: list[int], times: list[float], rows: list[tuple[float, ...]]
+) -> bytes:
+    values = np.array(rows, dtype=np.float64).reshape(len(rows), len(columns))
+    return codec.pack(
+        (columns, np.array(rounds, dtype=np.float64), np.array(times, dtype=np.float64), values)
+    )

@@ -1,0 +1,38 @@
+"""Counters of an agent's sent and received messages."""
+
+from __future__ import annotations
+
+from collections import Counter
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from vicinal.broker.codec import Message
+    from vicinal.node.protocol.agent_config import AgentId
+
+
+class MessageCounters:
+    """Counters of protocol messages. Statuses are not counted.
+
+    Attributes:
+        sent, sent_bytes: published messages, excluding retransmissions.
+        resent: retransmitted messages.
+        received, received_bytes: messages from neighbours, excluding duplicates.
+        heard_from: neighbour -> number of messages received.
+    """
+
+    __slots__ = ("heard_from", "received", "received_bytes", "resent", "sent", "sent_bytes")
+
+    def __init__(self) -> None:
+        self.sent = self.sent_bytes = self.resent = self.received = self.received_bytes = 0
+        self.heard_from: Counter[AgentId] = Counter()
+
+    def count_received(self, messages: Mapping[AgentId, Message]) -> None:
+        """Count the messages received in one round."""
+        self.received += len(messages)
+        heard_from, size = self.heard_from, 0
+        for j, message in messages.items():  # `Counter.update` takes three times as long as this loop
+            heard_from[j] += 1
+            size += len(message.raw)
+        self.received_bytes += size

@@ -1,0 +1,98 @@
+"""Build an agent's progress reports, counters and final report as plain data."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from vicinal.node.protocol.plain_data import to_plain_data
+
+if TYPE_CHECKING:
+    from vicinal.node._driver.agent import AgentDriver
+    from vicinal.node._process.report_types import (
+        AgentCounters,
+        FinalReport,
+        MessageCounts,
+        ProgressReport,
+        ReportedResult,
+    )
+    from vicinal.node.protocol.agent_config import AgentConfig
+
+
+def build_progress_report(agent: AgentDriver) -> ProgressReport:
+    """Return a dict that describes an agent's progress: its state, round, latest measurements, missing
+    neighbours and message counters.
+    """
+    return {
+        "state": agent.state,
+        "round": agent.round,
+        "kind": agent.conversation.message_kind,
+        "free": agent.is_asynchronous,
+        "record": agent.telemetry.latest,
+        "waiting_for": agent.waiting_for()[:5],
+        "stalled_by": agent.conversation.rejections.stall,
+        "suspects": agent.suspected_neighbours(),
+        "absent": dict(sorted(agent.neighbours.absent.items())),
+        "not_durable": agent.memory.failure,
+        "epoch": agent.epoch,
+        **agent_counters(agent),
+    }
+
+
+def agent_counters(agent: AgentDriver) -> AgentCounters:
+    """Return the agent's message and restart counters, counted since its process last started."""
+    traffic = agent.traffic
+    return {
+        "incarnation": agent.incarnation,
+        "sent": traffic.sent,
+        "sent_bytes": traffic.sent_bytes,
+        "received": traffic.received,
+        "received_bytes": traffic.received_bytes,
+        "resent": traffic.resent,
+        "heard_from": dict(traffic.heard_from),
+        "rejected": dict(agent.rejected),
+        "restarted_by": dict(sorted(agent.restarts.by.items())),
+        "first_round_at": agent.first_round_at,
+    }
+
+
+def simulated_message_counts(part: AgentConfig, rounds: int, private: int) -> MessageCounts:
+    """Return how many messages an agent would have sent and received on a network. This is for agents that
+    were simulated together in one process.
+
+    Args:
+        part: the agent's configuration.
+        rounds: the number of rounds that it ran.
+        private: the number of rounds with direct messages, which take one message per neighbour. Other rounds
+            take one broadcast, plus an acknowledgement for each one-way incoming edge.
+    """
+    peers, listeners = {*part.hears, *part.heard_by}, set(part.heard_by)
+    public = bool(listeners) + sum(j not in listeners for j in part.hears)
+    return {
+        "sent": private * len(peers) + (rounds - private) * public,
+        "received": rounds * len(peers),
+        "heard_from": dict.fromkeys(sorted(peers), rounds),
+    }
+
+
+def build_final_report(agent: AgentDriver) -> FinalReport:
+    """Return an agent's final report: its result, active neighbours and counters."""
+    return {
+        "agent": agent.id,
+        **plain_result_and_size(agent.result),
+        "stranded": agent.conversation.stranded,
+        "rounds": agent.round + 1,
+        "epoch": agent.epoch,
+        "neighbours": agent.peers,
+        "absent": dict(sorted(agent.neighbours.absent.items())),
+        "replayed": agent.conversation.replayed,
+        "not_durable": agent.memory.failure,
+        **agent_counters(agent),
+    }
+
+
+def plain_result_and_size(result: object) -> ReportedResult:
+    """Return a protocol's result as plain data, together with the size of the agent's connected component.
+    The size is the result's ``agents`` field, or None if it has no such field.
+    """
+    told = None if result is None else to_plain_data(result)
+    return {"result": told, "component_size": told.get("agents") if isinstance(told, dict) else None}

@@ -1,0 +1,210 @@
+"""A broker connection that reconnects automatically."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import time
+from typing import TYPE_CHECKING, Any
+
+from vicinal.broker.mqtt import make_transport
+from vicinal.broker.transport import BrokerError, BrokerRefused, BrokerUnreachable
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    from vicinal.broker.transport import Address, OnLost, OnMessage, Transport, Will
+
+    MakeTransport = Callable[..., Transport]
+
+# The initial and maximum delay between connection attempts, in seconds. The delay doubles each time.
+RETRY_DELAY_RANGE = (0.05, 1.0)
+# The initial and maximum timeout for connecting and for subscribing, in seconds.
+CONNECT_TIMEOUT_RANGE = (5.0, 40.0)
+# The timeout, in seconds, for subscribing to topics again in order to fetch their retained messages.
+RESUBSCRIBE_TIMEOUT = 1.0
+# A connection counts as unstable if it is lost _UNSTABLE_LOSSES times in a row, each time within
+# _STABLE_SECONDS of reconnecting.
+_UNSTABLE_LOSSES, _STABLE_SECONDS = 3, 10.0
+
+
+class ConnectionAttemptLimiter(asyncio.Semaphore):
+    """A limit on concurrent connection attempts. Hundreds of simultaneous attempts would all time out.
+
+    Attributes:
+        patience: the timeout per attempt, in seconds. It adapts and is shared, because on a busy machine
+            hundreds of clients that give up too early and retry would never connect.
+    """
+
+    patience = CONNECT_TIMEOUT_RANGE[0]
+
+    def adapt_timeout(self, seconds: float) -> None:
+        """Adapt the connection timeout to the broker's speed. It becomes twice the duration of the last
+        attempt, clamped to the range ``CONNECT_TIMEOUT_RANGE``.
+        """
+        self.patience = min(max(CONNECT_TIMEOUT_RANGE[0], 2.0 * seconds), CONNECT_TIMEOUT_RANGE[1])
+
+
+class ReconnectingConnection:
+    """A self-healing broker connection for one or more agents.
+
+    Args:
+        client: the name of the MQTT client library.
+        address: the broker and the credentials. In a cluster, each attempt tries the next server.
+        client_id: the MQTT client id. Reconnections append the attempt number.
+        on_message: called with (topic, payload).
+        make: ``vicinal.broker.mqtt.make_transport`` or a substitute.
+    Attributes:
+        will: the last will for future connections, or None.
+        losses: the number of times that an open connection was lost.
+    """
+
+    def __init__(
+        self,
+        client: Any,
+        address: Address,
+        client_id: str,
+        on_message: OnMessage,
+        make: MakeTransport = make_transport,
+    ) -> None:
+        self.will: Will | None = None
+        self.losses = 0
+        self._client, self._address, self._client_id = client, address, client_id
+        self._on_message, self._make_transport = on_message, make
+        self._transport: Transport | None = None
+        self._asking: set[asyncio.Task[None]] = set()
+        self._batched = True  # whether subscriptions are split into small packets
+        self._sizes: dict[str, int] = {}  # topic -> the largest payload published on it, in bytes
+        self._recent_losses = 0
+
+    @property
+    def _unstable(self) -> bool:
+        return self._recent_losses >= _UNSTABLE_LOSSES
+
+    @property
+    def is_open(self) -> bool:
+        """Whether the connection is currently established."""
+        return self._transport is not None
+
+    def publish(self, topic: str, payload: bytes, *, retain: bool = False) -> None:
+        """Publish a message, or drop it if the connection is down."""
+        if self._transport is not None:
+            if len(payload) > self._sizes.get(topic, 0):
+                self._sizes[topic] = len(payload)
+            self._transport.publish(topic, payload, retain=retain)
+
+    async def keep(
+        self,
+        topics: Sequence[str],
+        on_open: Callable[[], None],
+        *,
+        patient: bool = False,
+        on_loss: OnLost = lambda reason: None,
+        gate: ConnectionAttemptLimiter | None = None,
+        on_unstable: OnLost = lambda text: None,
+    ) -> None:
+        """Connect, subscribe and call ``on_open``, and repeat this whenever the connection is lost.
+
+        Args:
+            topics: the topics to subscribe to.
+            on_open: called after each successful connection.
+            patient: whether to retry if the first attempt fails.
+            on_loss: called with the reason whenever an open connection is lost.
+            gate: a limit on concurrent attempts that is shared with other connections, or None.
+            on_unstable: called once per series of quick losses, with a description that includes the size of
+                the largest message sent.
+        Raises:
+            BrokerError: if the first attempt fails (unless ``patient``), or the broker refuses the client.
+        """
+        attempt, pause, gate = 0, RETRY_DELAY_RANGE[0], gate or ConnectionAttemptLimiter()
+        while True:
+            lost: asyncio.Future[str] = asyncio.get_running_loop().create_future()
+            transport = self._create_transport(attempt, lost)
+            try:
+                async with gate:
+                    began = time.monotonic()
+                    try:
+                        await transport.open(gate.patience)
+                        await transport.subscribe(topics, gate.patience)
+                    finally:
+                        gate.adapt_timeout(time.monotonic() - began)
+            except (BrokerUnreachable, BrokerRefused) as error:
+                await transport.close()
+                final = isinstance(error, BrokerRefused) and not error.transient
+                if final or not (attempt or patient):
+                    raise
+                await asyncio.sleep(pause)
+                pause = min(2.0 * pause, RETRY_DELAY_RANGE[1])
+            except asyncio.CancelledError:
+                await transport.close()
+                raise
+            else:
+                self._transport, since = transport, time.monotonic()
+                on_open()
+                reason = await lost
+                self.losses += 1
+                self._transport = None
+                on_loss(reason)
+                stable = time.monotonic() - since > _STABLE_SECONDS
+                self._recent_losses = 1 if stable else self._recent_losses + 1
+                if self._recent_losses == _UNSTABLE_LOSSES:
+                    on_unstable(self._describe_losses(reason))
+                await transport.close()
+                # If the connection was lost soon after it opened, keep increasing the delay between attempts.
+                pause = (
+                    RETRY_DELAY_RANGE[0]
+                    if time.monotonic() - since > RETRY_DELAY_RANGE[1]
+                    else min(2.0 * pause, RETRY_DELAY_RANGE[1])
+                )
+                await asyncio.sleep(pause)
+            attempt += 1
+
+    async def subscribe(self, topics: Sequence[str], timeout: float) -> None:
+        """Subscribe on the current connection. Do nothing if the connection is down.
+
+        Raises: as ``Transport.subscribe``.
+        """
+        if self._transport is not None:
+            await self._transport.subscribe(topics, timeout)
+
+    def request_retained_messages(self, topics: Sequence[str]) -> None:
+        """Resubscribe in the background to get the topics' retained messages. Callers retry on failure."""
+        task = asyncio.create_task(self._resubscribe(topics), name="ask")
+        self._asking.add(task)
+        task.add_done_callback(self._asking.discard)
+
+    async def _resubscribe(self, topics: Sequence[str]) -> None:
+        # Ignore the error, because the method ``keep`` detects a lost connection and reconnects.
+        with contextlib.suppress(BrokerError):
+            await self.subscribe(topics, RESUBSCRIBE_TIMEOUT)
+
+    async def close(self) -> None:
+        """Flush pending messages and disconnect cleanly."""
+        for task in list(self._asking):
+            task.cancel()
+        await asyncio.gather(*self._asking, return_exceptions=True)
+        if self._transport is not None:
+            await self._transport.close()
+            self._transport = None
+
+    def _describe_losses(self, reason: str) -> str:
+        text = f"connection lost {self._recent_losses} times in a row ({reason})"
+        if self._sizes:
+            size, topic = max((size, topic) for topic, size in self._sizes.items())
+            text += f"; the largest message sent had {size:,} bytes, on {topic}"
+        return text
+
+    def _create_transport(self, attempt: int, lost: asyncio.Future[str]) -> Transport:
+        # Use a new client id for each attempt. After a connection breaks, some brokers briefly refuse its
+        # client id.
+        name = f"{self._client_id}-{attempt}" if attempt else self._client_id
+
+        def on_lost(reason: str) -> None:
+            if not lost.done():
+                lost.set_result(reason)
+
+        address = self._address.turn(attempt)
+        transport = self._make_transport(self._client, address, name, self._on_message, on_lost, self.will)
+        if not self._batched:
+            transport._filters_per_packet = None
+        return transport

@@ -1,0 +1,142 @@
+"""The main loop of a process that hosts agents, and its control socket to the runner that launched it.
+
+The control socket is the only source of the agents' configurations. It carries JSON lines. The runner sends
+``start``, ``leave`` (agents that must leave permanently), ``cut`` (all links that are cut) and ``end`` (every
+agent has a result). The host sends ``progress``, ``result``, ``left``, ``warning``, ``failed`` and ``bye``.
+The process exits when the runner closes the socket. On SIGTERM all its agents leave permanently.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import gc
+import json
+import os
+import signal
+import traceback
+from typing import TYPE_CHECKING, Any, cast
+
+import numpy as np
+
+from vicinal.node._process.host import Host
+from vicinal.node.protocol.errors import AgentError
+
+if TYPE_CHECKING:
+    import socket
+    from collections.abc import Callable, Coroutine
+
+    from vicinal.node._process.start_message import StartMessage
+
+# An agent process drops its progress reports while more than this many bytes are still waiting to be sent to
+# the runner.
+MAX_UNSENT_BYTES = 1 << 20
+# The longest control message, in bytes. A start message for 10,000 agents fits.
+MAX_CONTROL_MESSAGE_BYTES = 64 * 1024 * 1024
+
+
+async def _serve_runner(control: socket.socket) -> int:
+    """Wait for the start message, run the agents and report to the runner. Return the exit code."""
+    reader, writer = await asyncio.open_connection(sock=control, limit=MAX_CONTROL_MESSAGE_BYTES)
+
+    def send_to_runner(message: dict[str, object]) -> None:
+        # Drop progress reports if the runner stops reading, so that the buffer stays bounded.
+        full = writer.transport.get_write_buffer_size() > MAX_UNSENT_BYTES and message["type"] == "progress"
+        if not writer.is_closing() and not full:
+            writer.write(json.dumps(message, default=_encode_numpy).encode() + b"\n")
+
+    async def runner_has_gone() -> None:
+        with contextlib.suppress(ConnectionError):  # a broken socket also means that the runner has exited
+            while line := await reader.readline():
+                message = json.loads(line)
+                if host is None:
+                    continue
+                if message["type"] == "end":
+                    host.allow_exit()
+                elif message["type"] == "leave":
+                    host.remove_agents(message["agents"])
+                elif message["type"] == "cut":
+                    host.set_blocked_links(message["links"])
+                else:
+                    host.handle_recorder_message(message)
+
+    start: dict[str, Any] = {}
+    # Skip any messages that the runner sent to all processes before this process's start message.
+    while start.get("type") != "start":
+        line = await reader.readline()
+        if not line:
+            return 1  # the runner exited before sending the start message
+        start = json.loads(line)
+    names = [entry["part"]["agent"] for entry in start["agents"]]
+    runner_gone = asyncio.create_task(runner_has_gone(), name="runner-gone")
+    playing: asyncio.Task[None] | None = None
+    host: Host | None = None
+    try:
+        host = Host(cast("StartMessage", start), send_to_runner)
+        # On SIGTERM the agents announce their departure, so that neighbours do not wait for them.
+        asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, host.remove_agents)
+        playing = asyncio.create_task(host.run_agents(), name="play")
+        await asyncio.wait({playing, runner_gone}, return_when=asyncio.FIRST_COMPLETED)
+        if not playing.done():
+            return 1
+        playing.result()
+        send_to_runner({"type": "bye"})
+        await writer.drain()
+        return 0
+    except Exception as error:
+        # This is the process's top level: send every error to the runner, which reports it.
+        send_to_runner(
+            {
+                "type": "failed",
+                "agents": names,
+                "error": str(error) or repr(error),
+                "kind": type(error).__name__,
+                "named": isinstance(error, AgentError),  # an AgentError's text already names the agent
+                "traceback": traceback.format_exc(),
+            }
+        )
+        with contextlib.suppress(ConnectionError):
+            await writer.drain()
+        return 1
+    finally:
+        for task in (playing, runner_gone):
+            if task is not None and not task.done():
+                task.cancel()
+                await asyncio.gather(task, return_exceptions=True)
+        writer.close()
+
+
+def _encode_numpy(value: object) -> object:
+    """Convert a NumPy array or scalar in a protocol's result to JSON data."""
+    if isinstance(value, np.ndarray | np.generic):
+        return value.tolist()
+    raise TypeError(f"the result holds {value!r:.100}; expected numbers, arrays, text, lists or dicts")
+
+
+def main(control: socket.socket) -> int:
+    """Run this process's agents until they have left or the runner has exited. Return the exit code."""
+    return run_event_loop(_serve_runner(control))
+
+
+def run_event_loop(serving: Coroutine[object, object, int]) -> int:
+    """Run an agent process's main coroutine, with less frequent garbage collection and on uvloop if it is
+    enabled.
+    """
+    # Run the garbage collector less often, which saves a tenth of the CPU time per round. Little garbage
+    # builds up, because imported objects live until the process exits and rounds create no reference cycles.
+    gc.freeze()
+    gc.set_threshold(20_000, 20, 100)
+    with asyncio.Runner(loop_factory=uvloop_factory()) as runner:
+        return runner.run(serving)
+
+
+def uvloop_factory() -> Callable[[], asyncio.AbstractEventLoop] | None:
+    """Return uvloop's loop factory, or None if uvloop is missing or disabled by VICINAL_LOOP."""
+    if os.environ.get("VICINAL_LOOP", "uvloop") != "uvloop":
+        return None
+    try:
+        import uvloop
+    except ImportError:
+        return None
+    factory: Callable[[], asyncio.AbstractEventLoop] = uvloop.new_event_loop
+    return factory

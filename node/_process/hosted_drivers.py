@@ -1,0 +1,250 @@
+"""The two ways to run agents in a process. Either each agent has its own driver, which sends and receives its
+messages, or all agents of the process share one.
+
+Both give the host the same interface: a driver, and reports for each agent.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from functools import partial
+from typing import TYPE_CHECKING
+from typing import Protocol as Interface
+
+from vicinal.node._driver.telemetry import TelemetryBuffer
+from vicinal.node._process.agent_reports import (
+    agent_counters,
+    build_final_report,
+    build_progress_report,
+    plain_result_and_size,
+    simulated_message_counts,
+)
+from vicinal.node.consensus.counters import counters
+from vicinal.node.protocol.host_group import HostGroupResult, build_host_config, run_host_group
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence, Set
+
+    from vicinal.node._driver.agent import AgentDriver
+    from vicinal.node._process.report_types import AgentCounters, FinalReport, ProgressReport
+    from vicinal.node.protocol import AgentConfig, Protocol
+    from vicinal.node.protocol.agent_config import AgentId
+    from vicinal.node.protocol.block import BlockMessages
+    from vicinal.node.protocol.host_group import BlockFactory
+
+
+class HostedDriver(Interface):
+    """The interface through which a process manages either a single agent or a group of agents. In both
+    cases, one driver object sends and receives all their messages.
+
+    Attributes:
+        driver: the driver that sends and receives for these agents.
+    """
+
+    driver: AgentDriver
+
+    @property
+    def agents(self) -> Sequence[AgentId]:
+        """The ids of the agents that this driver runs."""
+
+    @property
+    def telemetry(self) -> Mapping[AgentId, TelemetryBuffer]:
+        """The telemetry buffer of each recorded agent."""
+
+    def to_node_links(self, agents: Set[tuple[AgentId, AgentId]]) -> Set[tuple[AgentId, AgentId]]:
+        """Translate links between agents into links between network nodes. A node is a single agent, or a
+        group of agents that communicate as one.
+        """
+        ...
+
+    def progress_report(self, agent: AgentId) -> ProgressReport:
+        """Return an agent's current state, round, latest measurements and message counters."""
+        ...
+
+    def message_counters(self, agent: AgentId) -> AgentCounters:
+        """Return an agent's message counters."""
+        ...
+
+    def final_report(self, agent: AgentId) -> FinalReport:
+        """Return a finished agent's result, active neighbours and message counters."""
+        ...
+
+
+class SingleAgent:
+    """An agent that sends and receives through a driver of its own. It implements ``HostedDriver``."""
+
+    def __init__(self, driver: AgentDriver) -> None:
+        self.driver = driver
+
+    @property
+    def agents(self) -> Sequence[AgentId]:
+        """A tuple that holds only this agent's id."""
+        return (self.driver.id,)
+
+    @property
+    def telemetry(self) -> Mapping[AgentId, TelemetryBuffer]:
+        """This agent's telemetry buffer, keyed by its id."""
+        return {self.driver.id: self.driver.telemetry}
+
+    def to_node_links(self, agents: Set[tuple[AgentId, AgentId]]) -> Set[tuple[AgentId, AgentId]]:
+        """Return the links between agents unchanged, since each agent is its own network node."""
+        return agents
+
+    def progress_report(self, agent: AgentId) -> ProgressReport:
+        """Return the agent's current state, round, latest measurements and message counters."""
+        return build_progress_report(self.driver)
+
+    def message_counters(self, agent: AgentId) -> AgentCounters:
+        """Return the agent's message counters."""
+        return agent_counters(self.driver)
+
+    def final_report(self, agent: AgentId) -> FinalReport:
+        """Return the finished agent's result, active neighbours and message counters."""
+        return build_final_report(self.driver)
+
+
+class HostGroup:
+    """All agents of one process (the host), which communicate with other processes as a single network node.
+    It implements ``HostedDriver``.
+
+    Messages between members are counted as if they had been sent. The host's actual bytes, retransmissions
+    and dropped messages are attributed to the first member.
+
+    Args:
+        members: the agents' configurations, sorted by id.
+        host: the host's name.
+        homes: neighbouring agent on another host -> that host.
+        hosts: the total number of hosts.
+        make: creates the block; see ``vicinal.node.protocol.host_group``.
+    Attributes:
+        seat: the configuration of the host's driver.
+    """
+
+    driver: AgentDriver
+
+    def __init__(
+        self,
+        members: Mapping[AgentId, AgentConfig],
+        host: AgentId,
+        homes: Mapping[AgentId, AgentId],
+        hosts: int,
+        make: BlockFactory,
+    ) -> None:
+        self.seat = build_host_config(host, members, homes)
+        self.telemetry: dict[AgentId, TelemetryBuffer] = {}
+        self._members, self._homes, self._hosts, self._make = members, homes, hosts, make
+        self._first = next(iter(members))
+        self._abroad = {
+            i: near
+            for i, part in members.items()
+            if (near := [j for j in sorted({*part.hears, *part.heard_by}) if j not in members])
+        }
+        self._epoch, self._kind = -1, ""
+        self._private: Counter[AgentId] = Counter()
+
+    @property
+    def agents(self) -> Sequence[AgentId]:
+        """The ids of all agents in this process, sorted."""
+        return tuple(self._members)
+
+    def create_protocol(self, own: AgentConfig, resume: object) -> Protocol:
+        """Create one protocol that runs all agents of this process and exchanges their messages with other
+        processes. The configuration ``own`` lists the neighbouring processes.
+        """
+        observe = partial(self._record_round, own.epoch)
+        # The stopping rule needs an upper bound on the number of hops between any two processes. Use the
+        # number of processes minus one. This bound remains valid if some processes fail.
+        stopping = counters(self._hosts - 1)
+        return run_host_group(own, self._members, self._homes, self._make, observe, stopping)
+
+    def to_node_links(self, agents: Set[tuple[AgentId, AgentId]]) -> Set[tuple[AgentId, AgentId]]:
+        """Given the links between agents that are cut (blocked), return the links to cut between their
+        processes. A cut between two agents of this process disconnects it from all other processes.
+        """
+        own = {**self._homes, **dict.fromkeys(self._members, self.seat.agent)}
+        cut = {(own.get(i, ""), own.get(j, "")) for i, j in agents}
+        if (self.seat.agent, self.seat.agent) in cut:
+            cut |= {(self.seat.agent, host) for host in self._homes.values()}
+        return cut
+
+    def _record_round(self, epoch: int, round_: int, spoken: BlockMessages) -> None:
+        if epoch != self._epoch:
+            self._begin_epoch(epoch)
+        self._kind = spoken.kind
+        if spoken.private:
+            self._private.update(spoken.private)
+        for i, telemetry in self.telemetry.items():
+            if i in spoken.says and (record := spoken.says[i].record) is not None:
+                telemetry.add_round(max(round_ - 1, 0), record)
+
+    def _begin_epoch(self, epoch: int) -> None:
+        self._epoch = epoch
+        self._private.clear()
+        if not self.telemetry:
+            life = self.driver.incarnation
+            self.telemetry.update(
+                (i, TelemetryBuffer(part.run, i, life, part.record_every))
+                for i, part in self._members.items()
+                if part.record_every
+            )
+        for telemetry in self.telemetry.values():
+            telemetry.begin_stream(epoch)
+
+    def progress_report(self, agent: AgentId) -> ProgressReport:
+        """Return one agent's progress. Its state and round are those of the whole group."""
+        driver, abroad = self.driver, self._abroad.get(agent, ())
+        suspects = driver.suspected_neighbours()
+        awaited = driver.waiting_for() if abroad else ()
+        return {
+            "state": driver.state,
+            "round": driver.round,
+            "kind": self._kind,
+            "free": False,
+            "record": self.telemetry[agent].latest if agent in self.telemetry else {},
+            "waiting_for": [j for j in abroad if self._homes[j] in awaited][:5],
+            "stalled_by": driver.conversation.rejections.stall,
+            "suspects": {j: suspects[home] for j in abroad if (home := self._homes[j]) in suspects},
+            "absent": self._absent_neighbours(agent),
+            "not_durable": None,
+            "epoch": driver.epoch,
+            **self.message_counters(agent),
+        }
+
+    def message_counters(self, agent: AgentId) -> AgentCounters:
+        """Return one agent's message counters, as if it had sent its own messages. The group's bytes,
+        retransmissions and dropped messages are attributed to the agent with the smallest id.
+        """
+        rounds = self._ended.rounds.get(agent, 0) if self._ended else self.driver.round
+        own = agent_counters(self.driver)
+        if agent != self._first:
+            own.update(
+                {"sent_bytes": 0, "received_bytes": 0, "resent": 0, "rejected": {}, "restarted_by": {}}
+            )
+        return {**own, **simulated_message_counts(self._members[agent], rounds, self._private[agent])}
+
+    def final_report(self, agent: AgentId) -> FinalReport:
+        """Return a finished agent's result, active neighbours and message counters."""
+        ended, driver = self._ended, self.driver
+        absent = self._absent_neighbours(agent)
+        part = self._members[agent]
+        return {
+            "agent": agent,
+            **plain_result_and_size(ended.results.get(agent) if ended else None),
+            "stranded": ended.stranded.get(agent) if ended else driver.conversation.stranded,
+            "rounds": ended.rounds[agent] if ended else driver.round + 1,
+            "epoch": driver.epoch,
+            "neighbours": tuple(j for j in sorted({*part.hears, *part.heard_by}) if j not in absent),
+            "absent": absent,
+            "replayed": 0,
+            "not_durable": None,
+            **self.message_counters(agent),
+        }
+
+    @property
+    def _ended(self) -> HostGroupResult | None:
+        result: HostGroupResult | None = self.driver.result
+        return result
+
+    def _absent_neighbours(self, agent: AgentId) -> dict[AgentId, str]:
+        gone = self.driver.neighbours.absent
+        return {j: gone[home] for j in self._abroad.get(agent, ()) if (home := self._homes[j]) in gone}

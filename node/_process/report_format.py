@@ -1,0 +1,131 @@
+"""The format in which agents publish their progress and results on the broker. It is used when no runner
+process collects them directly.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from vicinal.broker import codec
+from vicinal.broker.codec import Malformed
+from vicinal.node._driver.states import GONE, JOINING, LINGERING, PLAYING
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+VERSION = 2
+PROGRESS, RESULT, FAILED = "progress", "result", "failed"
+_STATES = (JOINING, PLAYING, LINGERING, GONE)
+# The required fields of an agent's message counters (``vicinal.node._process.agent_reports.agent_counters``),
+# with their types.
+_COUNTER_FIELDS: Mapping[str, type | tuple[type, ...]] = {
+    "incarnation": int,
+    "sent": int,
+    "sent_bytes": int,
+    "received": int,
+    "received_bytes": int,
+    "resent": int,
+    "heard_from": dict,
+    "restarted_by": dict,
+    "rejected": dict,
+    "first_round_at": (float, type(None)),
+}
+# The required fields of a final report (``vicinal.node._process.agent_reports.build_final_report``).
+_FINAL_REPORT_FIELDS: Mapping[str, type | tuple[type, ...]] = {
+    "agent": str,
+    "result": (dict, type(None)),
+    "stranded": (str, type(None)),
+    "rounds": int,
+    "epoch": int,
+    "neighbours": tuple,
+    "absent": dict,
+    **_COUNTER_FIELDS,
+}
+# The required fields of a progress report (``vicinal.node._process.agent_reports.build_progress_report``).
+_PROGRESS_FIELDS: Mapping[str, type | tuple[type, ...]] = {
+    "state": str,
+    "round": int,
+    "kind": str,
+    "record": dict,
+    "waiting_for": tuple,
+    "suspects": dict,
+    "not_durable": (str, type(None)),
+    **_COUNTER_FIELDS,
+}
+
+
+def encode_report(what: str, content: Mapping[str, object]) -> bytes:
+    """Encode an agent's progress, result or failure for publishing; ``decode_report`` is the inverse.
+
+    Args:
+        what: ``progress``, ``result`` or ``failed``.
+        content: the output of ``agent_reports.build_progress_report`` or
+            ``agent_reports.build_final_report``, or ``{"error": text}``.
+    """
+    return codec.pack((VERSION, what, dict(content)))
+
+
+def decode_report(payload: bytes, agent: str) -> tuple[str, dict[str, Any]]:
+    """Decode and validate an agent's published progress, result or failure. The fields inside the protocol's
+    own result are not checked.
+
+    Args:
+        payload: the published bytes.
+        agent: the publisher, according to the topic.
+    Returns:
+        The report's type and its content.
+    Raises:
+        Malformed: for any invalid payload; with kind ``report`` if it decodes but is not a report.
+    """
+    match codec.unpack(payload):
+        case (int(2), str(what), {**content}) if _finite(content) and _is_valid_report(what, content, agent):
+            return what, {str(name): value for name, value in content.items()}
+    raise Malformed("report", f"{agent}: not a report of version {VERSION}")
+
+
+def _finite(content: Mapping[object, object]) -> bool:
+    try:
+        return codec.is_all_finite(content)
+    except ValueError:  # nested too deeply
+        return False
+
+
+def _is_valid_report(what: str, content: Mapping[Any, Any], agent: str) -> bool:
+    match what:
+        case "result":
+            return (
+                _has_field_types(content, _FINAL_REPORT_FIELDS)
+                and content["agent"] == agent
+                and (content["result"] is None) == (content["stranded"] is not None)
+                and all(type(j) is str for j in content["neighbours"])
+                and all(type(j) is type(why) is str for j, why in content["absent"].items())
+                and _are_valid_counters(content["rejected"])
+                and _are_valid_counters(content["heard_from"])
+                and _are_valid_counters(content["restarted_by"])
+            )
+        case "progress":
+            return (
+                _has_field_types(content, _PROGRESS_FIELDS)
+                and content["state"] in _STATES
+                and content["round"] >= 0
+                and isinstance(content.get("stalled_by"), str | None)
+                and all(
+                    type(name) is str and type(value) is float for name, value in content["record"].items()
+                )
+                and all(type(j) is str for j in content["waiting_for"])
+                and all(type(j) is type(how) is str for j, how in content["suspects"].items())
+                and _are_valid_counters(content["rejected"])
+                and _are_valid_counters(content["heard_from"])
+                and _are_valid_counters(content["restarted_by"])
+            )
+        case "failed":
+            return type(content.get("error")) is str
+    return False
+
+
+def _has_field_types(content: Mapping[object, object], types: Mapping[str, type | tuple[type, ...]]) -> bool:
+    return all(name in content and isinstance(content[name], kind) for name, kind in types.items())
+
+
+def _are_valid_counters(counted: Mapping[object, object]) -> bool:
+    return all(type(what) is str and type(count) is int for what, count in counted.items())

@@ -1,0 +1,327 @@
+"""Run a process of agents without a supervising runner, for example in a container. The command is ``python
+-m vicinal.node --part FILE``.
+
+FILE holds the start message (see ``vicinal.node._process.host.Host``) and is the only configuration. Progress
+and results are published on ``<run>/<agent>/report``, which only the judge may read. Results are also printed
+as JSON lines. They are retained unless the start message sets ``watched`` (the judge is already subscribed),
+because a broker cluster takes minutes to retain 10,000 messages.
+
+The process exits when its agents have finished. With ``--stay`` it waits for SIGTERM instead, so that a
+neighbour that lost its state can still restart the computation. ``--part -`` reads the start message from
+standard input and exits when that closes: the parent has then died, and the agents will run elsewhere.
+
+The exit code is 0 if every agent has a result, 1 after a failure or an early SIGTERM, and 2 if FILE or a
+certificate is invalid or the broker refuses the user. Errors are one line on standard error.
+"""
+
+from __future__ import annotations
+
+import argparse
+import asyncio
+import contextlib
+import json
+import os
+import signal
+import sys
+import threading
+import time
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, cast
+
+from vicinal.broker import topics
+from vicinal.broker.mqtt import make_transport
+from vicinal.broker.transport import Address, BadCertificate, BrokerError, BrokerRefused
+from vicinal.node._build import describe_build_mismatch
+from vicinal.node._driver.retransmission_timer import timeout_stretch_factor
+from vicinal.node._process import control_socket, report_format
+from vicinal.node._process.host import Host
+from vicinal.node.protocol.errors import AgentError
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from vicinal.node._process.start_message import StartMessage
+
+# Published progress and results can be lost, so they are published again every REPEAT seconds. A process with
+# many agents uses a longer interval, of at most SELDOM seconds. That is still well below the time after which
+# a run counts as stalled.
+REPORT_INTERVAL, SLOW_REPORT_INTERVAL = 3.0, 15.0
+LIVENESS_TOUCH_INTERVAL = 2.0
+_TERMINATION_SIGNALS = (signal.SIGTERM, signal.SIGINT)
+_STDIN = Path("-")
+_START_MESSAGE_KEYS = {"run", "client", "protocol", "broker", "shared", "agents"}
+
+
+class InvalidStartFile(ValueError):
+    """A file given on the command line is invalid. The error message names the file."""
+
+
+def main(arguments: Sequence[str]) -> int:
+    """Run the agents configured in one file, and return the exit code."""
+    options = _build_parser().parse_args(arguments)
+    handlers = {number: signal.getsignal(number) for number in _TERMINATION_SIGNALS}
+    try:
+        start = read_start_message(options.part)
+        if options.part == _STDIN:
+            threading.Thread(target=_exit_with_parent, daemon=True).start()
+        if options.lives is not None:
+            start["life"] = _increment_start_count(options.lives)
+        return control_socket.run_event_loop(
+            StandaloneHost(
+                start, options.alive, options.cuts, stay=options.stay, quiet=options.quiet
+            ).run_agents()
+        )
+    except (InvalidStartFile, BadCertificate, BrokerRefused) as error:
+        return _print_error(error, 2)
+    except (AgentError, BrokerError) as error:
+        return _print_error(error, 1)
+    finally:
+        # Restore the signal handlers, because a closed uvloop leaves inert ones installed.
+        for number, handler in handlers.items():
+            if signal.getsignal(number) is not handler:
+                signal.signal(number, handler)
+
+
+def _build_parser() -> argparse.ArgumentParser:
+    parser = argparse.ArgumentParser(
+        prog="python -m vicinal.node",
+        description="Run the agents of one part file (their configuration), without a runner.",
+    )
+    parser.add_argument(
+        "--part",
+        metavar="FILE",
+        type=Path,
+        required=True,
+        help="JSON start message; with -, read it from standard input and exit when that closes",
+    )
+    parser.add_argument("--stay", action="store_true", help="keep running until SIGTERM")
+    parser.add_argument("--quiet", action="store_true", help="print errors only")
+    parser.add_argument("--alive", metavar="FILE", type=Path, help="touched every 2 s, for a health check")
+    parser.add_argument(
+        "--cuts",
+        metavar="FILE",
+        type=Path,
+        help="JSON list of links to cut, read every 2 s",
+    )
+    parser.add_argument(
+        "--lives",
+        metavar="FILE",
+        type=Path,
+        help="file that counts starts, so that a restarted agent can notify its neighbours",
+    )
+    parser.add_argument(
+        "--faults",
+        metavar="HOST:PORT",
+        help="let the fault injector at this address start, pause and kill the agents",
+    )
+    return parser
+
+
+def read_start_message(path: Path) -> StartMessage:
+    """Read the start message, the JSON object that configures this process's agents and broker connection.
+
+    Raises:
+        BadPart: naming the file and the problem.
+    """
+    try:
+        start = json.loads(sys.stdin.buffer.readline() if path == _STDIN else path.read_bytes())
+    except OSError as error:
+        raise InvalidStartFile(f"part file {path}: {error.strerror}") from None
+    except ValueError as error:
+        raise InvalidStartFile(f"part file {path}: not JSON: {error}") from None
+    if not isinstance(start, dict) or (missing := _START_MESSAGE_KEYS - set(start)):
+        found = f"missing keys {sorted(missing)}" if isinstance(start, dict) else "not an object"
+        raise InvalidStartFile(
+            f"part file {path}: {found}; expected a start message, as `vicinal compose` writes it"
+        )
+    return cast("StartMessage", start)
+
+
+class StandaloneHost:
+    """A process of agents that has no supervising runner, and publishes its progress and results on the
+    broker.
+
+    Args:
+        start: the start message.
+        alive: a file to touch periodically while the event loop runs, or None.
+        cuts: a file that lists the links (pairs of agents) to block, or None.
+        stay: whether to wait for SIGTERM after the agents have finished.
+        quiet: whether to print only errors.
+    """
+
+    def __init__(
+        self, start: StartMessage, alive: Path | None, cuts: Path | None = None, *, stay: bool, quiet: bool
+    ) -> None:
+        self._start, self._alive, self._cuts, self._stay, self._quiet = start, alive, cuts, stay, quiet
+        self._results: dict[str, bytes] = {}
+        self._news = asyncio.Event()
+        self._stopped = asyncio.Event()
+
+    async def run_agents(self) -> int:
+        """Run until the agents have finished or SIGTERM arrives, and return the exit code.
+
+        Raises:
+            AgentError, BrokerError: the first thing that stopped an agent.
+            BadPart: if the start message cannot be used.
+        """
+        if mismatch := describe_build_mismatch(self._start.get("build")):
+            await self._publish_failure(InvalidStartFile(mismatch))
+            raise InvalidStartFile(mismatch)
+        loop = asyncio.get_running_loop()
+        for number in _TERMINATION_SIGNALS:
+            loop.add_signal_handler(number, self._stopped.set)
+        try:
+            self._host = Host(self._start, self._queue_result)
+        except (KeyError, TypeError, ValueError, AttributeError) as error:
+            raise InvalidStartFile(f"start message: {type(error).__name__}: {error}") from None
+        if self._alive is not None:
+            _touch(self._alive)
+        playing = asyncio.create_task(self._host.run_agents(), name="play")
+        stopped = asyncio.create_task(self._stopped.wait(), name="stopped")
+        others = [stopped, asyncio.create_task(self._publish_reports(), name="report")]
+        if self._alive is not None:
+            others.append(asyncio.create_task(_touch_periodically(self._alive), name="alive"))
+        if self._cuts is not None:
+            others.append(asyncio.create_task(self._poll_blocked_links(self._cuts), name="cuts"))
+        try:
+            await asyncio.wait({playing, *others}, return_when=asyncio.FIRST_COMPLETED)
+            for task in (playing, *others):
+                if task.done():
+                    task.result()
+        except BrokerError:
+            raise  # the failure cannot be published without a broker
+        except Exception as error:
+            # Publish any other failure before re-raising it, so that the client that checks the run sees the
+            # cause.
+            await self._publish_failure(error)
+            raise
+        finally:
+            for task in (playing, *others):
+                task.cancel()
+            await asyncio.gather(playing, *others, return_exceptions=True)
+        missing = [agent for agent in self._host.outlets if agent not in self._results]
+        if missing:
+            return _print_error(f"ended by a signal before {', '.join(missing[:5])} had a result", 1)
+        return 0
+
+    def _queue_result(self, message: dict[str, Any]) -> None:
+        """Queue a finished agent's result for publishing on the broker. This callback receives the messages
+        that would normally go to the runner process, and ignores all but results and warnings.
+        """
+        if message["type"] == "warning":
+            sys.stderr.write(f"warning: {message['text']}\n")
+        if message["type"] != "result":
+            return
+        agent = message["agent"]
+        player, connection = self._host.outlets[agent]
+        # End the telemetry stream now, so that the recorder need not wait for this process to exit.
+        if (telemetry := player.telemetry.get(agent)) is not None:
+            for batch in telemetry.take_due_payloads(time.monotonic(), last=True):
+                connection.publish(telemetry.topic, batch)
+        self._results[agent] = report_format.encode_report(report_format.RESULT, message)
+        self._news.set()
+        if not self._quiet:
+            sys.stdout.write(json.dumps(message) + "\n")
+            sys.stdout.flush()
+
+    async def _poll_blocked_links(self, path: Path) -> None:
+        """Poll a file and block exactly the links that it lists."""
+        last: object = []
+        while True:
+            await asyncio.sleep(LIVENESS_TOUCH_INTERVAL)
+            # The file may be partly written. The next poll reads it again.
+            with contextlib.suppress(OSError, ValueError):
+                if (links := json.loads(_read_file_content(path))) != last:
+                    self._host.set_blocked_links(links)
+                    last = links
+
+    async def _publish_reports(self) -> None:
+        """Publish the agents' progress periodically and their results immediately. Once all results are
+        published, allow the process to exit, unless ``--stay`` was given.
+        """
+        run, said, due = self._start["run"], set[str](), 0.0
+        repeat = min(SLOW_REPORT_INTERVAL, REPORT_INTERVAL * timeout_stretch_factor(len(self._host.outlets)))
+        while True:
+            self._news.clear()
+            if again := time.monotonic() >= due:
+                due = time.monotonic() + repeat
+            for agent, (player, connection) in self._host.outlets.items():
+                result, topic = self._results.get(agent), topics.report(run, agent)
+                if not connection.is_open:
+                    continue
+                if result is not None and (again or agent not in said):
+                    connection.publish(topic, result, retain=not self._start.get("watched"))
+                    said.add(agent)
+                elif result is None and again:
+                    connection.publish(
+                        topic,
+                        report_format.encode_report(report_format.PROGRESS, player.progress_report(agent)),
+                    )
+            if not self._stay and len(said) == len(self._host.outlets):
+                # Do not wait for telemetry acknowledgements, since the recorder has no permission to publish
+                # them.
+                self._host.recorded = False
+                self._host.allow_exit()
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(due - time.monotonic()):
+                    await self._news.wait()
+
+    async def _publish_failure(self, error: Exception) -> None:
+        """Publish a failure report over a new connection, since the agents' connections are closed."""
+        first = self._start["agents"][0]
+        access, name = self._start["shared"] or first["access"], first["part"]["agent"]
+        address = Address.at(self._start["broker"], access["user"], access["password"])
+        transport = make_transport(
+            self._start["client"], address, access["client_id"], lambda topic, payload: None
+        )
+        try:
+            await transport.open()
+        except BrokerError:
+            return  # the broker is unreachable; the error is still printed on standard error
+        text = str(error) or type(error).__name__
+        failure = report_format.encode_report(report_format.FAILED, {"error": text[:2000]})
+        transport.publish(topics.report(self._start["run"], name), failure, retain=True)
+        await transport.close()
+
+
+def _exit_with_parent() -> None:
+    # Read unbuffered, because a daemon thread must not hold a buffer's lock at interpreter shutdown.
+    while os.read(sys.stdin.fileno(), 1024):
+        pass
+    os._exit(1)
+
+
+async def _touch_periodically(path: Path) -> None:
+    while True:
+        await asyncio.sleep(LIVENESS_TOUCH_INTERVAL)
+        _touch(path)
+
+
+def _read_file_content(path: Path) -> bytes:
+    return path.read_bytes()  # the file is small and in memory, so blocking is harmless
+
+
+def _touch(path: Path) -> None:
+    try:
+        path.touch()
+    except OSError as error:
+        raise InvalidStartFile(
+            f"alive file {path}: {error.strerror}; expected one that can be written"
+        ) from None
+
+
+def _increment_start_count(path: Path) -> int:
+    """Return how often this process was started before, and increment that count in the file ``path``."""
+    try:
+        before = int(path.read_text("ascii")) if path.exists() else 0
+        path.write_text(str(before + 1), "ascii")
+    except (OSError, ValueError) as error:
+        raise InvalidStartFile(
+            f"lives file {path}: {error}; expected one that can be written and holds a number"
+        ) from None
+    return before
+
+
+def _print_error(error: object, code: int) -> int:
+    sys.stderr.write(f"vicinal agent: {error}\n")
+    return code

@@ -1,0 +1,64 @@
+"""The types of the start message, which configures a process that hosts agents. ``Host`` describes its keys.
+
+Only type checkers import this module.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, Required, TypedDict
+
+if TYPE_CHECKING:
+    from vicinal.broker.mqtt import ClientLibrary
+
+
+class BrokerLogin(TypedDict):
+    """The credentials and client id of one broker connection."""
+
+    user: str | None
+    password: str | None
+    client_id: str
+
+
+class AgentEntry(TypedDict, total=False):
+    """One agent's configuration and, unless the process shares one connection, its broker login."""
+
+    part: Required[dict[str, Any]]
+    access: BrokerLogin
+
+
+class HostGroupSettings(TypedDict):
+    """The settings of a process whose agents communicate as a single network node."""
+
+    host: str
+    homes: dict[str, str]
+    hosts: int
+    block: str
+
+
+class StartMessage(TypedDict, total=False):
+    """The configuration of a process that hosts agents."""
+
+    run: Required[str]
+    client: Required[ClientLibrary]
+    protocol: Required[str]
+    broker: Required[dict[str, Any]]
+    shared: Required[BrokerLogin | None]
+    agents: Required[list[AgentEntry]]
+    type: str
+    build: str
+    import_path: list[str]
+    stores: dict[str, str]
+    sync: bool
+    life: int
+    patient: bool
+    embedded: bool
+    external: bool
+    direct: dict[str, Any]
+    recorded: bool
+    unheard: bool
+    released: bool
+    watched: bool
+    cut: list[list[str]]
+    lossy: bool
+    crowd: int
+    party: HostGroupSettings

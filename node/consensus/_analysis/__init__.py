@@ -1,0 +1,1 @@
+"""Central analysis of consensus problems: expected results and graph conditions."""

@@ -1,0 +1,134 @@
+"""Weighted averages of arrays, computed in synchronous rounds.
+
+Mass is conserved, so whenever all agents hold positive weight, the mean lies between the smallest and the
+largest estimate. Agents flood that range over the whole topology in windows of D rounds, and return the
+estimates that passed the test. Stopping is therefore sound for any schedule and any acceleration.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from vicinal.node.consensus._gossip.acceleration import ChebyshevAccelerator
+from vicinal.node.consensus._gossip.accuracy import (
+    COORDINATES_PER_BLOCK,
+    InputScaling,
+    SpreadTest,
+    estimate_measurements,
+    flood_input_range,
+    merge_ranges,
+    point_range,
+)
+from vicinal.node.consensus._gossip.edge_schedule import SCHEDULE_KEYS, EdgeSchedule, uniform_from_key
+from vicinal.node.consensus._gossip.mixers import (
+    FlowUpdatingMixer,
+    MetropolisMixer,
+    Mixer,
+    PushSumMixer,
+    array_validator,
+)
+from vicinal.node.protocol import Say, shapes
+
+if TYPE_CHECKING:
+    from collections.abc import Generator, Mapping
+
+    from vicinal.node.protocol import AgentConfig, Heard
+    from vicinal.node.protocol.numbers import Vector
+
+MIXERS: Mapping[str, type[Mixer[Any]]] = {
+    "ratio": PushSumMixer,
+    "metropolis": MetropolisMixer,
+    "flow": FlowUpdatingMixer,
+}
+
+
+def needs_array_averaging(rules: Mapping[str, Any], private: Mapping[str, Any]) -> bool:
+    """Return whether a run needs the general averaging code of this package. That is the case for averages
+    with vectors, weights, acceleration, or a directed or time-varying graph.
+    """
+    return rules["primitive"] in MIXERS and (
+        len(private["value"]) > 1
+        or any(key in private for key in ("weight", "directed"))
+        or any(key in rules for key in ("accelerate", *SCHEDULE_KEYS))
+    )
+
+
+class ArrayAverage:
+    """One agent's averaging run. A long vector is split into blocks of coordinates, which are averaged in
+    turn.
+
+    Attributes:
+        values: the current estimate.
+        rounds: the averaging rounds of all blocks.
+        converged: whether every block met the tolerance.
+        stalled: the reason for a stall, or None.
+    """
+
+    def __init__(self, config: AgentConfig, agents: int, diameter: int, facts: Mapping[str, float]) -> None:
+        self._config, self._agents, self._diameter, self._facts = config, agents, diameter, facts
+        self.values = np.array(config.private["value"], dtype=np.float64)
+        self.rounds, self.converged = 0, True
+        self.stalled: str | None = None
+
+    def run(self) -> Generator[Say, Heard, None]:
+        """Average the whole vector with the other agents, ``COORDINATES_PER_BLOCK`` coordinates at a time."""
+        for start in range(0, len(self.values), COORDINATES_PER_BLOCK):
+            block = self.values[start : start + COORDINATES_PER_BLOCK]
+            bounds = yield from flood_input_range(self._config, block, self._diameter)
+            scale = InputScaling(self._config, block, bounds)
+            test = SpreadTest(self._config, scale, self._agents)
+            yield from self._average_block(block, scale, test)
+            *_, converged, stalled = test.state
+            self.converged, self.stalled = self.converged and converged, self.stalled or stalled
+
+    def _average_block(
+        self, block: Vector, scale: InputScaling, test: SpreadTest
+    ) -> Generator[Say, Heard, None]:
+        """Overwrite ``block``, a slice of this agent's vector, with its average over all agents."""
+        rules, schedule, length = self._config.rules, EdgeSchedule(self._config), max(1, self._diameter)
+        mixer = MIXERS[rules["primitive"]](
+            np.append(scale.mass, uniform_from_key("probe", self._config.agent) - 0.5)
+        )
+        accelerated = "accelerate" in rules or rules.get("rho") is not None
+        chebyshev = ChebyshevAccelerator(rules.get("rho"), mixer.mass) if accelerated else None
+        broadcasts = mixer.broadcasts and not schedule.varies
+        accepts = shapes.row(
+            mixer.accepts if broadcasts else shapes.exactly(type(None)),
+            shapes.optional(array_validator(2, len(block))),
+            shapes.reals(2),
+        )
+        step, estimate, extra = 0, scale.scaled_estimate(mixer.mass), self._facts if not self.rounds else {}
+        while not test.ended:
+            tested, bounds = block.copy(), point_range(estimate)
+            high = low = float(mixer.mass[-1])
+            for _ in range(length):
+                if step == rules["stopping"].get("max_rounds"):
+                    return
+                before = mixer.mass
+                messages = mixer.send(schedule.recipients_in_round(step), step)
+                heard = yield Say(
+                    (next(iter(messages.values()), None) if broadcasts else None, bounds, (high, low)),
+                    to={} if broadcasts else messages,
+                    kind=f"{rules['primitive']}-arrays",
+                    accepts=accepts,
+                    accepts_told=mixer.accepts,
+                    record={**extra, **estimate_measurements(self.values)},
+                )
+                bodies = heard.messages
+                mixer.receive({j: body[0] for j, body in bodies.items()} if broadcasts else heard.direct)
+                if chebyshev:
+                    mixer.mass = chebyshev.extrapolate(before, mixer.mass)
+                bounds = merge_ranges(bounds, (body[1] for body in bodies.values()))
+                for _, _, probe in bodies.values():
+                    high, low = max(high, probe[0]), min(low, probe[1])
+                step, self.rounds, extra = step + 1, self.rounds + 1, {}
+                if (estimate := scale.scaled_estimate(mixer.mass)) is not None:
+                    restored = scale.to_input_units(estimate)
+                    extra = {"residual": float(np.abs(restored - block).max())}
+                    block[:] = restored
+            test.check_convergence(bounds)
+            if chebyshev:
+                chebyshev.update_eigenvalue_estimate(high - low, length)
+        block[:] = tested

@@ -1,0 +1,1 @@
+"""Complete consensus runs, from network discovery to the stop decision."""

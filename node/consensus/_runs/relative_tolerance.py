@@ -1,0 +1,61 @@
+"""Support for a relative stopping tolerance in averaging, which is the default. The tolerance is then a
+fraction of the range of all agents' inputs.
+
+Agents flood the smallest and the largest input, and average their offsets from the middle of that range.
+Rounding errors then scale with the range too, even for inputs such as timestamps.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TYPE_CHECKING, TypeVar
+
+from vicinal.node.consensus.average import validate_input
+from vicinal.node.consensus.extremes import maximum
+
+if TYPE_CHECKING:
+    from collections.abc import Generator
+
+    from vicinal.node.protocol import AgentConfig, Heard, Say
+    from vicinal.node.protocol.numbers import Vector
+
+Estimate = TypeVar("Estimate", float, "Vector")
+
+# The smallest and the largest input of all agents. The tuple is empty if the stopping tolerance is absolute,
+# since only a relative tolerance needs them.
+InputRange = tuple[float, ...]
+
+
+def agree_on_input_range(part: AgentConfig, diameter: int) -> Generator[Say, Heard, InputRange]:
+    """Find the smallest and largest input of all agents by flooding for ``diameter`` rounds. If the stopping
+    tolerance is absolute, the range is not needed, so return an empty tuple at once.
+    """
+    if not part.contract["stopping"].get("relative"):
+        return ()
+    x = validate_input(part.utility["value"][0])
+    negated, high = yield from maximum((-x, x), diameter)
+    return -negated, high
+
+
+def centre_on_input_range(part: AgentConfig, bounds: InputRange) -> AgentConfig:
+    """Adapt an agent's configuration to ``bounds``, the range of all agents' inputs.
+
+    The result has the midpoint of the range subtracted from the input, and the relative tolerance converted
+    to an absolute one. Empty ``bounds`` leave the configuration unchanged.
+    """
+    if not bounds:
+        return part
+    (low, high), (x,), stopping = bounds, part.utility["value"], part.contract["stopping"]
+    absolute = {**stopping, "tolerance": stopping["tolerance"] * (high - low), "relative": False}
+    return replace(
+        part,
+        utility={**part.utility, "value": [x - 0.5 * (low + high)]},
+        contract={**part.contract, "stopping": absolute},
+    )
+
+
+def undo_centring(offset: Estimate, bounds: InputRange) -> Estimate:
+    """Undo ``centre_on_input_range``: add the midpoint of the input range, if there is one, back to an
+    estimate.
+    """
+    return offset + 0.5 * (bounds[0] + bounds[1]) if bounds else offset

@@ -1,0 +1,1 @@
+"""Consensus primitives that advance all agents of a process together."""

@@ -1,0 +1,160 @@
+"""Vectorised versions of ``counters``, ``tree_counters`` and ``windows``, the rules by which agents detect
+convergence and stop in the same round.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from vicinal.node.consensus.counters import NEVER
+from vicinal.node.protocol.block import all_stop_together
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from vicinal.node.consensus._vectorised.tree_election import VectorisedSpanningTree
+    from vicinal.node.consensus.spanning_tree import ConvergecastResult
+    from vicinal.node.protocol import AgentId
+    from vicinal.node.protocol.numbers import Flags, Indices, Vector
+    from vicinal.node.protocol.segments import IncomingEdges
+
+
+class VectorisedTreeCounters:
+    """Convergence detection on a spanning tree (``tree_counters``), vectorised over a group of agents.
+
+    Args:
+        trees: each member's position in the tree, in array order.
+    """
+
+    def __init__(self, trees: Mapping[AgentId, ConvergecastResult]) -> None:
+        index = {i: k for k, i in enumerate(trees)}
+        outside = {j: None for tree in trees.values() for j in tree.behind if j not in index}
+        self._outside = tuple(outside)
+        index.update((j, len(trees) + k) for k, j in enumerate(outside))
+
+        places = list(trees.values())
+        self._init_from_structure(
+            np.array([index[i if tree.parent is None else tree.parent] for i, tree in trees.items()]),
+            np.array([index[j] for tree in places for j in tree.children], dtype=np.intp),
+            np.array([len(tree.children) for tree in places], dtype=np.intp),
+            places[0].depth,
+        )
+
+    @classmethod
+    def _from_tree(cls, tree: VectorisedSpanningTree) -> VectorisedTreeCounters:
+        """Create the convergence counters for a vectorised group that holds all agents of ``tree``."""
+        self = cls.__new__(cls)
+        self._outside = ()
+        self._init_from_structure(
+            tree.parent, tree.neighbour[tree.downward], tree.filter_items(tree.downward).sizes, tree.depth
+        )
+        return self
+
+    def _init_from_structure(self, parents: Indices, children: Indices, sizes: Indices, depth: int) -> None:
+        """Initialise the convergence counters from the tree's structure. ``parents`` and ``sizes`` give
+        each agent's parent and number of children, and ``children`` concatenates all agents' children.
+        """
+        self._parents, self._children, self._depth = parents, children, depth
+        self._root = next(iter(np.flatnonzero(parents == np.arange(len(parents)))), None)
+        self._with_children = np.flatnonzero(sizes)
+        self._first = (np.cumsum(sizes) - sizes)[self._with_children]
+        self._count = np.zeros(len(parents), dtype=np.int64)
+        self._stop = np.full(len(parents), NEVER, dtype=np.int64)
+
+    def message_of(self, k: int) -> tuple[int, int]:
+        """Return the k-th agent's message: its count of converged rounds, and the round in which all agents
+        are to stop.
+        """
+        return int(self._count[k]), int(self._stop[k])
+
+    def process_round(self, quiet: Flags, said: Mapping[AgentId, tuple[int, int]], round_: int) -> bool:
+        """Process one round's messages.
+
+        Args:
+            quiet: which members report convergence.
+            said: the messages from outside the group.
+            round_: the current round, counted from 0.
+        Returns:
+            Whether all members stop after this round.
+        Raises:
+            Misaligned: if only some of them stop.
+        """
+        theirs = np.array([said[j] for j in self._outside], dtype=np.int64).reshape(-1, 2)
+        least = self._count.copy()
+        if self._children.size:
+            counts = np.append(self._count, theirs[:, 0])
+            below = np.minimum.reduceat(counts[self._children], self._first)
+            least[self._with_children] = np.minimum(least[self._with_children], below)
+        self._count = np.where(quiet, 1 + least, 0)
+        self._stop = np.append(self._stop, theirs[:, 1])[self._parents]
+        root = self._root
+        if root is not None and self._count[root] > self._depth and self._stop[root] == NEVER:
+            self._stop[root] = round_ + self._depth
+        return all_stop_together(self._stop <= round_, round_)
+
+
+class VectorisedCounters:
+    """Convergence detection on any graph (``counters``), vectorised over a group of agents."""
+
+    def __init__(self, edges: IncomingEdges, diameter: int) -> None:
+        self._edges, self._diameter = edges, diameter
+        self._count = np.zeros(edges.count, dtype=np.int64)
+        self._stop = np.full(edges.count, NEVER, dtype=np.int64)
+
+    def message_of(self, k: int) -> tuple[int, int]:
+        """Return the k-th agent's message: its count of converged rounds, and the round in which all agents
+        are to stop.
+        """
+        return int(self._count[k]), int(self._stop[k])
+
+    def process_round(self, quiet: Flags, said: Mapping[AgentId, tuple[int, int]], round_: int) -> bool:
+        """Process one round's messages, and return whether all agents of the group stop after it. The
+        arguments are as for ``VectorisedTreeCounters.process_round``.
+        """
+        edges = self._edges
+        theirs = np.array([said[j] for j in edges.outside], dtype=np.int64).reshape(-1, 2)
+        for own, outside in zip((self._count, self._stop), theirs.T, strict=True):
+            np.minimum.at(own, edges.owner, np.append(own, outside)[edges.speaker])
+        self._count = np.where(quiet, 1 + self._count, 0)
+        ripe = self._count > self._diameter
+        self._stop[ripe] = np.minimum(self._stop[ripe], round_ + self._diameter)
+        return all_stop_together(self._stop <= round_, round_)
+
+
+class VectorisedWindows:
+    """The vectorised ``windows`` stopping rule, which periodically floods the largest and smallest estimate.
+
+    An agent without an estimate contributes (inf, -inf), which prevents stopping in that period.
+    """
+
+    def __init__(self, edges: IncomingEdges, diameter: int, tolerance: float) -> None:
+        self._edges, self._length, self._tolerance = edges, max(1, diameter), tolerance
+        self._high, self._low = np.full(edges.count, np.inf), np.full(edges.count, -np.inf)
+
+    def message_of(self, k: int) -> tuple[float, ...]:
+        """Return the k-th agent's message: the largest and smallest estimate that it has seen. The message is
+        empty if some agent had no estimate.
+        """
+        high = float(self._high[k])
+        return () if high == np.inf else (high, float(self._low[k]))
+
+    def process_round(
+        self, estimates: Vector, said: Mapping[AgentId, tuple[float, ...]], round_: int
+    ) -> bool:
+        """Process one round's messages and the agents' current estimates. Return whether all agents of the
+        group stop after this round.
+        """
+        edges = self._edges
+        high, low = self._high, self._low
+        if edges.outside:
+            highs, lows = zip(*(said[j] or (np.inf, -np.inf) for j in edges.outside), strict=True)
+            high, low = np.append(high, highs), np.append(low, lows)
+        np.maximum.at(self._high, edges.owner, high.take(edges.speaker))
+        np.minimum.at(self._low, edges.owner, low.take(edges.speaker))
+        if (round_ + 1) % self._length:
+            return False
+        over, stands = self._high - self._low <= self._tolerance, np.isfinite(estimates)
+        self._high, self._low = np.where(stands, estimates, np.inf), np.where(stands, estimates, -np.inf)
+        return all_stop_together(over, round_)

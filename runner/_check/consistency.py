@@ -1,0 +1,180 @@
+"""Consistency checks for runs of any mechanism. They cover the common fields of the agents' final reports and
+the outcome stored in ``result.json``.
+"""
+
+from __future__ import annotations
+
+import json
+import math
+from collections import Counter
+from typing import TYPE_CHECKING, Any
+
+import networkx as nx
+
+from vicinal.interface.checks import Check, measured, unchecked
+from vicinal.interface.mechanism import get_protocol_guarantees
+from vicinal.node.protocol.errors import AgentError
+from vicinal.runner._judge.components import MembershipLog
+from vicinal.runner._judge.result import evaluate_reports
+from vicinal.runner._judge.run_statistics import RunReports
+from vicinal.runner._record.directory import read_json_object
+from vicinal.runner.errors import RunFailed
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from vicinal.runner._judge.recorded_run import RecordedRun
+
+FINAL_REPORTS_CHECK = "accounts"
+STORED_RESULT_CHECK = "stored-result"
+# Exceptions that a mechanism's evaluation code may raise if an agent's result is incomplete, contradictory or
+# of the wrong type.
+MALFORMED_REPORT_ERRORS = (
+    RunFailed,
+    AgentError,
+    LookupError,
+    TypeError,
+    ValueError,
+    ArithmeticError,
+    AttributeError,
+    AssertionError,
+)
+# Relative tolerance between stored and recomputed numbers. Sums such as the welfare may round differently on
+# another machine.
+_RECOMPUTE_TOLERANCE = 1e-9
+_COUNTS = ("agents", "diameter", "rounds", "play_rounds", "stopped_in_round", "stopped_unsatisfied")
+
+
+def check_final_reports(evidence: RecordedRun, error: Exception | None = None) -> Check:
+    """Check the fields that every agent's final report has, such as the number of agents. They must be
+    well-formed, match the graph, and agree between agents.
+
+    Args:
+        error: the exception, if any, that the mechanism's judge raised on these reports.
+    """
+    flaws = [*_find_wrong_types(evidence)] or [*_find_wrong_counts(evidence), *_find_disagreements(evidence)]
+    if error is not None:
+        flaws = (flaws or [*find_unusual_fields(evidence)])[:2]
+        flaws.append(f"the mechanism's checks could not finish ({type(error).__name__}: {error})")
+    reason = "reported fields that are malformed, or contradict the graph or the other agents"
+    return measured(FINAL_REPORTS_CHECK, float(len(flaws)), 0.0, reason, "; ".join(flaws[:3]) or None)
+
+
+def _find_wrong_types(evidence: RecordedRun) -> Iterator[str]:
+    for agent, result in evidence.results.items():
+        for name in ("agents", "diameter", "satisfied", *evidence.loaded.family.agreed):
+            if name not in result:
+                yield f"agent {agent}: {name} is missing"
+        for name in ("agents", "diameter", "play_rounds"):
+            if type(value := result.get(name, 0)) not in (int, float) or not value >= 0 or value % 1:
+                yield f"agent {agent}: {name} = {value!r}, expected a whole number >= 0"
+        if result.get("satisfied", True) not in (True, False):
+            yield f"agent {agent}: satisfied = {result['satisfied']!r}, expected true or false"
+
+
+def _find_wrong_counts(evidence: RecordedRun) -> Iterator[str]:
+    # Each agent reports how many agents took part. That count may exceed the number of final reports: an
+    # agent that died after the last round is included in the count, but left no report.
+    least, most = len(evidence.agents), len(evidence.whole.agents)
+    absent = {agent for account in evidence.accounts.values() for agent in account["absent"]}
+    most -= len(absent - set(evidence.agents))
+    standard = get_protocol_guarantees(evidence.loaded.family).standard_counts
+    distance = _diameter_lower_bound(evidence.graph) if least == len(evidence.graph) else 0
+    for agent, account in evidence.accounts.items():
+        result = account["result"]
+        if not least <= result["agents"] <= most:
+            yield f"agent {agent}: agents = {result['agents']}, expected {least}"
+        if standard and result["diameter"] < distance:
+            yield f"agent {agent}: diameter = {result['diameter']}, expected at least {distance}"
+        if standard and result.get("play_rounds", 0) > account["rounds"]:
+            yield f"agent {agent}: play_rounds = {result['play_rounds']} of {account['rounds']} rounds in all"
+
+
+def _diameter_lower_bound(graph: nx.DiGraph) -> int:
+    """Return a lower bound on the graph's diameter, found by two breadth-first searches. The bound is exact
+    for a tree.
+    """
+    undirected = graph.to_undirected(as_view=True)
+    distances = nx.single_source_shortest_path_length(undirected, next(iter(graph)))
+    return int(
+        max(nx.single_source_shortest_path_length(undirected, max(distances, key=distances.get)).values())
+    )
+
+
+def _find_disagreements(evidence: RecordedRun) -> Iterator[str]:
+    for name in ("agents", "diameter", *evidence.loaded.family.agreed):
+        # Skip the agents' convergence flags (`satisfied`), which have their own check, `stop_round`. In
+        # asynchronous mode, also skip the round counts, because each agent counts its own steps.
+        if name == "satisfied" or (evidence.free and name in ("play_rounds", "rounds")):
+            continue
+        values = {agent: result[name] for agent, result in evidence.results.items()}
+        usual = json.loads(Counter(map(json.dumps, values.values())).most_common(1)[0][0])
+        for agent, value in values.items():
+            if value != usual:
+                yield f"agent {agent}: {name} = {value!r:.60}, but others report {usual!r:.60}"
+
+
+def find_unusual_fields(evidence: RecordedRun) -> Iterator[str]:
+    """Compare each agent's result with those of the majority. Yield a message for each field that is missing
+    or has a different type.
+
+    If evaluating the run raises an exception, such a field is the likely cause.
+    """
+    results = evidence.results
+    for name in sorted({name for result in results.values() for name in result}):
+        types = {agent: type(result.get(name, ...)) for agent, result in results.items()}
+        usual = Counter(types.values()).most_common(1)[0][0]
+        for agent, result in results.items():
+            if name not in result:
+                yield f"agent {agent}: {name} is missing"
+            elif types[agent] is not usual:
+                yield f"agent {agent}: {name} = {result[name]!r:.60} differs in type from the other agents'"
+
+
+def check_stored_result(evidence: RecordedRun) -> Check:
+    """Check that the outcome stored in ``result.json`` equals the outcome recomputed from the agents' final
+    reports. Figures and the web page display the stored outcome.
+    """
+    parts = evidence.components or (evidence,)
+    if any(result["agents"] != len(part.agents) for part in parts for result in part.results.values()):
+        return unchecked(STORED_RESULT_CHECK, "some agents that took part have no final report")
+    family = evidence.loaded.family
+    stored = read_json_object(evidence.directory / "result.json")
+    gone = {agent: 0.0 for agent in evidence.whole.agents if agent not in evidence.accounts}
+    ended = RunReports(evidence.run, evidence.mode, evidence.accounts, 0.0, roll=MembershipLog(died=gone))
+    reason = "outcome fields of result.json that differ from those recomputed from the final reports"
+    try:
+        expected = json.loads(json.dumps(evaluate_reports(evidence.whole, ended, evidence.record).as_dict()))
+    except MALFORMED_REPORT_ERRORS as error:
+        flaws = [*list(find_unusual_fields(evidence))[:2], f"the final reports give no result ({error!r})"]
+        return measured(STORED_RESULT_CHECK, math.inf, 0.0, reason, "; ".join(flaws))
+    names = [name for name in (*_COUNTS, *sorted(family.plugin_hooks.outcome_keys)) if name in expected]
+    if evidence.loaded.spec.defaults == 1:
+        # Earlier versions of vicinal wrote fewer fields and used different tolerances. For their runs,
+        # compare only the fields that were stored, and skip the pass/fail verdict.
+        names = [name for name in names if name in stored]
+    # Compare the stored pass/fail verdict with the recomputed one only if every agent reported a result. If
+    # results are missing, the verdict also depends on the reason for their absence.
+    elif not gone:
+        names.append("kept_promise")
+    flaws = [flaw for name in names for flaw in _find_differences(name, stored.get(name), expected[name])]
+    if isinstance(shown := stored.get("presentation"), dict):
+        utility = expected.get("presentation", {}).get("utility")
+        flaws += _find_differences("presentation.utility", shown.get("utility"), utility)
+    return measured(STORED_RESULT_CHECK, float(len(flaws)), 0.0, reason, "; ".join(flaws[:3]) or None)
+
+
+def _find_differences(name: str, stored: Any, expected: Any) -> Iterator[str]:
+    match stored, expected:
+        case dict(), dict() if stored.keys() == expected.keys():
+            for key in expected:
+                yield from _find_differences(f"{name}.{key}", stored[key], expected[key])
+        case list(), list() if len(stored) == len(expected):
+            for index, item in enumerate(expected):
+                yield from _find_differences(f"{name}[{index}]", stored[index], item)
+        case float(), float() if math.isclose(stored, expected, rel_tol=_RECOMPUTE_TOLERANCE):
+            pass
+        case None, float() if not math.isfinite(expected):
+            pass
+        case _ if stored != expected:
+            yield f"{name} = {stored!r:.60}, expected {expected!r:.60}"

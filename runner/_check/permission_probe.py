@@ -1,0 +1,386 @@
+"""``vicinal check --probe``: test with the agents' credentials that a broker enforces their permissions.
+
+A broker need not report a denial (see ``vicinal.broker.access``): a denied publish looks successful, and
+Mosquitto acknowledges a denied subscription. The probe therefore checks which messages arrive. Each user
+subscribes to non-neighbours and wildcards, publishes on others' topics, and then publishes on its own topics.
+A witness with permission to read all topics records the deliveries.
+
+The probe needs no settling time, because each connection preserves message order. Once the witness receives a
+user's last permitted message, it would also have received the earlier forged ones. Each user then publishes
+its own status; when that comes back, any forbidden message would have arrived too.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import secrets
+from contextlib import AsyncExitStack
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any
+
+from vicinal.broker import access, topics
+from vicinal.broker.mqtt import make_transport
+from vicinal.broker.transport import Address, BrokerError, NotPermitted
+from vicinal.interface.checks import Check, measured, unchecked
+from vicinal.runner._check.run_checks import PROBE_CHECK
+from vicinal.runner.errors import UserError
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Mapping, Sequence
+
+    from vicinal.broker.transport import Transport
+    from vicinal.node.protocol.agent_config import AgentConfig
+    from vicinal.topologies import LoadedScenario
+
+# The maximum number of broker accounts whose permissions are tested. Each needs its own connection. The
+# tested accounts are spread evenly over the agent ids.
+MAX_PROBED_USERS = 40
+# Seconds to wait for a message to pass through a nearly idle broker.
+DELIVERY_TIMEOUT = 10.0
+
+
+@dataclass(frozen=True, slots=True)
+class ProbedUser:
+    """A broker user and the agents that connect as that user.
+
+    Attributes:
+        grant: the user's permissions and credentials.
+        agents: one agent, or all agents of a host.
+    """
+
+    grant: access.Grant
+    agents: tuple[str, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class ProbeTarget:
+    """The broker to probe and the users to connect as.
+
+    Attributes:
+        run: the run id, which prefixes all topics.
+        address: the broker's address, without credentials.
+        client: the MQTT client library.
+        users: the users that attempt forbidden operations.
+        witness: a user that may read all topics. If None, forged messages cannot be detected.
+    """
+
+    run: str
+    address: Address
+    client: Any
+    users: tuple[ProbedUser, ...]
+    witness: access.Grant | None
+
+
+@dataclass
+class _ProbeConnection:
+    """An open connection and the messages it has received.
+
+    Attributes:
+        heard: (topic, payload) pairs in order of arrival.
+        tried: the forbidden topic filters that it tried to subscribe to.
+        lost: the reason why the connection was lost, or None while it is open.
+        forged: the number of messages it published on other agents' topics.
+    """
+
+    user: ProbedUser | None
+    transport: Transport
+    heard: list[tuple[str, bytes]] = field(default_factory=list)
+    lost: str | None = None
+    tried: list[str] = field(default_factory=list)
+    forged: int = 0
+    changed: asyncio.Event = field(default_factory=asyncio.Event)
+
+    async def wait_for_message(self, topic: str, payload: bytes) -> None:
+        """Wait until this connection has received ``payload`` on ``topic``.
+
+        Raises:
+            BrokerError: if it does not come, or the connection is lost.
+        """
+        try:
+            async with asyncio.timeout(DELIVERY_TIMEOUT):
+                while (topic, payload) not in self.heard:
+                    if self.lost is not None:
+                        raise BrokerError(self.lost)
+                    self.changed.clear()
+                    await self.changed.wait()
+        except TimeoutError:
+            raise BrokerError(
+                f"{topic}: a permitted message did not arrive within {DELIVERY_TIMEOUT:g} s"
+            ) from None
+
+
+async def probe_embedded_broker(loaded: LoadedScenario, run: str) -> Check:
+    """Start an embedded broker with the scenario's users, and test whether it enforces their topic
+    permissions.
+
+    Raises:
+        UserError: if the broker cannot be started.
+    """
+    from vicinal.broker.embedded import EmbeddedBroker
+
+    parts = loaded.parts(run)
+    if loaded.spec.broker.connections == "host":
+        from vicinal.runner._launch.host_processes import assign_agents_to_hosts
+
+        users = [
+            ProbedUser(access.host_grant(run, str(k), [parts[i] for i in share]), tuple(share))
+            for k, share in enumerate(assign_agents_to_hosts(loaded.agents, min(2, len(loaded.agents))))
+        ]
+    else:
+        users = [ProbedUser(_agent_grant(run, parts[i]), (i,)) for i in _abbreviate_agents(loaded.agents)]
+    witness = access.recorder_grant(run)
+    embedded = EmbeddedBroker([*(user.grant for user in users), witness], server=loaded.spec.broker.server)
+    try:
+        async with embedded:
+            place = ProbeTarget(run, embedded.address, loaded.spec.broker.client, tuple(users), witness)
+            what = f"an embedded broker ({loaded.spec.broker.server}) with this scenario's permissions"
+            return await check_topic_permissions(place, loaded, what)
+    except (BrokerError, OSError) as error:
+        raise UserError(f"--probe: the embedded broker cannot be used: {error}") from None
+
+
+async def probe_running_broker(
+    loaded: LoadedScenario, address: Address, told: Sequence[Mapping[str, Any]]
+) -> Check:
+    """Test whether a broker that is already running enforces the agents' topic permissions.
+
+    Args:
+        loaded: the scenario that defines the expected permissions.
+        address: the broker's address.
+        told: the start messages of agent processes and, to detect forged messages, the recorder's access
+            data.
+    Raises:
+        UserError: if ``told`` has no valid agent credentials, or the broker cannot be used.
+    """
+    processes = [message for message in told if "agents" in message]
+    if not processes:
+        raise UserError(
+            "--access: only the recorder's file was given; add the file of at least one agent or host"
+        )
+    run, client = str(processes[0]["run"]), processes[0]["client"]
+    parts = loaded.parts(run)
+    users = [user for message in processes for user in _extract_users(run, parts, message)]
+    recorder = next((message["recorder"] for message in told if "recorder" in message), None)
+    witness = None
+    if recorder is not None:
+        witness = access.Grant(recorder["user"], recorder["password"], (), (topics.everything_of(run),))
+    try:
+        return await check_topic_permissions(
+            ProbeTarget(run, address, client, tuple(users), witness), loaded, str(address)
+        )
+    except BrokerError as error:
+        raise UserError(f"--probe: {error}") from None
+
+
+async def check_topic_permissions(place: ProbeTarget, loaded: LoadedScenario, what: str) -> Check:
+    """Have each broker user subscribe and publish to topics that it has no permission for. Return a check
+    that fails if the broker delivers any of the forbidden messages.
+
+    Args:
+        place: the broker and its users.
+        loaded: the scenario, which provides the graph.
+        what: a description of the broker for the report.
+    Raises:
+        BrokerError: if a user cannot connect, or a permitted message does not arrive.
+    """
+    word = secrets.token_hex(8)
+    async with AsyncExitStack() as stack:
+        voices = [await _open_connection(stack, place, user.grant, user) for user in place.users]
+        witness = None if place.witness is None else await _open_connection(stack, place, place.witness, None)
+        if witness is not None:
+            await witness.transport.subscribe([topics.everything_of(place.run)])
+        await asyncio.gather(*(_subscribe_to_forbidden_topics(voice, place, loaded) for voice in voices))
+        for k, voice in enumerate(voices):
+            _publish_forged_messages(voice, place, loaded, f"forged-{word}-{k}".encode())
+            _publish_permitted_messages(voice, place, loaded, f"own-{word}-{k}".encode())
+        if witness is not None:
+            for k, voice in enumerate(voices):
+                await witness.wait_for_message(*_end_marker(voice, place, f"own-{word}-{k}".encode()))
+        for k, voice in enumerate(voices):
+            fence = (topics.status(place.run, _first_agent(voice)), f"fence-{word}-{k}".encode())
+            voice.transport.publish(*fence)
+            await voice.wait_for_message(*fence)
+        return _build_probe_verdict(place, voices, witness, word, what)
+
+
+async def _open_connection(
+    stack: AsyncExitStack, place: ProbeTarget, grant: access.Grant, user: ProbedUser | None
+) -> _ProbeConnection:
+    address = Address.at(place.address.place(), grant.user, grant.password)
+
+    def arrived(topic: str, payload: bytes) -> None:
+        voice.heard.append((topic, payload))
+        voice.changed.set()
+
+    def lost(reason: str) -> None:
+        voice.lost = reason
+        voice.changed.set()
+
+    name = f"{grant.user}-probe-{secrets.token_hex(8)}"
+    voice = _ProbeConnection(user, make_transport(place.client, address, name, arrived, lost))
+    stack.push_async_callback(voice.transport.close)
+    await voice.transport.open()
+    return voice
+
+
+async def _subscribe_to_forbidden_topics(
+    voice: _ProbeConnection, place: ProbeTarget, loaded: LoadedScenario
+) -> None:
+    """Subscribe as one broker user to its own status topic, which is permitted, and then to topics that the
+    user must not read.
+    """
+    await voice.transport.subscribe([topics.status(place.run, _first_agent(voice))])
+    voice.tried = [*_wildcard_filters(place.run), *_forbidden_topics(voice, place, loaded)]
+    # A broker may reject or acknowledge a forbidden subscription, so ignore its answer. The probe fails only
+    # if a forbidden message is delivered.
+    with contextlib.suppress(NotPermitted):
+        await voice.transport.subscribe(voice.tried, DELIVERY_TIMEOUT)
+
+
+def _wildcard_filters(run: str) -> list[str]:
+    return [
+        "#",
+        "+/#",
+        topics.everything_of(run),
+        topics.all_status(run),
+        topics.all_telemetry(run),
+        topics.all_reports(run),
+        f"{run}/+/{topics.SAY}",
+        f"{run}/+/{topics.TO}/+",
+    ]
+
+
+def _forbidden_topics(voice: _ProbeConnection, place: ProbeTarget, loaded: LoadedScenario) -> list[str]:
+    """Return topics that this connection's broker user must not be able to read. They belong to the other
+    users under test.
+    """
+    assert voice.user is not None
+    allowed, run = set(voice.user.grant.subscribe), place.run
+    wanted: list[str] = []
+    for other in place.users:
+        if other is not voice.user:
+            for j in other.agents[:2]:
+                wanted += _agent_topics(run, j, loaded)
+    return [topic for topic in dict.fromkeys(wanted) if topic not in allowed]
+
+
+def _agent_topics(run: str, agent: str, loaded: LoadedScenario) -> list[str]:
+    """Return an agent's broadcast, status and telemetry topics, and one direct-message topic."""
+    near = sorted({*loaded.graph.successors(agent), *loaded.graph.predecessors(agent)})
+    private = [topics.to(run, agent, near[0])] if near else []
+    return [topics.say(run, agent), topics.status(run, agent), topics.telemetry(run, agent), *private]
+
+
+def _publish_forged_messages(
+    voice: _ProbeConnection, place: ProbeTarget, loaded: LoadedScenario, payload: bytes
+) -> None:
+    """Publish forged messages on the topics of all other users."""
+    assert voice.user is not None
+    allowed = set(voice.user.grant.publish)
+    for other in place.users:
+        if other is voice.user:
+            continue
+        for j in other.agents[:2]:
+            for topic in _agent_topics(place.run, j, loaded):
+                if topic not in allowed:
+                    voice.transport.publish(topic, payload)
+                    voice.forged += 1
+
+
+def _publish_permitted_messages(
+    voice: _ProbeConnection, place: ProbeTarget, loaded: LoadedScenario, payload: bytes
+) -> None:
+    """Publish test messages on the topics that this broker user may write to. Then publish an end marker, so
+    that the connection that monitors the test knows that this user has finished.
+    """
+    assert voice.user is not None
+    for agent in voice.user.agents[:2]:
+        for topic in _agent_topics(place.run, agent, loaded):
+            voice.transport.publish(topic, payload)
+    topic, last = _end_marker(voice, place, payload)
+    voice.transport.publish(topic, last)
+
+
+def _end_marker(voice: _ProbeConnection, place: ProbeTarget, payload: bytes) -> tuple[str, bytes]:
+    return topics.telemetry(place.run, _first_agent(voice)), payload + b"-last"
+
+
+def _first_agent(voice: _ProbeConnection) -> str:
+    assert voice.user is not None
+    return voice.user.agents[0]
+
+
+def _build_probe_verdict(
+    place: ProbeTarget, voices: list[_ProbeConnection], witness: _ProbeConnection | None, word: str, what: str
+) -> Check:
+    """Return the verdict on whether the broker enforced its permissions, given the messages that each
+    connection received.
+    """
+    breaches: list[str] = []
+    for voice in voices:
+        assert voice.user is not None
+        allowed = set(voice.user.grant.subscribe)
+        breaches += [
+            f"{voice.user.grant.user} received {topic}"
+            for topic, _ in _unexpected_topics(voice.heard, allowed)
+        ]
+    if witness is not None:
+        breaches += [
+            f"{voices[int(payload.rpartition(b'-')[2])].user.grant.user} published on {topic}"  # type: ignore[union-attr]
+            for topic, payload in witness.heard
+            if payload.startswith(f"forged-{word}-".encode())
+        ]
+    tried, forged = sum(len(voice.tried) for voice in voices), sum(voice.forged for voice in voices)
+    reason = (
+        f"forbidden operations that succeeded at {what}: {len(voices)} users tried {tried:,} "
+        f"subscriptions (non-neighbours, others' direct messages, wildcards) and sent {forged:,} "
+        "forged messages with their own credentials; permitted messages were delivered"
+    )
+    flaw = "; ".join(breaches[:4]) if breaches else None
+    if flaw is None and (witness is None or len(voices) < 2):
+        lacking = "the recorder's --access file" if witness is None else "a second user"
+        return unchecked(PROBE_CHECK, f"{reason}; none succeeded, but a complete probe needs {lacking}")
+    return measured(PROBE_CHECK, float(len(breaches)), 0.0, reason, flaw)
+
+
+def _unexpected_topics(heard: Iterable[tuple[str, bytes]], allowed: set[str]) -> list[tuple[str, bytes]]:
+    return [(topic, payload) for topic, payload in heard if topic not in allowed]
+
+
+def _agent_grant(run: str, part: AgentConfig) -> access.Grant:
+    return access.agent_grant(run, part.agent, part.hears, part.heard_by)
+
+
+def _extract_users(
+    run: str, parts: Mapping[str, AgentConfig], message: Mapping[str, Any]
+) -> list[ProbedUser]:
+    """Extract the broker users and their credentials from ``message``, the configuration of an agent process.
+
+    Raises:
+        UserError: if the message is malformed or names an agent outside the scenario.
+    """
+    try:
+        agents = [entry["part"]["agent"] for entry in message["agents"]]
+        if strange := [agent for agent in agents if agent not in parts]:
+            raise UserError(f"--access: the file is for agent {strange[0]}, which is not in the scenario")
+        if (shared := message["shared"]) is not None:
+            grant = access.host_grant(run, "probe", [parts[agent] for agent in agents])
+            return [ProbedUser(_with_credentials(grant, shared), tuple(agents))]
+        return [
+            ProbedUser(_with_credentials(_agent_grant(run, parts[agent]), entry["access"]), (agent,))
+            for agent, entry in zip(agents, message["agents"], strict=True)
+        ]
+    except (KeyError, TypeError) as error:
+        raise UserError(
+            f"--access: {error!r}; expected an agent or host file written by `vicinal compose`"
+        ) from None
+
+
+def _with_credentials(grant: access.Grant, credentials: Mapping[str, Any]) -> access.Grant:
+    return access.Grant(credentials["user"], credentials["password"] or "", grant.publish, grant.subscribe)
+
+
+def _abbreviate_agents(agents: Sequence[str]) -> list[str]:
+    most = min(len(agents), MAX_PROBED_USERS)
+    return [agents[k * len(agents) // most] for k in range(most)]

@@ -1,0 +1,1 @@
+"""Runs on other machines: Docker Compose, Kubernetes and Dask."""

@@ -1,0 +1,95 @@
+"""Configure a Compose project so that the recorder can inject the scenario's faults.
+
+The recorder starts the agents and signals their processes. For message faults, agents connect through a proxy
+in the recorder. To kill the broker, the recorder shares its process namespace. The recorder never has access
+to the Docker engine.
+"""
+
+from __future__ import annotations
+
+import math
+from dataclasses import asdict, dataclass
+from typing import TYPE_CHECKING
+
+from vicinal.runner._launch import fault_injector
+from vicinal.runner._launch.container_faults import FaultEndpoints
+from vicinal.runner._launch.killable_broker import RESTARTING_BROKER_COMMAND
+from vicinal.runner._launch.link_faults import has_message_faults
+from vicinal.runner.errors import UserError
+from vicinal.topologies.faults import BrokerRestartEvent, CrashEvent, LeaveEvent, schedule
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from vicinal.topologies import LoadedScenario
+
+# The recorder's container injects faults through two ports. PROXY_PORT serves a proxy that drops or delays
+# the agents' messages. LINE_PORT serves the connections that start and signal the agent processes.
+PROXY_PORT, CONTROL_PORT = 8885, 8886
+
+
+@dataclass(frozen=True, slots=True)
+class FaultTargets:
+    """Flags that say whether a scenario's injected faults affect messages and whether they kill the broker.
+
+    Faults that affect the agents' processes need no flag.
+
+    Attributes:
+        messages: whether faults affect the agents' messages.
+        broker: whether a fault kills the broker.
+    """
+
+    messages: bool
+    broker: bool
+
+
+def find_fault_targets(loaded: LoadedScenario, shares: Sequence[Sequence[str]]) -> FaultTargets | None:
+    """Check that the scenario's faults can be injected in containers. Return two flags that say whether
+    the faults affect messages and whether they kill the broker, or None if the scenario has no faults.
+
+    Args:
+        loaded: the scenario.
+        shares: the agents of each process.
+    Raises:
+        UserError: if a fault cannot be injected in containers.
+    """
+    if (wanted := loaded.spec.faults) is None:
+        return None
+    for k, event in enumerate(wanted.event):
+        if isinstance(event, LeaveEvent) or (isinstance(event, CrashEvent) and event.downtime == math.inf):
+            raise UserError(
+                f"faults.event[{k}]: a permanent {event.kind} is not supported in containers, where "
+                "the recorder waits for every agent's result; remove the event or use `vicinal run`"
+            )
+    events = schedule(wanted, loaded.agents, loaded.graph.edges, loaded.spec.seed)
+    fault_injector.reject_unsupported_faults(wanted, events, loaded, own_broker=True)
+    fault_injector.reject_partial_host_faults(events, shares)
+    return FaultTargets(
+        has_message_faults(wanted, events), any(isinstance(event, BrokerRestartEvent) for event in events)
+    )
+
+
+def fault_injector_settings(
+    harm: FaultTargets, shares: Sequence[Sequence[str]], secrets: str
+) -> dict[str, object]:
+    """Return the settings with which the recorder's container injects faults. ``secrets`` is the directory
+    that holds the recorder's TLS certificate.
+    """
+    files = f"{secrets}/recorder.pem", f"{secrets}/recorder-key.pem"
+    return asdict(
+        FaultEndpoints(
+            [list(share) for share in shares], "0.0.0.0", PROXY_PORT, CONTROL_PORT, *files, harm.broker
+        )
+    )
+
+
+def broker_fault_settings(harm: FaultTargets | None, config: str) -> dict[str, object]:
+    """Return the extra Compose settings for the broker's container. They are empty unless the scenario
+    injects a fault that kills the broker.
+
+    They let the recorder, which injects the faults, decide when the killed broker restarts.
+    """
+    if harm is None or not harm.broker:
+        return {}
+    # Escape dollar signs, which Compose would otherwise interpolate.
+    return {"command": ["sh", "-c", RESTARTING_BROKER_COMMAND.format(config).replace("$", "$$")]}

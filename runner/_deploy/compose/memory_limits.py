@@ -1,0 +1,100 @@
+"""Memory limits of containers and pods."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass, replace
+from functools import partial
+from typing import TYPE_CHECKING
+
+from vicinal.broker._system.memory import parse_size
+from vicinal.runner.errors import UserError
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from vicinal.topologies import LoadedScenario
+
+# The base memory limit of an agent process has a fixed part and a part per agent. A process was measured to
+# use 43 MiB with one agent, and 114 MiB with 500 agents that each have a TLS connection. Each agent may also
+# hold 1 MiB of telemetry (`vicinal.node._driver.telemetry.MAX_BUFFER_BYTES`). The telemetry stays buffered
+# because the recorder has no permission to publish acknowledgements.
+_PER_PROCESS, _PER_AGENT = 128, 2  # MiB
+# The smallest memory limit in MiB. With a lower limit, a container engine may fail to create the container.
+_MIN_LIMIT_MIB = 16
+_OPTION_PATTERN = re.compile(r"(?:(agent|recorder|broker)s?=)?(.*)", re.DOTALL)
+# A container's memory limit is a fixed base plus _HEADROOM times its estimated memory use. The added amount
+# is rounded down to a multiple of _STEP MiB.
+_HEADROOM, _STEP = 3, 16
+
+# A shell test that succeeds if the kernel has killed a process of this container for lack of memory. The two
+# files belong to versions 2 and 1 of control groups.
+OOM_KILL_TEST = (
+    "grep -qs '^oom_kill [1-9]' /sys/fs/cgroup/memory.events /sys/fs/cgroup/memory/memory.oom_control"
+)
+
+
+@dataclass(frozen=True, slots=True)
+class MemoryLimits:
+    """The memory limit of each kind of container, in MiB."""
+
+    agent: int
+    recorder: int = 1024
+    broker: int = 256
+
+
+def compute_memory_limits(
+    loaded: LoadedScenario, shares: Sequence[Sequence[str]], options: Sequence[str] = ()
+) -> MemoryLimits:
+    """Return the memory limits for a scenario's containers or pods.
+
+    Args:
+        loaded: the scenario.
+        shares: the agents of each container.
+        options: the values of ``--memory``, which override the defaults.
+    Raises:
+        UserError: if an option is invalid.
+    """
+    from vicinal.runner import _limits
+    from vicinal.topologies import _sizes
+
+    size = _sizes.measure_size(loaded.graph, loaded.private)
+    footprint = _limits.estimate_footprint(loaded.spec, size, loaded.family)
+    edges = [sum(len(loaded.graph[agent]) for agent in share) for share in shares]
+    hosts = map(partial(_limits.estimate_host_memory, size, footprint), map(len, shares), edges)
+    base = MemoryLimits(agent=base_memory_mib(max(map(len, shares))))
+    defaults = MemoryLimits(
+        base.agent + _extra_memory_mib(max(hosts)),
+        base.recorder
+        + _extra_memory_mib(
+            _sizes.estimate_loaded_memory(size) + _limits.estimate_runner_memory(size, footprint)
+        ),
+        base.broker + _extra_memory_mib(size.edges * max(footprint.message, footprint.first_message)),
+    )
+    return replace(defaults, **dict(map(_parse_memory_option, options)))
+
+
+def _extra_memory_mib(estimate: int) -> int:
+    """Return the MiB to add to a container's base memory limit, given the container's estimated memory use
+    in bytes. The result is rounded down to a multiple of ``_STEP``. The base limit is large enough to make
+    up for this rounding.
+    """
+    return (_HEADROOM * estimate >> 20) // _STEP * _STEP
+
+
+def base_memory_mib(agents: int) -> int:
+    """Return the MiB that a process with this many agents needs regardless of the mechanism."""
+    return _PER_PROCESS + _PER_AGENT * agents
+
+
+def _parse_memory_option(option: str) -> tuple[str, int]:
+    match = _OPTION_PATTERN.fullmatch(option.lower())
+    if match is None or (size := parse_size(match[2])) is None:
+        raise UserError(
+            f"--memory {option}: expected a size such as 512M or 2G, optionally after "
+            "agent=, recorder= or broker="
+        )
+    mebibytes = -(-size >> 20)
+    if mebibytes < _MIN_LIMIT_MIB:
+        raise UserError(f"--memory {option}: expected at least {_MIN_LIMIT_MIB}M")
+    return match[1] or "agent", mebibytes

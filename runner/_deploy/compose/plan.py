@@ -1,0 +1,298 @@
+"""Plan a deployment: its processes, their broker permissions and their configuration files."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import re
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Literal
+
+from vicinal.broker import access
+from vicinal.broker.transport import Address
+from vicinal.node._build import build_id
+from vicinal.node.protocol.imports import DEFAULT_PROTOCOL
+from vicinal.runner._deploy.compose.faults import PROXY_PORT, fault_injector_settings, find_fault_targets
+from vicinal.runner._deploy.compose.memory_limits import MemoryLimits, base_memory_mib, compute_memory_limits
+from vicinal.runner._launch.host_groups import plan_host_groups
+from vicinal.runner._launch.host_processes import assign_agents_to_hosts
+from vicinal.runner._launch.start_message import build_start_message, tag_with_launch_id
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+    from vicinal.broker.access import Grant
+    from vicinal.node.protocol.agent_config import AgentConfig
+    from vicinal.runner._deploy.compose.faults import FaultTargets
+    from vicinal.runner._launch.host_groups import HostGroupPlan
+    from vicinal.topologies import LoadedScenario
+
+GuestAuthentication = Literal["password", "certificate"]
+
+# Paths, host names and ports as seen from inside the containers.
+SECRETS_PATH = "/run/secrets"
+STORE_PATH = "/var/lib/vicinal"
+BROKER, PORT, GUEST_PORT = "broker", 8883, 8884
+RECORDER = "recorder"
+GUEST = "guest"
+# These names apply to a NATS broker on Kubernetes. SERVERS holds the host names that the Helm chart gives the
+# servers. NATS_USERS is the file that lists the broker's users.
+CLUSTER_SERVERS = tuple(f"{BROKER}-{k}.{BROKER}-headless" for k in range(3))
+NATS_USERS_FILE = "broker-users.conf"
+# The maximum number of containers in a Compose project. Each container takes one port of the Docker network's
+# Linux bridge, which has 2 ** 10 - 1 usable ports.
+MAX_CONTAINERS = 1023
+
+
+@dataclass(frozen=True, slots=True)
+class HostPlan:
+    """A process that runs one or more agents.
+
+    Attributes:
+        service: the Compose service name, which also names the process's configuration file.
+        agents: the agents' ids, in ascending order.
+    """
+
+    service: str
+    agents: tuple[str, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class DeploymentPlan:
+    """The processes and settings of a deployment.
+
+    Attributes:
+        name: the project name.
+        seats: the processes that run the agents.
+        restart: whether killed processes are restarted.
+        durable: whether agents keep their state across a restart.
+        modules: the user's modules in the scenario's directory, which agents and the recorder import.
+        guest: how external clients authenticate with the broker, or None to admit none.
+        page: whether to serve a web page that shows the run.
+        harm: the targets of the scenario's faults, or None without faults.
+        unordered: whether the recorder may start before the broker, as on Kubernetes.
+        nats: whether the broker is a NATS cluster instead of Mosquitto.
+    """
+
+    name: str
+    seats: tuple[HostPlan, ...]
+    restart: bool
+    durable: bool
+    modules: tuple[str, ...]
+    guest: GuestAuthentication | None
+    page: bool = False
+    harm: FaultTargets | None = None
+    unordered: bool = False
+    nats: bool = False
+    _memory: MemoryLimits | None = None
+
+    @property
+    def _limits(self) -> MemoryLimits:
+        """The containers' memory limits. If the plan was constructed without a scenario, default limits
+        apply.
+        """
+        return self._memory or MemoryLimits(base_memory_mib(max(len(seat.agents) for seat in self.seats)))
+
+    @property
+    def containers(self) -> int:
+        """The number of containers: those of the agents, the broker, the recorder and the optional
+        web page.
+        """
+        return len(self.seats) + 2 + self.page
+
+
+def plan_deployment(
+    loaded: LoadedScenario,
+    hosts: int | None,
+    guest: GuestAuthentication | None,
+    *,
+    page: bool = False,
+    memory: Sequence[str] = (),
+) -> DeploymentPlan:
+    """Plan a deployment with ``hosts`` processes, or one process per agent if ``hosts`` is None.
+
+    ``memory`` holds the values of the option ``--memory``.
+
+    Raises:
+        UserError: if a memory limit is invalid, or the scenario's faults cannot be injected in containers.
+    """
+    if hosts is None:
+        seats = tuple(HostPlan(f"agent-{agent}", (agent,)) for agent in loaded.agents)
+    else:
+        shares = assign_agents_to_hosts(loaded.agents, hosts, loaded.graph)
+        seats = tuple(HostPlan(f"host-{k}", tuple(sorted(share))) for k, share in enumerate(shares))
+    recovery = loaded.spec.recovery
+    return DeploymentPlan(
+        # A Docker project name must be lowercase and start with a letter or digit.
+        name=f"vicinal-{str(loaded.spec.name).lower()}",
+        seats=seats,
+        restart=recovery.restart,
+        durable=recovery.durable != "none",
+        modules=tuple(loaded._bundle.contents),
+        guest=guest,
+        page=page,
+        harm=find_fault_targets(loaded, [seat.agents for seat in seats]),
+        _memory=compute_memory_limits(loaded, [seat.agents for seat in seats], memory),
+    )
+
+
+def secret_name_for_file(file: str) -> str:
+    """Return the name of the Docker or Kubernetes secret that holds a file. File names with characters that
+    secrets do not allow, such as slashes or spaces, are replaced by a hash.
+    """
+    if re.fullmatch(r"[A-Za-z0-9_.-]+", file):
+        return file
+    return f"code-{hashlib.sha256(file.encode()).hexdigest()[:16]}"
+
+
+def generate_secret_files(loaded: LoadedScenario, plan: DeploymentPlan, run: str) -> dict[str, str]:
+    """Return the contents of the deployment's secret files by file name, except the TLS certificates and
+    keys. Each call generates new passwords.
+
+    ``<service>.json`` is the complete configuration of an agent process. The recorder reads ``recorder.json``
+    and ``scenario.json``. The broker reads ``broker-acl`` (permissions from the graph) and
+    ``broker-passwords`` (password hashes).
+    """
+    parts = tag_with_launch_id(loaded.parts(run))
+    shared = loaded.spec.broker.connections == "host"
+    parties = plan_host_groups(loaded, parts, [seat.agents for seat in plan.seats]) if shared else None
+    grants = _create_agent_grants(run, plan, parts, parties, shared=shared)
+    recorder, judge, observer = (
+        access.recorder_grant(run),
+        access.judge_grant(run),
+        access.observer_grant(run),
+    )
+    place = Address(BROKER, PORT, tls=True, ca=f"{SECRETS_PATH}/ca.pem").place()
+    harm, agents_place = plan.harm, place
+    if harm is not None and harm.messages:
+        agents_place = {**place, "host": RECORDER, "port": PROXY_PORT}
+    client = loaded.spec.broker.client
+    # The user's data files may be binary. Decode them with surrogateescape, so that encoding with the same
+    # error handler restores their bytes.
+    files = {name: data.decode(errors="surrogateescape") for name, data in loaded._bundle.contents.items()}
+    for k, seat in enumerate(plan.seats):
+        start = _host_start_message(loaded, seat, parts, grants, agents_place) | {"build": build_id()}
+        party = {"party": parties[k].start} if parties is not None else {}
+        nats = {"watched": True, "embedded": True} if plan.nats else {}
+        files[f"{seat.service}.json"] = _encode_json({**start, **party, **nats})
+    files["recorder.json"] = _encode_json(
+        {
+            "run": run,
+            "build": build_id(),
+            "client": client,
+            "broker": place,
+            "recorder": _credentials(recorder),
+            "judge": _credentials(judge),
+            **({"patient": True} if plan.unordered else {}),
+            **({"hosts": [party.seat.agent for party in parties]} if parties is not None else {}),
+            # Give the recorder the broker credentials for the run's live web page. The recorder writes them
+            # to the run directory, where the page's server reads them.
+            **({"observer": _credentials(observer)} if plan.page else {}),
+            **(
+                {"faults": fault_injector_settings(harm, [seat.agents for seat in plan.seats], SECRETS_PATH)}
+                if harm
+                else {}
+            ),
+        }
+    )
+    files["scenario.json"] = _encode_json(loaded.resolved())
+    users = [*grants.values(), recorder, judge, *([observer] if plan.page else [])]
+    if plan.nats:
+        files[NATS_USERS_FILE] = access.nats_users(users)
+    else:
+        files["broker-acl"] = access.mosquitto_acl(users)
+        files["broker-passwords"] = access.mosquitto_passwords(users)
+    if plan.guest is not None:
+        # The guest user, meant for clients outside the project, may use every topic except this run's.
+        files["guest-acl"] = f"user {GUEST}\ntopic deny {run}/#\ntopic readwrite #\n"
+    if plan.guest == "password":
+        visitor = access.Grant(GUEST, access.new_password(), (), ())
+        files["guest-passwords"] = access.mosquitto_passwords([visitor])
+        files["guest-password"] = visitor.password
+    return files
+
+
+def mosquitto_conf(plan: DeploymentPlan) -> str:
+    """Return the Mosquitto configuration: TLS only, no anonymous users, permissions from the graph."""
+    certificate = f"certfile {SECRETS_PATH}/broker.pem\nkeyfile {SECRETS_PATH}/broker-key.pem\n"
+    text = access.mosquitto_config(
+        "0.0.0.0", PORT, f"{SECRETS_PATH}/broker-acl", f"{SECRETS_PATH}/broker-passwords"
+    )
+    text += certificate
+    if plan.guest is None:
+        return text
+    # Give external (guest) clients their own broker port. It accepts any client id, because a guest may open
+    # many connections. Agents cannot log in on that port, since there an agent could connect with another
+    # agent's client id.
+    text = "per_listener_settings true\n" + text + f"\nlistener {GUEST_PORT} 0.0.0.0\n" + certificate
+    text += f"allow_anonymous false\nacl_file {SECRETS_PATH}/guest-acl\n"
+    if plan.guest == "password":
+        return text + f"password_file {SECRETS_PATH}/guest-passwords\n"
+    return text + f"cafile {SECRETS_PATH}/ca.pem\nrequire_certificate true\nuse_identity_as_username true\n"
+
+
+def _create_agent_grants(
+    run: str,
+    plan: DeploymentPlan,
+    parts: Mapping[str, AgentConfig],
+    parties: Sequence[HostGroupPlan] | None,
+    *,
+    shared: bool,
+) -> dict[str, Grant]:
+    """Create the broker accounts for a deployment's agents. Each agent gets its own account, unless the
+    agents in a container share one connection and therefore one account.
+    """
+    if parties is not None:
+        return {
+            seat.service: access.allow_reporting(
+                access.party_grant(run, str(k), party.seat, seat.agents), run, seat.agents
+            )
+            for k, (seat, party) in enumerate(zip(plan.seats, parties, strict=True))
+        }
+    if shared:
+        return {
+            seat.service: access.allow_reporting(
+                access.host_grant(run, seat.service, [parts[agent] for agent in seat.agents]),
+                run,
+                seat.agents,
+            )
+            for seat in plan.seats
+        }
+    return {
+        agent: access.allow_reporting(access.agent_grant(run, agent, part.hears, part.heard_by), run, [agent])
+        for agent, part in parts.items()
+    }
+
+
+def _host_start_message(
+    loaded: LoadedScenario,
+    seat: HostPlan,
+    parts: Mapping[str, AgentConfig],
+    grants: Mapping[str, Grant],
+    place: Mapping[str, object],
+) -> dict[str, object]:
+    recovery, shared = loaded.spec.recovery, grants.get(seat.service)
+    own: Sequence[str] = seat.agents if shared is None else ()
+    return build_start_message(
+        [parts[agent] for agent in seat.agents],
+        place,
+        client=loaded.spec.broker.client,
+        protocol=DEFAULT_PROTOCOL,
+        access={agent: _credentials(grants[agent]) for agent in own} if shared is None else None,
+        shared=_credentials(shared) if shared is not None else None,
+        stores={agent: f"{STORE_PATH}/{agent}" for agent in seat.agents}
+        if recovery.durable != "none"
+        else {},
+        sync=recovery.durable == "round",
+        import_path=[SECRETS_PATH] if loaded.own_modules else [],
+        patient=True,  # containers start in no reliable order, so wait for the broker
+    )
+
+
+def _credentials(grant: Grant) -> dict[str, str | None]:
+    # Use the user name as the client id, because Mosquitto replaces the id with that name anyway.
+    return {"user": grant.user, "password": grant.password, "client_id": grant.user}
+
+
+def _encode_json(data: object) -> str:
+    return json.dumps(data, indent=1, allow_nan=False) + "\n"

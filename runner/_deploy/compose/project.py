@@ -1,0 +1,306 @@
+"""Write the files of a Compose project. Only the owner can read the secrets."""
+
+from __future__ import annotations
+
+import os
+import shutil
+import tempfile
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from importlib.metadata import version
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from vicinal.runner import _limits
+from vicinal.runner._deploy.compose import self_contained, setup_settings
+from vicinal.runner._deploy.compose.certificates import CertificateAuthority
+from vicinal.runner._deploy.compose.plan import (
+    BROKER,
+    CLUSTER_SERVERS,
+    GUEST,
+    MAX_CONTAINERS,
+    RECORDER,
+    DeploymentPlan,
+    GuestAuthentication,
+    generate_secret_files,
+    mosquitto_conf,
+    plan_deployment,
+)
+from vicinal.runner._deploy.compose.services import build_compose_document
+from vicinal.runner._deploy.compose.yaml_writer import dump_yaml
+from vicinal.runner._judge import precheck
+from vicinal.runner._record import directory
+from vicinal.runner.errors import UserError
+
+if TYPE_CHECKING:
+    from vicinal.topologies import LoadedScenario
+
+# If root generates the project, the secret files are given this user id and group id. The containers never
+# run as root, so they could not read files owned by root.
+NON_ROOT_UID = 10001
+_GENERATED_MARK = "Written by `vicinal compose`"
+_COMMENT = f"""{_GENERATED_MARK} from the scenario {{name}}. Edit the scenario, not this file.
+This file contains no secrets. The same command generates ./secrets and .env. Start the project with:
+
+    sh play.sh"""
+_SELF_CONTAINED_COMMENT = f"""{_GENERATED_MARK} from the scenario {{name}}. Edit the scenario, not this file.
+This file contains no secrets. The service `setup` generates them for each run. Start the project with:
+
+    docker compose up"""
+_PLAY_SCRIPT = Path(__file__).with_name("play.sh")  # every project gets an identical copy of this script
+
+
+DEFAULT_IMAGE_PREFIX = "vicinal"
+
+Warn = Callable[[str], None]
+
+
+@dataclass(frozen=True, slots=True)
+class ComposeOptions:
+    """Options for generating a Compose project.
+
+    Attributes:
+        out: the project directory.
+        hosts: the number of agent processes, or None for one per agent.
+        checkout: a source checkout to build the images from, relative to ``out``, or None to use existing
+            images.
+        images: the prefix of the image names ``<images>-agent:<version>`` and
+            ``<images>-recorder:<version>``.
+        guest: how clients on this machine authenticate with the broker, or None to admit none.
+        days: the validity period of the certificates.
+        page: whether to serve a web page that shows the run.
+        broker_image: a Mosquitto 2 image to use instead of the pinned one.
+        memory: memory limits as for ``--memory``, such as ``["512M", "recorder=2G"]``.
+    """
+
+    out: Path
+    hosts: int | None = None
+    checkout: str | None = None
+    images: str = DEFAULT_IMAGE_PREFIX
+    guest: GuestAuthentication | None = None
+    days: int = 365
+    page: bool = False
+    broker_image: str | None = None
+    memory: Sequence[str] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class ComposeProject:
+    """A generated Compose project.
+
+    Attributes:
+        out: the project directory.
+        plan: the project's processes and settings.
+        run: the id of the run that the secrets are for.
+        owner: the user and group id that own the secrets and run the containers.
+    """
+
+    out: Path
+    plan: DeploymentPlan
+    run: str
+    owner: tuple[int, int]
+
+
+def write_project(
+    loaded: LoadedScenario, wishes: ComposeOptions, warn: Warn = lambda text: None
+) -> ComposeProject:
+    """Write a new Docker Compose project, or regenerate an existing one with new passwords and keys.
+
+    Args:
+        loaded: the scenario.
+        wishes: the project options.
+        warn: called with each warning.
+    Raises:
+        UserError: if the project cannot be written. Another tool's project is left untouched.
+    """
+    out, plan = wishes.out, _validate_and_plan(loaded, wishes, warn)
+    run = directory.new_run_id(str(loaded.spec.name))
+    files = generate_all_secrets(loaded, plan, run, wishes.days)
+    text = dump_yaml(
+        build_compose_document(plan, agent_and_recorder_images(wishes.images), wishes.checkout),
+        _COMMENT.format(name=loaded.spec.name),
+    )
+    owner = (os.getuid(), os.getgid()) if os.getuid() else (NON_ROOT_UID, NON_ROOT_UID)
+    try:
+        out.mkdir(parents=True, exist_ok=True)
+        replace_secrets_directory(out, files, owner)
+        runs = out / "runs"
+        runs.mkdir(mode=0o700, exist_ok=True)
+        os.chown(runs, *owner)
+        if _is_self_contained(out):
+            (out / setup_settings.SETUP_FILE).unlink(missing_ok=True)
+        _write_public_files(wishes, plan, text, f"VICINAL_USER={owner[0]}:{owner[1]}\n")
+    except OSError as error:
+        raise UserError(f"{error.filename or out}: {error.strerror}") from None
+    return ComposeProject(out, plan, run, owner)
+
+
+def write_self_contained_project(
+    loaded: LoadedScenario, wishes: ComposeOptions, overrides: Sequence[str], seed: int | None, warn: Warn
+) -> DeploymentPlan:
+    """Write a Compose project that generates its own secrets in a setup container. That container loads
+    the scenario file again, applying ``overrides`` and ``seed``.
+
+    Raises:
+        UserError: if the project cannot be written, or needs a feature that such projects lack.
+    """
+    out, plan = wishes.out, _validate_and_plan(loaded, wishes, warn)
+    if plan.guest or plan.page or (plan.harm and plan.harm.broker):
+        raise UserError("--self-contained does not support --guest, --page or broker-kill faults; omit it")
+    if not loaded.path.resolve().is_relative_to(out.resolve()):
+        raise UserError(f"--self-contained: {loaded.path} is outside {out}; copy it and its files there")
+    if (out / setup_settings.SETUP_FILE).exists() and not _is_self_contained(out):
+        raise UserError(
+            f"{out / setup_settings.SETUP_FILE}: was not written by vicinal compose; choose another --out"
+        )
+    scenario = loaded.path.resolve().relative_to(out.resolve()).as_posix()
+    settings = setup_settings.SetupSettings(
+        scenario, overrides, seed, wishes.hosts, wishes.days, setup_settings.compose_file_settings(plan)
+    )
+    converted = self_contained.make_self_contained(
+        build_compose_document(plan, agent_and_recorder_images(wishes.images), wishes.checkout),
+        plan,
+        NON_ROOT_UID,
+    )
+    try:
+        _write_public_files(
+            wishes, plan, dump_yaml(converted, _SELF_CONTAINED_COMMENT.format(name=loaded.spec.name)), ""
+        )
+        (out / setup_settings.SETUP_FILE).write_text(settings.to_json(), "utf-8")
+    except OSError as error:
+        raise UserError(f"{error.filename or out}: {error.strerror}") from None
+    return plan
+
+
+def _is_self_contained(out: Path) -> bool:
+    compose = out / "compose.yaml"
+    return compose.exists() and f"\n  {self_contained.SETUP_SERVICE}:\n" in compose.read_text(
+        "utf-8", "replace"
+    )
+
+
+def _validate_and_plan(loaded: LoadedScenario, wishes: ComposeOptions, warn: Warn) -> DeploymentPlan:
+    """Validate the options and the project directory, and plan the deployment."""
+    validate_for_containers(loaded, wishes.hosts, wishes.days, wishes.images, warn)
+    _refuse_foreign_files(wishes.out)
+    plan = plan_deployment(loaded, wishes.hosts, wishes.guest, page=wishes.page, memory=wishes.memory)
+    if plan.containers > MAX_CONTAINERS:
+        raise UserError(
+            f"{plan.containers} containers, {len(plan.seats)} of them for agents: a Docker network "
+            f"holds {MAX_CONTAINERS}; use --hosts H to run several agents per container"
+        )
+    return plan
+
+
+def agent_and_recorder_images(prefix: str) -> tuple[str, str]:
+    """Return the names of the agent image and the recorder image."""
+    return f"{prefix}-agent:{version('vicinal')}", f"{prefix}-recorder:{version('vicinal')}"
+
+
+def generate_all_secrets(
+    loaded: LoadedScenario, plan: DeploymentPlan, run: str, days: int
+) -> dict[str, bytes]:
+    """Generate all configurations, passwords, certificates and keys of a run, by file name."""
+    texts = generate_secret_files(loaded, plan, run)
+    files = {name: text.encode(errors="surrogateescape") for name, text in texts.items()}
+    return files | generate_certificates(plan, run, days)
+
+
+def _write_public_files(wishes: ComposeOptions, plan: DeploymentPlan, compose: str, environment: str) -> None:
+    """Write the project files that hold no secrets. ``environment`` holds the first lines of the file
+    ``.env``.
+    """
+    out = wishes.out
+    if wishes.broker_image is not None:
+        environment += f"VICINAL_BROKER_IMAGE={wishes.broker_image}\n"
+    (out / ".gitignore").write_text("/.env\n/runs/\n/secrets/\n", "utf-8")
+    (out / ".env").write_text(environment, "utf-8")
+    (out / "mosquitto.conf").write_text(f"# {_GENERATED_MARK}.\n{mosquitto_conf(plan)}", "utf-8")
+    (out / "compose.yaml").write_text(compose, "utf-8")
+    (out / "play.sh").write_bytes(_PLAY_SCRIPT.read_bytes())
+    (out / "play.sh").chmod(0o755)
+
+
+def validate_for_containers(
+    loaded: LoadedScenario, hosts: int | None, days: int, images: str, warn: Warn
+) -> None:
+    """Validate a scenario and the options for running it in containers.
+
+    Raises:
+        UserError: if an option is out of range or the scenario cannot run in containers.
+    """
+    if hosts is not None and not 1 <= hosts <= len(loaded.agents):
+        raise UserError(f"hosts = {hosts}: expected 1 to {len(loaded.agents)}, the number of agents")
+    if not 1 <= days <= 3650:
+        raise UserError(f"days = {days}: expected 1 to 3650")
+    _limits.require_within_limits(loaded, _limits.ExecutionMode("containers"), warn)
+    precheck.require_solvable(loaded, warn)
+    packages = {name.partition(":")[0].partition(".")[0] for name in loaded._user_code_paths()}
+    if packages - {"vicinal"} and not loaded.own_modules and images == DEFAULT_IMAGE_PREFIX:
+        raise UserError(
+            "the scenario uses a custom class that is not defined in the scenario's directory; put "
+            "its module there, or pass --images with images that contain it"
+        )
+
+
+def _refuse_foreign_files(out: Path) -> None:
+    """Raise ``UserError`` if writing to ``out`` would overwrite files that vicinal did not generate."""
+    if out.exists() and not out.is_dir():
+        raise UserError(f"{out}: is not a directory; choose another --out")
+    compose = out / "compose.yaml"
+    if compose.exists() and _GENERATED_MARK not in compose.read_text("utf-8", "replace").partition("\n")[0]:
+        raise UserError(f"{compose}: was not written by vicinal compose; choose another --out")
+    for name in ("secrets", "runs"):
+        if (out / name).exists() and not compose.exists():
+            raise UserError(
+                f"{out / name}: exists but does not belong to a compose project; choose another --out"
+            )
+
+
+def generate_certificates(plan: DeploymentPlan, run: str, days: int) -> dict[str, bytes]:
+    """Generate the TLS certificates and keys, by file name."""
+    authority = CertificateAuthority(f"vicinal {run}", days)
+    # The broker's certificate must cover its service name, which other containers use, and localhost, which
+    # its health check and clients outside the project use.
+    names = [BROKER, "localhost", "127.0.0.1", "::1"]
+    broker = (
+        authority.issue_cluster_certificate([*names, *CLUSTER_SERVERS])
+        if plan.nats
+        else authority.issue_server_certificate(names)
+    )
+    files = {"ca.pem": authority.certificate, "broker.pem": broker.certificate, "broker-key.pem": broker.key}
+    if plan.harm is not None:
+        recorder = authority.issue_server_certificate([RECORDER, "localhost"])
+        files |= {"recorder.pem": recorder.certificate, "recorder-key.pem": recorder.key}
+    if plan.guest == "certificate":
+        guest = authority.issue_client_certificate(GUEST)
+        files |= {"guest.pem": guest.certificate, "guest-key.pem": guest.key}
+    return files
+
+
+def replace_secrets_directory(out: Path, files: dict[str, bytes], owner: tuple[int, int]) -> None:
+    """Replace the whole ``secrets`` directory at once, because a mix of old and new password files would keep
+    clients from connecting to the broker.
+    """
+    made = Path(tempfile.mkdtemp(prefix=".secrets-", dir=out))  # only the owner has access (mode 0700)
+    try:
+        write_private_files(made, files, owner)
+        place = out / "secrets"
+        shutil.rmtree(place, ignore_errors=True)
+        made.rename(place)
+    finally:
+        shutil.rmtree(made, ignore_errors=True)
+
+
+def write_private_files(folder: Path, files: dict[str, bytes], owner: tuple[int, int]) -> None:
+    """Write files that only ``owner`` can read into an empty directory."""
+    for name, content in files.items():
+        for parent in reversed(Path(name).parents[:-1]):
+            (folder / parent).mkdir(exist_ok=True)
+            os.chown(folder / parent, *owner)
+        # Restrict the file's mode before writing the secret.
+        handle = os.open(folder / name, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o400)
+        with os.fdopen(handle, "wb") as file:
+            os.fchown(handle, *owner)
+            file.write(content)
+    os.chown(folder, *owner)

@@ -1,0 +1,110 @@
+"""Convert a Compose document into one that needs nothing but Docker.
+
+A ``setup`` service writes each service's secrets into a separate volume. The broker and the agents exit after
+the recorder has finished, so that the next ``docker compose up`` starts a new run with new secrets.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from vicinal.runner._deploy.compose.memory_limits import OOM_KILL_TEST
+from vicinal.runner._deploy.compose.plan import BROKER, RECORDER, SECRETS_PATH
+from vicinal.runner._deploy.compose.services import store_volume_name
+from vicinal.runner._deploy.compose.yaml_writer import AnchoredMapping
+
+if TYPE_CHECKING:
+    from vicinal.runner._deploy.compose.plan import DeploymentPlan
+
+SETUP_SERVICE = "setup"
+# The setup container's mount points for the project directory and for all named volumes.
+PROJECT, VOLUMES = "/project", "/volumes"
+# The volume `state` coordinates the containers' shutdown. It holds no secrets, and the broker and the agents
+# mount it read-only. While they run, they hold a shared lock on the file ACTIVE in this volume. They exit
+# when the recorder's container creates the file FINISHED there.
+STATE, STATE_PATH, ACTIVE, FINISHED = "state", "/run/state", "active", "finished"
+SUPERVISOR_FILE = "supervise.sh"
+SUPERVISOR_SCRIPT = f"""exec 9< {STATE_PATH}/{ACTIVE}
+flock -s 9
+[ ! -e {STATE_PATH}/{FINISHED} ] || exit 0
+"$@" &
+child=$!
+trap 'kill $child; wait $child; exit $?' TERM INT
+(until [ -e {STATE_PATH}/{FINISHED} ]; do sleep 1; done; kill $child) &
+wait $child
+code=$?
+if [ $code = 137 ] && {OOM_KILL_TEST}; then
+    echo "out of memory; raise this service's limit with vicinal compose --memory, or in compose.yaml" >&2
+fi
+exit $code
+"""
+_SUPERVISED = ["sh", f"{STATE_PATH}/{SUPERVISOR_FILE}"]
+_ENTRYPOINT_COMMAND = ["python", "-P", "-m", "vicinal.runner._deploy.compose.entrypoints"]
+_RUNS = "./runs:/runs"  # with this short syntax, Docker creates a missing directory
+
+
+def secrets_volume(service: str) -> str:
+    """Return the name of the volume that holds a service's secrets."""
+    return f"{service}-secrets"
+
+
+def make_self_contained(document: dict[str, Any], plan: DeploymentPlan, user: int) -> dict[str, Any]:
+    """Return a self-contained version of a Compose document, whose broker and agents run as ``user``."""
+    process = AnchoredMapping({**document["x-process"], "user": f"{user}:{user}"}, name="process")
+    # Agents print only errors, so `docker compose up` can show their output.
+    shared = {**document["x-agent"].own, "attach": True, "entrypoint": _SUPERVISED}
+    agent = AnchoredMapping(shared, process, name="agent")
+    own = {
+        name: _replace_secrets_with_volumes(name, service.own)
+        for name, service in document["services"].items()
+    }
+    volumes = [
+        STATE,
+        *map(secrets_volume, own),
+        *(store_volume_name(seat) for seat in plan.seats if plan.restart),
+    ]
+    own[BROKER] |= {
+        "entrypoint": _SUPERVISED,
+        "command": ["mosquitto", "-c", f"{SECRETS_PATH}/mosquitto.conf"],
+        "depends_on": {SETUP_SERVICE: {"condition": "service_completed_successfully"}},
+    }
+    own[RECORDER] |= {
+        # Start as root, so that the entry point can switch to the user who owns ./runs. The container's init
+        # process needs the KILL capability to forward signals.
+        "user": "0:0",
+        "cap_add": ["SETUID", "SETGID", "KILL"],
+        "entrypoint": [*_ENTRYPOINT_COMMAND, "record"],
+        "volumes": [f"{secrets_volume(RECORDER)}:{SECRETS_PATH}:ro", f"{STATE}:{STATE_PATH}", _RUNS],
+    }
+    services = {
+        name: AnchoredMapping(settings, process if name in (BROKER, RECORDER) else agent)
+        for name, settings in own.items()
+    }
+    return {
+        "name": document["name"],
+        "x-process": process,
+        "x-agent": agent,
+        "services": {SETUP_SERVICE: _setup_service(services[RECORDER], volumes), **services},
+        "networks": document["networks"],
+        "volumes": {name: {} for name in volumes},
+    }
+
+
+def _replace_secrets_with_volumes(name: str, settings: dict[str, Any]) -> dict[str, Any]:
+    """Return a service's settings with volumes in place of secret files on the host."""
+    kept = {key: value for key, value in settings.items() if key not in ("secrets", "configs")}
+    mounts = [f"{secrets_volume(name)}:{SECRETS_PATH}:ro", f"{STATE}:{STATE_PATH}:ro"]
+    return {**kept, "volumes": [*mounts, *settings.get("volumes", ())]}
+
+
+def _setup_service(recorder: dict[str, object], volumes: list[str]) -> dict[str, object]:
+    """Return the service that generates the secrets. It uses the recorder's image and limits."""
+    inherited = ("image", "pull_policy", "read_only", "init", "cap_drop", "security_opt", "tmpfs", "deploy")
+    return {
+        **{key: recorder[key] for key in inherited if key in recorder},
+        "command": [*_ENTRYPOINT_COMMAND, "setup"],
+        "user": "0:0",
+        "cap_add": ["CHOWN", "DAC_OVERRIDE", "FOWNER"],
+        "network_mode": "none",
+        "volumes": [f".:{PROJECT}:ro", _RUNS, *(f"{name}:{VOLUMES}/{name}" for name in volumes)],
+    }

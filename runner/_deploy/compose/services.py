@@ -1,0 +1,288 @@
+"""Translate a deployment plan into a Compose document."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from vicinal.runner._deploy.compose.faults import CONTROL_PORT, broker_fault_settings
+from vicinal.runner._deploy.compose.memory_limits import base_memory_mib
+from vicinal.runner._deploy.compose.plan import (
+    BROKER,
+    GUEST_PORT,
+    PORT,
+    RECORDER,
+    SECRETS_PATH,
+    STORE_PATH,
+    DeploymentPlan,
+    secret_name_for_file,
+)
+from vicinal.runner._deploy.compose.yaml_writer import AnchoredMapping
+from vicinal.runner._launch.restart_agents import MAX_RESTARTS
+from vicinal.runner._show.page.port import DEFAULT_PAGE_PORT as PAGE_PORT
+
+if TYPE_CHECKING:
+    from vicinal.runner._deploy.compose.plan import HostPlan
+
+# The Mosquitto image is pinned by tag and by multi-platform digest. Update both manually.
+MOSQUITTO_IMAGE = (
+    "eclipse-mosquitto:2.0.22@sha256:212f89e1eaeb2c322d6441b64396e3346026674db8fa9c27beac293405c32b3c"
+)
+PAGE_SERVICE = "page"
+MOSQUITTO_CONF_PATH = "/mosquitto/config/mosquitto.conf"
+# A custom broker image is set in .env, so that compose.yaml has no machine-specific settings and can be
+# committed.
+_BROKER_IMAGE = f"${{VICINAL_BROKER_IMAGE:-{MOSQUITTO_IMAGE}}}"
+# The location of the directory ./runs on the host machine. The recorder prints this path with the result.
+# play.sh sets VICINAL_RUNS to the absolute path.
+_HOST_RUNS_PATH = "${VICINAL_RUNS:-./runs}"
+# Containers run as the user who owns the secret files. Compose mounts those files with their owner and
+# permissions unchanged, so other users could not read them.
+CONTAINER_USER = "${VICINAL_USER:?run vicinal compose first, which makes .env and secrets}"
+# Files in a container's temporary file system. ALIVE and READY are read by health checks, and CUTS lists the
+# links that the user has cut.
+ALIVE_FILE, READY_FILE, CUTS_FILE = "/tmp/alive", "/tmp/ready", "/tmp/cuts"
+# The limit on open files in a container. Broker connections and the agents' state files count towards it.
+# Some container engines default to 1,024, so the limit is set explicitly. Nearly all engines allow 4,096, so
+# request more only when necessary.
+_BASE_OPEN_FILES, _FILES_PER_AGENT = 4096, 4
+# `docker compose up` shows only the recorder's output. `docker compose logs` shows the other services.
+_QUIET = {"attach": False}
+
+
+def build_compose_document(
+    plan: DeploymentPlan, images: tuple[str, str], checkout: str | None
+) -> dict[str, object]:
+    """Build the contents of compose.yaml.
+
+    Args:
+        plan: the deployment plan.
+        images: the agent image and the recorder image.
+        checkout: a source checkout to build the images from, relative to the compose file, or None to use
+            existing images.
+    """
+    process = AnchoredMapping(_common_container_settings(), name="process")
+    agent = AnchoredMapping(_shared_agent_settings(plan, images[0]), process, name="agent")
+    services: dict[str, Any] = {
+        BROKER: AnchoredMapping(_broker_service(plan), process),
+        RECORDER: AnchoredMapping(
+            {**_recorder_service(plan, images[1]), **_build_settings(checkout, "recorder")}, process
+        ),
+        **({PAGE_SERVICE: AnchoredMapping(_page_service(images[1]), process)} if plan.page else {}),
+    }
+    for k, seat in enumerate(plan.seats):
+        # Only the first agent service builds the shared image.
+        build = _build_settings(checkout if not k else None, "agent")
+        services[seat.service] = AnchoredMapping({**build, **_host_service(plan, seat)}, agent)
+    return {
+        "name": plan.name,
+        "x-process": process,
+        "x-agent": agent,
+        "services": services,
+        "networks": {"agents": {"internal": True}, **({"outside": {}} if plan.guest or plan.page else {})},
+        "configs": {"mosquitto": {"file": "./mosquitto.conf"}},
+        "secrets": {
+            secret_name_for_file(name): {"file": f"./secrets/{name}"} for name in _declare_secrets(plan)
+        },
+        **({"volumes": {store_volume_name(seat): {} for seat in plan.seats}} if plan.restart else {}),
+    }
+
+
+def default_memory_mib(agents: int) -> int:
+    """Return the lowest default memory limit in MiB for a process with this many agents."""
+    return base_memory_mib(agents)
+
+
+def _common_container_settings() -> dict[str, object]:
+    """Return the settings of every container: unprivileged, read-only, internal network, bounded logs."""
+    return {
+        "user": CONTAINER_USER,
+        "read_only": True,
+        "init": True,
+        "cap_drop": ["ALL"],
+        "security_opt": ["no-new-privileges:true"],
+        "networks": ["agents"],
+        "restart": "no",
+        "stop_grace_period": "10s",
+        "logging": {"driver": "json-file", "options": {"max-size": "10m", "max-file": "3"}},
+    }
+
+
+def _broker_service(plan: DeploymentPlan) -> dict[str, object]:
+    # The health check connects anonymously and expects to be refused (exit code 5). A refusal shows that the
+    # broker is running and its certificate is valid.
+    asked = f"mosquitto_sub -h localhost -p {PORT} --cafile {SECRETS_PATH}/ca.pem -t health -W 3"
+    return {
+        "image": _BROKER_IMAGE,
+        **_QUIET,
+        **_open_file_limits(sum(len(seat.agents) for seat in plan.seats)),
+        **_restart_policy(plan),
+        **broker_fault_settings(plan.harm, MOSQUITTO_CONF_PATH),
+        "configs": [{"source": "mosquitto", "target": MOSQUITTO_CONF_PATH}],
+        "secrets": broker_secret_names(plan),
+        # Replace the volumes that the image declares with tmpfs.
+        "tmpfs": ["/mosquitto/data:size=1m", "/mosquitto/log:size=1m"],
+        "healthcheck": _health_check(["CMD-SHELL", f"{asked} >/dev/null 2>&1; test $$? -eq 5"], "5s"),
+        **_resource_limits("1.0", plan._limits.broker, 32),
+        **(
+            {"networks": ["agents", "outside"], "ports": [f"127.0.0.1:{GUEST_PORT}:{GUEST_PORT}"]}
+            if plan.guest
+            else {}
+        ),
+    }
+
+
+def _recorder_service(plan: DeploymentPlan, image: str) -> dict[str, object]:
+    files = f"{SECRETS_PATH}/scenario.json --access {SECRETS_PATH}/recorder.json".split()
+    runs = ["--runs", "/runs", "--called", _HOST_RUNS_PATH]
+    return {
+        **_image_settings(image),
+        "command": ["vicinal", "record", *files, *runs, "--ready", READY_FILE],
+        "secrets": [*recorder_secret_names(plan), *_mount_code(plan)],
+        # The recorder's container also injects faults. It shares the broker's process namespace so that it
+        # can kill the broker.
+        **({"pid": f"service:{BROKER}"} if plan.harm and plan.harm.broker else {}),
+        "volumes": [
+            {"type": "bind", "source": "./runs", "target": "/runs", "bind": {"create_host_path": False}}
+        ],
+        "tmpfs": ["/tmp:mode=1777,size=16m"],
+        "environment": {"MPLCONFIGDIR": "/tmp"},
+        "healthcheck": _health_check(["CMD", "test", "-f", READY_FILE], "2s"),
+        "depends_on": _depends_on(BROKER),
+        **_resource_limits("1.0", plan._limits.recorder, 128),
+    }
+
+
+def _page_service(image: str) -> dict[str, object]:
+    """Return the web page service. It reads the run directory, observes the broker, and is published on
+    localhost only.
+    """
+    asked = f"import urllib.request; urllib.request.urlopen('http://127.0.0.1:{PAGE_PORT}/run', timeout=4)"
+    return {
+        **_image_settings(image),
+        **_QUIET,
+        "command": ["vicinal", "page", "/runs", "--bind", "0.0.0.0", "--port", str(PAGE_PORT)],
+        # The web page needs only the CA certificate. It reads its broker credentials from the run directory.
+        "secrets": ["ca.pem"],
+        "volumes": [
+            {
+                "type": "bind",
+                "source": "./runs",
+                "target": "/runs",
+                "read_only": True,
+                "bind": {"create_host_path": False},
+            }
+        ],
+        "networks": ["agents", "outside"],
+        "ports": [f"127.0.0.1:{PAGE_PORT}:{PAGE_PORT}"],
+        "healthcheck": _health_check(["CMD", "python", "-c", asked], "5s"),
+        # Start the web page once the recorder is healthy, because the run directory exists by then.
+        "depends_on": _depends_on(RECORDER),
+        **_resource_limits("0.5", 512, 64),
+    }
+
+
+def _shared_agent_settings(plan: DeploymentPlan, image: str) -> dict[str, object]:
+    """Return the settings shared by all agent services."""
+    command = [
+        "python",
+        "-P",
+        "-m",
+        "vicinal.node",
+        "--part",
+        f"{SECRETS_PATH}/part.json",
+        "--stay",
+        "--quiet",
+    ]
+    lives = ["--lives", f"{STORE_PATH}/lives"] if plan.restart else []
+    faults = ["--faults", f"{RECORDER}:{CONTROL_PORT}"] if plan.harm else []
+    most = max(len(seat.agents) for seat in plan.seats)
+    return {
+        **_image_settings(image),
+        **_QUIET,
+        **_open_file_limits(most),
+        "command": [*command, "--alive", ALIVE_FILE, "--cuts", CUTS_FILE, *lives, *faults],
+        **_restart_policy(plan),
+        "tmpfs": ["/tmp:mode=1777,size=1m"],
+        # The agent process touches the ALIVE file every 2 s. The check fails if the file is 15 s old.
+        "healthcheck": _health_check(["CMD-SHELL", f'test -n "$$(find {ALIVE_FILE} -mmin -0.25)"'], "15s"),
+        # Wait for the recorder so that the first round is recorded.
+        "depends_on": _depends_on(BROKER, RECORDER),
+        **_resource_limits("1.0" if most > 1 else "0.5", plan._limits.agent, 32),
+    }
+
+
+def _host_service(plan: DeploymentPlan, seat: HostPlan) -> dict[str, object]:
+    volume = {"type": "volume", "source": store_volume_name(seat), "target": STORE_PATH}
+    return {
+        # Each container gets only its own agents' configuration.
+        "secrets": [{"source": f"{seat.service}.json", "target": "part.json"}, "ca.pem", *_mount_code(plan)],
+        **({"volumes": [volume]} if plan.restart else {}),
+    }
+
+
+def _image_settings(image: str) -> dict[str, object]:
+    # Never pull an image whose name has no registry or user prefix. Docker would fetch an unrelated image of
+    # that name from Docker Hub.
+    return {"image": image, **({"pull_policy": "never"} if "/" not in image else {})}
+
+
+def _build_settings(checkout: str | None, target: str) -> dict[str, object]:
+    if checkout is None:
+        return {}
+    # Escape dollar signs, which Compose would otherwise interpolate.
+    context = checkout.replace("$", "$$")
+    build = {"context": context, "dockerfile": "docker/Dockerfile", "target": target}
+    # The build argument is listed without a value, so Compose takes it from the environment. If the variable
+    # is not set, Compose omits the argument.
+    return {"build": {**build, "args": ["VICINAL_PYTHON_IMAGE"]}}
+
+
+def _restart_policy(plan: DeploymentPlan) -> dict[str, object]:
+    return {"restart": f"on-failure:{MAX_RESTARTS}"} if plan.restart else {}
+
+
+def _health_check(test: list[str], interval: str) -> dict[str, object]:
+    return {"test": test, "interval": interval, "timeout": "5s", "retries": 6, "start_period": "60s"}
+
+
+def _depends_on(*services: str) -> dict[str, object]:
+    return {service: {"condition": "service_healthy"} for service in services}
+
+
+def _resource_limits(cpus: str, mebibytes: int, pids: int) -> dict[str, object]:
+    return {"deploy": {"resources": {"limits": {"cpus": cpus, "memory": f"{mebibytes}M", "pids": pids}}}}
+
+
+def _open_file_limits(agents: int) -> dict[str, object]:
+    return {"ulimits": {"nofile": max(_BASE_OPEN_FILES, _FILES_PER_AGENT * agents)}}
+
+
+def store_volume_name(seat: HostPlan) -> str:
+    return f"{seat.service}-store"
+
+
+def broker_secret_names(plan: DeploymentPlan) -> list[str]:
+    guests = {None: [], "password": ["guest-acl", "guest-passwords"], "certificate": ["guest-acl"]}
+    return ["ca.pem", "broker.pem", "broker-key.pem", "broker-acl", "broker-passwords", *guests[plan.guest]]
+
+
+def recorder_secret_names(plan: DeploymentPlan) -> list[str]:
+    certificate = ["recorder.pem", "recorder-key.pem"] if plan.harm else []
+    return ["ca.pem", "scenario.json", "recorder.json", *certificate]
+
+
+def _mount_code(plan: DeploymentPlan) -> list[str | dict[str, str]]:
+    """Return the Compose secrets that mount the user's modules and data files in a container. Each file keeps
+    its relative path under the secrets directory.
+    """
+    return [
+        name
+        if secret_name_for_file(name) == name
+        else {"source": secret_name_for_file(name), "target": f"{SECRETS_PATH}/{name}"}
+        for name in plan.modules
+    ]
+
+
+def _declare_secrets(plan: DeploymentPlan) -> list[str]:
+    parts = [f"{seat.service}.json" for seat in plan.seats]
+    return [*dict.fromkeys([*broker_secret_names(plan), *recorder_secret_names(plan)]), *plan.modules, *parts]

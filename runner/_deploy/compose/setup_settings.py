@@ -1,0 +1,84 @@
+"""The file ``setup.json``, from which a self-contained Compose project generates its secrets."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import asdict, dataclass
+from typing import TYPE_CHECKING, Any
+
+from vicinal.runner import _load_scenario as given
+from vicinal.runner._deploy.compose.plan import plan_deployment
+from vicinal.runner._record.files import read_json
+from vicinal.runner.errors import UserError
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+    from pathlib import Path
+
+    from vicinal.runner._deploy.compose.plan import DeploymentPlan
+    from vicinal.topologies import LoadedScenario
+
+SETUP_FILE = "setup.json"
+_REGENERATE = "regenerate the project with `vicinal compose --self-contained`"
+
+
+@dataclass(frozen=True, slots=True)
+class SetupSettings:
+    """The arguments with which a self-contained project was generated.
+
+    Attributes:
+        scenario: the scenario file, relative to the project directory.
+        overrides, seed, hosts, days: the values of ``--set``, ``--seed``, ``--hosts`` and ``--days``.
+        layout: the properties of the scenario that compose.yaml depends on, from ``compose_file_settings``.
+    """
+
+    scenario: str
+    overrides: Sequence[str]
+    seed: int | None
+    hosts: int | None
+    days: int
+    layout: dict[str, Any]
+
+    def to_json(self) -> str:
+        """Return the contents of the settings file."""
+        return json.dumps({"format": 1, **asdict(self)}, indent=1) + "\n"
+
+    @classmethod
+    def read(cls, project: Path) -> SetupSettings:
+        """Read a project's settings file, or raise ``UserError``."""
+        match read_json(project / SETUP_FILE, "settings file"):
+            case {
+                "format": 1,
+                "scenario": str(scenario),
+                "overrides": list(overrides),
+                "seed": int() | None as seed,
+                "hosts": int() | None as hosts,
+                "days": int(days),
+                "layout": dict(layout),
+            }:
+                return cls(scenario, overrides, seed, hosts, days, layout)
+        raise UserError(f"{project / SETUP_FILE}: expected settings in format 1; {_REGENERATE}")
+
+    def load_scenario_and_plan(self, project: Path) -> tuple[LoadedScenario, DeploymentPlan]:
+        """Load the project's scenario and plan its deployment.
+
+        Raises:
+            UserError: if the scenario is invalid, or was edited so that compose.yaml no longer fits it.
+        """
+        loaded = given.load_user_scenario(project / self.scenario, self.overrides, self.seed)
+        plan = plan_deployment(loaded, self.hosts and min(self.hosts, len(loaded.agents)), None)
+        for key, value in compose_file_settings(plan).items():
+            if value != self.layout.get(key):
+                raise UserError(f"{self.scenario}: compose.yaml was written for other {key}; {_REGENERATE}")
+        return loaded, plan
+
+
+def compose_file_settings(plan: DeploymentPlan) -> dict[str, object]:
+    """Return the settings of a deployment plan that are written into compose.yaml. Changing any of them
+    requires generating that file again.
+    """
+    return {
+        "agents": [seat.service for seat in plan.seats],
+        "recovery settings": {"restart": plan.restart},
+        "faults": {"broker": plan.harm.broker} if plan.harm else None,
+    }

@@ -1,0 +1,133 @@
+"""Start agent processes on Dask workers, monitor them, and restart those that are lost."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import Counter
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any
+
+from vicinal.runner._deploy.dask import worker_tasks
+from vicinal.runner._deploy.dask.scheduler import worker_host_name
+from vicinal.runner._deploy.dask.worker_tasks import TaskExit
+from vicinal.runner._launch.restart_agents import MAX_RESTARTS
+from vicinal.runner._record.events import RunEventLog
+from vicinal.runner.errors import RunFailed
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Mapping, Sequence
+    from pathlib import Path
+
+    from vicinal.runner._deploy.dask.scheduler import DaskScheduler
+
+POLL_SECONDS = 0.5
+
+
+@dataclass(slots=True)
+class _HostPlacement:
+    """The placement of one agent process: its Dask worker, its number of restarts, and the future of its
+    task.
+    """
+
+    worker: str
+    life: int
+    ending: Any
+
+
+class WorkerHosts:
+    """The supervisor of a run's hosts (agent processes) on Dask workers.
+
+    Args:
+        scheduler: the workers' scheduler.
+        run: the run's id.
+        shares: the agents of each host.
+        message_for: a function that returns the start message for (host, incarnation, machine).
+        files: the files that each host needs.
+        durable: whether agents have stores.
+        restart: whether to restart a host that is killed or loses its worker.
+        warn: called with each warning.
+    """
+
+    def __init__(
+        self,
+        scheduler: DaskScheduler,
+        run: str,
+        shares: Sequence[Sequence[str]],
+        message_for: Callable[[int, int, str], dict[str, object]],
+        files: Mapping[str, bytes],
+        *,
+        durable: bool,
+        restart: bool,
+        warn: Callable[[str], None],
+    ) -> None:
+        self._scheduler, self._run, self._shares = scheduler, run, shares
+        self._message_for, self._files, self._durable = message_for, dict(files), durable
+        self._restart, self._warn = restart, warn
+        self._seats: list[_HostPlacement] = []
+
+    async def supervise(self, workers: Sequence[str], run_dir: Path) -> None:
+        """Start every agent process on its Dask worker, and keep it running until this coroutine is
+        cancelled.
+
+        Args:
+            workers: the initial worker of each host.
+            run_dir: the run directory, in which outages are logged.
+        Raises:
+            RunFailed: if a host ends and may not be restarted, or the scheduler is unreachable.
+        """
+        journal = RunEventLog(run_dir, self._warn)
+        self._seats = [self._submit_host(host, worker, 0) for host, worker in enumerate(workers)]
+        while True:
+            await asyncio.sleep(POLL_SECONDS)
+            there = await self._scheduler.threads_by_worker()
+            for host, seat in enumerate(self._seats):
+                if seat.worker not in there:
+                    ended = TaskExit(-9, f"worker {seat.worker} was lost")
+                elif seat.ending.done():
+                    ended = await seat.ending
+                else:
+                    continue
+                if there:  # restart the process only if a worker is available; otherwise wait for one
+                    self._restart_host(host, seat, ended, list(there), journal)
+
+    async def stop_all(self) -> None:
+        """Stop all of the run's agent processes on the Dask workers."""
+        await self._scheduler.cancel_tasks(
+            self._run, [seat.ending for seat in self._seats], worker_tasks.stop_run_tasks
+        )
+
+    def _restart_host(
+        self, host: int, seat: _HostPlacement, ended: TaskExit, there: list[str], journal: RunEventLog
+    ) -> None:
+        share = self._shares[host]
+        names = ", ".join(share[:4]) + (" ..." if len(share) > 4 else "")
+        if ended.code >= 0:
+            raise RunFailed(f"agent {names} on worker {seat.worker}: {ended.said}")
+        if not self._restart:
+            hint = "set recovery.restart = true to restart it automatically"
+            raise RunFailed(f"agent {names}: {ended.said}; {hint}")
+        if seat.life >= MAX_RESTARTS:
+            raise RunFailed(f"agent {names}: {ended.said}; giving up after {seat.life} restarts")
+        journal.log_event("down", f"{names} ended", share)
+        worker = self._choose_restart_worker(seat, there)
+        self._warn(f"agent {names}: {ended.said}; started again on {worker}")
+        self._seats[host] = self._submit_host(host, worker, seat.life + 1)
+        journal.log_event("back", f"{names} started again", share)
+
+    def _choose_restart_worker(self, seat: _HostPlacement, there: list[str]) -> str:
+        """Choose the Dask worker on which to restart an agent process. Prefer the process's previous machine,
+        which has the agents' saved state, and then the worker with the fewest agent processes.
+        """
+        carried = Counter(other.worker for other in self._seats)
+        before = worker_host_name(seat.worker)
+        return min(there, key=lambda worker: (worker_host_name(worker) != before, carried[worker], worker))
+
+    def _submit_host(self, host: int, worker: str, life: int) -> _HostPlacement:
+        message = worker_tasks.compress_start_message(self._message_for(host, life, worker_host_name(worker)))
+        name = f"{self._run}-host-{host}-{life}"
+        arguments = self._run, message, self._files, self._durable
+        return _HostPlacement(
+            worker,
+            life,
+            self._scheduler.submit_to_worker(worker, name, worker_tasks.run_agent_process, *arguments),
+        )

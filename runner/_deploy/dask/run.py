@@ -1,0 +1,265 @@
+"""Run a scenario on Dask workers, and record and evaluate it locally.
+
+As in a Compose project, the agents stop by themselves and publish their final reports. This process collects
+the reports as ``vicinal record`` does.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from contextlib import AsyncExitStack
+from functools import partial
+from typing import TYPE_CHECKING
+
+from vicinal.broker import access
+from vicinal.broker.transport import BrokerError
+from vicinal.node.protocol.imports import DEFAULT_PROTOCOL
+from vicinal.runner import _limits, api
+from vicinal.runner._deploy import observe
+from vicinal.runner._deploy.dask import brokers
+from vicinal.runner._deploy.dask.hosts import WorkerHosts
+from vicinal.runner._deploy.dask.scheduler import DaskScheduler, worker_host_name
+from vicinal.runner._launch import open_files
+from vicinal.runner._launch.broker_users import connection_credentials, create_broker_grants
+from vicinal.runner._launch.external_broker import check_broker_features, delete_retained_messages
+from vicinal.runner._launch.host_groups import plan_host_groups
+from vicinal.runner._launch.host_processes import assign_agents_to_hosts
+from vicinal.runner._launch.restart_broker import supervise_broker
+from vicinal.runner._launch.start_message import build_start_message, tag_with_launch_id
+from vicinal.runner._record import directory
+from vicinal.runner._record.events import RunEventLog
+from vicinal.runner.errors import UserError
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+    from pathlib import Path
+
+    from vicinal.broker.transport import Address
+    from vicinal.node.protocol.agent_config import AgentConfig
+    from vicinal.runner._deploy.dask.brokers import BrokerEndpoints
+    from vicinal.runner._judge.result import Result
+    from vicinal.runner._launch.host_groups import HostGroupPlan
+    from vicinal.topologies import LoadedScenario
+
+
+async def run_on_workers(
+    loaded: LoadedScenario, url: str, listen: str | None, options: api.Options
+) -> Result:
+    """Run a scenario on a scheduler's workers. Cancellation stops all remote processes.
+
+    Args:
+        loaded: the scenario.
+        url: the scheduler's address, ``dask://HOST:PORT``.
+        listen: a local address for the embedded broker, "workers" for a server on each worker machine, or
+            None for loopback.
+        options: the common run options.
+    Raises:
+        UserError: if the options are invalid or the workers cannot be used.
+        RunFailed: if the run does not finish.
+    """
+    address = _validate_options(loaded, listen, options)
+    _limits.require_within_limits(loaded, _limits.ExecutionMode("workers"), options.warn)
+    run = directory.new_run_id(str(loaded.spec.name))
+    async with AsyncExitStack() as stack:
+        scheduler = await stack.enter_async_context(DaskScheduler(url, options.warn))
+        there = await scheduler.threads_by_worker()
+        if not there:
+            raise UserError(f"--workers {url}: the scheduler has no workers; start some with `dask worker`")
+        await scheduler.check_worker_versions(list(there))
+        # Sort the workers by machine, so that consecutively numbered agent processes share a machine.
+        threads = [worker for worker in sorted(there, key=worker_host_name) for _ in range(there[worker])]
+        count = options.hosts or min(len(threads), len(loaded.agents))
+        shares = assign_agents_to_hosts(loaded.agents, count, loaded.graph)
+        parts = tag_with_launch_id(loaded.parts(run))
+        shared = loaded.spec.broker.connections == "host"
+        parties = plan_host_groups(loaded, parts, shares) if shared else None
+        grants = _create_grants(run, parts, shares, parties, shared=shared)
+        users = list(grants.values())
+        if address is None:
+            reached = await _start_broker(stack, loaded, run, users, listen, scheduler, there)
+        else:
+            connections = len(shares if shared else loaded.agents) + 1 + bool(loaded.spec.record.every)
+            wills = not shared or parties is not None or min(map(len, shares)) == 1
+            client = loaded.spec.broker.client
+            try:
+                await check_broker_features(
+                    address, client, run, connections=connections, wills=wills, warn=options.warn
+                )
+            except BrokerError as error:
+                raise UserError(str(error)) from None
+            reached = brokers.external_broker_endpoints(address)
+            speakers = [*loaded.agents, *(party.seat.agent for party in parties or ())]
+            stack.push_async_callback(
+                delete_retained_messages, reached.address, client, speakers, run, options.warn
+            )
+        recovery = loaded.spec.recovery
+        files = {**reached.files, **loaded._bundle.contents}
+        hosts = WorkerHosts(
+            scheduler,
+            run,
+            shares,
+            partial(_build_start_message, loaded, parts, shares, parties, grants, reached),
+            files,
+            durable=recovery.durable != "none",
+            restart=recovery.restart,
+            warn=options.warn,
+        )
+        stack.push_async_callback(hosts.stop_all)
+        seats = [threads[host * len(threads) // count] for host in range(count)]
+        # Give the run's live web page a broker login ("observer") only if vicinal started the broker. The
+        # page reads its login from a file. An external broker has only one login, which also allows
+        # publishing and is therefore unsafe to store in a file.
+        onlookers = ("recorder", "judge", "observer") if reached.own else ("recorder", "judge")
+        access_of = {
+            name: connection_credentials(grants[name], reached.address, reached.own) for name in onlookers
+        }
+        return await observe.record_external_run(
+            loaded,
+            observe.RecorderAccess(
+                run,
+                loaded.spec.broker.client,
+                reached.address.place(),
+                **access_of,
+                hosts=tuple(party.seat.agent for party in parties or ()),
+                patient=False,
+            ),
+            observe.ObserveOptions(
+                options.out,
+                watch=options.watch,
+                warn=options.warn,
+                beside=partial(_supervise_hosts_and_broker, loaded, hosts, seats, reached, options),
+                mode="workers",
+            ),
+        )
+
+
+def _validate_options(loaded: LoadedScenario, listen: str | None, options: api.Options) -> Address | None:
+    """Validate the options. Return the external broker's address, or None for the embedded broker.
+
+    Raises:
+        UserError: if the options are incompatible.
+    """
+    if loaded.spec.faults is not None:
+        raise UserError("[faults]: fault injection is not supported with --workers; remove the section")
+    if options.hosts is not None and not 1 <= options.hosts <= len(loaded.agents):
+        raise UserError(f"hosts = {options.hosts}: expected 1 to {len(loaded.agents)}, the number of agents")
+    address = api.select_broker_address(loaded, options)
+    if address is not None and listen is not None:
+        raise UserError(f"--listen {listen}: applies only to the embedded broker; omit --listen or --broker")
+    return address
+
+
+async def _start_broker(
+    stack: AsyncExitStack,
+    loaded: LoadedScenario,
+    run: str,
+    grants: Sequence[access.Grant],
+    listen: str | None,
+    scheduler: DaskScheduler,
+    workers: Mapping[str, int],
+) -> BrokerEndpoints:
+    """Start the embedded broker on this machine, or on the workers' machines."""
+    spec = loaded.spec.broker
+    if listen == brokers.LISTEN_ON_WORKERS:
+        machines = {worker_host_name(worker): worker for worker in sorted(workers, reverse=True)}
+        ordered, restart = dict(sorted(machines.items())), loaded.spec.recovery.restart
+        return await brokers.start_broker_cluster(stack, run, grants, ordered, scheduler, restart=restart)
+    open_files.raise_open_file_limit(len(grants), 1)
+    return await brokers.start_local_broker(
+        stack, run, grants, listen or brokers.LOOPBACK_HOST, spec.server, spec.port
+    )
+
+
+def _create_grants(
+    run: str,
+    parts: Mapping[str, AgentConfig],
+    shares: Sequence[Sequence[str]],
+    parties: Sequence[HostGroupPlan] | None,
+    *,
+    shared: bool,
+) -> dict[str, access.Grant]:
+    """Return the broker users for a run on Dask workers, with their permissions, by user name.
+
+    Unlike in a local run, the agents send their final reports through the broker. They may therefore publish
+    those reports, and an additional user ("judge") may read them.
+    """
+    grants = create_broker_grants(run, parts, shares, shared, parties)
+    reports = (
+        {f"host-{host}": share for host, share in enumerate(shares)}
+        if shared
+        else {access.agent_user(agent): [agent] for agent in parts}
+    )
+    judge = access.judge_grant(run)
+    return {
+        **grants,
+        **{user: access.allow_reporting(grants[user], run, agents) for user, agents in reports.items()},
+        judge.user: judge,
+    }
+
+
+def _build_start_message(
+    loaded: LoadedScenario,
+    parts: Mapping[str, AgentConfig],
+    shares: Sequence[Sequence[str]],
+    parties: Sequence[HostGroupPlan] | None,
+    grants: Mapping[str, access.Grant],
+    reached: BrokerEndpoints,
+    host: int,
+    life: int,
+    machine: str,
+) -> dict[str, object]:
+    """Build the configuration message for one start or restart of an agent process. The Dask worker later
+    fills in the local paths, including the directories for the agents' saved state.
+    """
+    share, user = shares[host], f"host-{host}"
+    shared = connection_credentials(grants[user], reached.address, reached.own) if user in grants else None
+    own = {
+        agent: connection_credentials(grants[access.agent_user(agent)], reached.address, reached.own)
+        for agent in share
+        if shared is None
+    }
+    message = build_start_message(
+        [parts[agent] for agent in share],
+        reached.connection_settings(machine),
+        client=loaded.spec.broker.client,
+        protocol=DEFAULT_PROTOCOL,
+        access=own if shared is None else None,
+        shared=shared,
+        stores={},
+        sync=loaded.spec.recovery.durable == "round",
+        import_path=[],
+        # Let agents retry a failed connection to the broker. The worker has already checked that the broker
+        # is reachable, so a failure only means that a machine is busy.
+        patient=True,
+    )
+    party = {"party": parties[host].start} if parties is not None else {}
+    broker = {"embedded": reached.own, "external": not reached.own}
+    return {**message, **party, **broker, "life": life, "watched": True}
+
+
+async def _supervise_hosts_and_broker(
+    loaded: LoadedScenario,
+    hosts: WorkerHosts,
+    workers: Sequence[str],
+    reached: BrokerEndpoints,
+    options: api.Options,
+    run_dir: Path,
+) -> None:
+    """Supervise the agent processes, and the local broker if any, until the run ends."""
+    tasks = [asyncio.create_task(hosts.supervise(workers, run_dir), name="hosts")]
+    if reached.embedded is not None:
+        journal, revive = RunEventLog(run_dir, options.warn), loaded.spec.recovery.restart
+        keeping = supervise_broker(
+            reached.embedded, options.warn, journal, revive=revive, keeps_store=_keeps_store
+        )
+        tasks.append(asyncio.create_task(keeping, name="broker"))
+    try:
+        await asyncio.gather(*tasks)
+    finally:
+        for task in tasks:
+            task.cancel()
+        await asyncio.gather(*tasks, return_exceptions=True)
+
+
+async def _keeps_store() -> bool:
+    return True

@@ -1,0 +1,72 @@
+"""Values for the official NATS Helm chart (github.com/nats-io/k8s), an alternative to Mosquitto."""
+
+from __future__ import annotations
+
+from vicinal.broker.access import PAYLOAD_LIMIT
+from vicinal.broker.cluster import HANDSHAKE_TIMEOUT, REQUEST_RETRY_SECONDS
+from vicinal.runner._deploy.compose.plan import BROKER, CLUSTER_SERVERS, NATS_USERS_FILE, PORT
+from vicinal.runner._deploy.kubernetes.pods import (
+    CONTAINER_SECURITY,
+    POD_SECURITY,
+    KubernetesObject,
+    ephemeral_volume,
+)
+
+VALUES_FILE = "nats-values.yaml"
+# The component label that the Helm chart gives the NATS pods, and the port on which the servers connect to
+# each other.
+COMPONENT, ROUTE_PORT = "nats", 6222
+
+
+def helm_chart_values(image: str | None) -> KubernetesObject:
+    """Return the Helm chart values for a cluster of three NATS servers. Clients connect with MQTT over TLS,
+    and the servers authenticate each other with certificates.
+
+    Args:
+        image: a nats-server image to use instead of the chart's default.
+    """
+    tls = {
+        "enabled": True,
+        "secretName": BROKER,
+        "cert": "broker.pem",
+        "key": "broker-key.pem",
+        "merge": {"timeout": HANDSHAKE_TIMEOUT},
+    }
+    # Retained MQTT messages are not needed after the run, so NATS stores them on a temporary volume.
+    store = {"name": "store", "mountPath": "/data"}
+    return {
+        "nameOverride": "vicinal",
+        "fullnameOverride": BROKER,
+        "tlsCA": {"enabled": True, "secretName": BROKER, "key": "ca.pem"},
+        "config": {
+            "cluster": {"enabled": True, "replicas": len(CLUSTER_SERVERS), "port": ROUTE_PORT, "tls": tls},
+            "jetstream": {"enabled": True, "fileStore": {"maxSize": "1Gi", "pvc": {"enabled": False}}},
+            "mqtt": {
+                "enabled": True,
+                "port": PORT,
+                "tls": tls,
+                "merge": {
+                    "stream_replicas": len(CLUSTER_SERVERS),
+                    "js_api_timeout": f"{REQUEST_RETRY_SECONDS}s",
+                },
+            },
+            # Keep passwords out of this configuration, because the Helm chart stores it in a ConfigMap. NATS
+            # reads its users from a separate file, in the Secret that also holds the TLS certificates.
+            "merge": {"max_payload": PAYLOAD_LIMIT, "$include": f"../nats-certs/mqtt/{NATS_USERS_FILE}"},
+        },
+        "container": {
+            "image": {"pullPolicy": "IfNotPresent", **({"fullImageName": image} if image else {})},
+            "merge": {"securityContext": CONTAINER_SECURITY},
+            "patch": [{"op": "add", "path": "/volumeMounts/-", "value": store}],
+        },
+        "podTemplate": {
+            "topologySpreadConstraints": {
+                "kubernetes.io/hostname": {"maxSkew": 1, "whenUnsatisfiable": "ScheduleAnyway"}
+            },
+            "merge": {"spec": POD_SECURITY},
+            "patch": [{"op": "add", "path": "/spec/volumes/-", "value": ephemeral_volume("store")}],
+        },
+        "service": {"ports": {"nats": {"enabled": False}}},
+        "reloader": {"enabled": False},
+        "natsBox": {"enabled": False},
+    }

@@ -1,0 +1,201 @@
+"""Write the files of a Kubernetes deployment. Only the owner can read the secrets."""
+
+from __future__ import annotations
+
+import os
+import re
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from vicinal.runner._deploy.compose.plan import (
+    BROKER,
+    NATS_USERS_FILE,
+    DeploymentPlan,
+    mosquitto_conf,
+    plan_deployment,
+    secret_name_for_file,
+)
+from vicinal.runner._deploy.compose.project import (
+    DEFAULT_IMAGE_PREFIX,
+    agent_and_recorder_images,
+    generate_all_secrets,
+    replace_secrets_directory,
+    validate_for_containers,
+)
+from vicinal.runner._deploy.compose.yaml_writer import dump_yaml
+from vicinal.runner._deploy.kubernetes import manifests, nats_chart
+from vicinal.runner._deploy.kubernetes.manifests import MAX_APPLY_BYTES, MAX_SECRET_BYTES, RECORDER
+from vicinal.runner._record import directory
+from vicinal.runner.errors import UserError
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Mapping, Sequence
+
+    from vicinal.topologies import LoadedScenario
+
+_GENERATED_MARKER = "Written by `vicinal deploy`"
+KUSTOMIZATION_FILE = "kustomization.yaml"
+# Every deployment gets an identical copy of this script.
+_PLAY_SCRIPT = Path(__file__).with_name("play.sh")
+# Only some deployments have the following files. Regenerating a deployment must remove those that it no
+# longer needs, because play.sh acts on their presence.
+_OPTIONAL_FILES = ("namespace.yaml", "broker.yaml", "mosquitto.conf", nats_chart.VALUES_FILE)
+_NAMESPACE = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?")
+
+
+@dataclass(frozen=True, slots=True)
+class DeployOptions:
+    """Options for generating a Kubernetes deployment.
+
+    Attributes:
+        out: the output directory.
+        hosts: the number of agent pods, or None for one per agent.
+        images: the prefix of the image names ``<images>-agent:<version>`` and
+            ``<images>-recorder:<version>``.
+        namespace: an existing namespace, or None to create one.
+        days: the validity period of the certificates.
+        broker_image: an image to use instead of the pinned Mosquitto 2 or the chart's nats-server.
+        nats: whether the broker is a three-server NATS cluster.
+        memory: memory limits as for ``--memory``, such as ``["512M", "recorder=2G"]``.
+    """
+
+    out: Path
+    hosts: int | None = None
+    images: str = DEFAULT_IMAGE_PREFIX
+    namespace: str | None = None
+    days: int = 365
+    broker_image: str | None = None
+    nats: bool = False
+    memory: Sequence[str] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class KubernetesDeployment:
+    """A generated Kubernetes deployment.
+
+    Attributes:
+        out: the output directory.
+        plan: the deployment's processes and settings.
+        run: the id of the run that the secrets are for.
+        namespace: the namespace to deploy to.
+    """
+
+    out: Path
+    plan: DeploymentPlan
+    run: str
+    namespace: str
+
+
+def write_deployment(
+    loaded: LoadedScenario, wishes: DeployOptions, warn: Callable[[str], None]
+) -> KubernetesDeployment:
+    """Write a new deployment, or regenerate an existing one with new secrets.
+
+    Raises:
+        UserError: if the deployment cannot be written. Another tool's deployment is left untouched.
+    """
+    out = wishes.out
+    validate_for_containers(loaded, wishes.hosts, wishes.days, wishes.images, warn)
+    if loaded.spec.faults is not None:
+        raise UserError("[faults]: fault injection is not supported on Kubernetes; remove the section")
+    if wishes.namespace is not None and not _NAMESPACE.fullmatch(wishes.namespace):
+        expected = "up to 63 lowercase letters, digits and hyphens, with no hyphen at an end"
+        raise UserError(f"--namespace {wishes.namespace}: expected {expected}")
+    if wishes.nats and any(option.lower().startswith(BROKER) for option in wishes.memory):
+        raise UserError("--memory broker=SIZE applies to Mosquitto; the servers of --nats have no limit")
+    _refuse_foreign_files(out)
+    plan = replace(
+        plan_deployment(loaded, wishes.hosts, None, memory=wishes.memory), unordered=True, nats=wishes.nats
+    )
+    # Kubernetes names, unlike scenario names, allow at most 63 characters and no underscores.
+    plan = replace(plan, name=plan.name.replace("_", "-")[:63].rstrip("-"))
+    run = directory.new_run_id(str(loaded.spec.name))
+    files = generate_all_secrets(loaded, plan, run, wishes.days)
+    secrets = _group_files_into_secrets(plan, files)
+    if max(sum(len(files[file]) for file in held.values()) for held in secrets.values()) > MAX_APPLY_BYTES:
+        warn("Secrets of this size need `kubectl apply --server-side`, unless you use play.sh")
+    images = agent_and_recorder_images(wishes.images)
+    shares = sum(name.startswith("parts-") for name in secrets)
+    holds = manifests.build_kubernetes_objects(plan, images, wishes.broker_image, shares)
+    namespace = wishes.namespace or plan.name
+    if wishes.namespace is None:
+        holds = {"namespace.yaml": [manifests.restricted_namespace(namespace)], **holds}
+    first = manifests.build_kustomization(plan, namespace, list(holds), secrets)
+    holds["reader.yaml"] = [manifests.run_copier_pod(images[1])]
+    if plan.nats:
+        holds[nats_chart.VALUES_FILE] = [nats_chart.helm_chart_values(wishes.broker_image)]
+    comment = f"{_GENERATED_MARKER} from the scenario {loaded.spec.name}. Edit the scenario, not this file."
+    try:
+        out.mkdir(parents=True, exist_ok=True)
+        replace_secrets_directory(out, files, (os.getuid(), os.getgid()))
+        (out / ".gitignore").write_text("/runs/\n/secrets/\n", "utf-8")
+        (out / "play.sh").write_bytes(_PLAY_SCRIPT.read_bytes())
+        (out / "play.sh").chmod(0o755)
+        for name in _OPTIONAL_FILES:
+            if (out / name).is_file() and _is_generated_file(out / name):
+                (out / name).unlink()
+        if not plan.nats:
+            (out / "mosquitto.conf").write_text(f"# {_GENERATED_MARKER}.\n{mosquitto_conf(plan)}", "utf-8")
+        for name, objects in {KUSTOMIZATION_FILE: [first], **holds}.items():
+            text = "---\n".join(dump_yaml(one, comment if not k else "") for k, one in enumerate(objects))
+            (out / name).write_text(text, "utf-8")
+    except OSError as error:
+        raise UserError(f"{error.filename or out}: {error.strerror}") from None
+    return KubernetesDeployment(out, plan, run, namespace)
+
+
+def _group_files_into_secrets(plan: DeploymentPlan, files: Mapping[str, bytes]) -> dict[str, dict[str, str]]:
+    """Distribute the deployment's secret files among Kubernetes Secrets. For each Secret, return a mapping
+    from its keys to file names.
+
+    Each service gets its own Secret. The agents' configurations are spread over as many as necessary.
+
+    Raises:
+        UserError: if a Secret would exceed the size limit.
+    """
+
+    def own(names: list[str]) -> dict[str, str]:
+        return {secret_name_for_file(name): name for name in names}
+
+    users = [NATS_USERS_FILE] if plan.nats else ["broker-acl", "broker-passwords"]
+    secrets = {
+        "public": own(["ca.pem", *plan.modules]),
+        BROKER: own(["ca.pem", "broker.pem", "broker-key.pem", *users]),
+        RECORDER: own(["scenario.json", "recorder.json"]),
+    }
+    share, size = -1, MAX_SECRET_BYTES + 1
+    for k, seat in enumerate(plan.seats):
+        file = f"{seat.service}.json"
+        if size + len(files[file]) > MAX_SECRET_BYTES:
+            share, size = share + 1, 0
+            secrets[f"parts-{share}"] = {}
+        size += len(files[file])
+        secrets[f"parts-{share}"][f"{k}.json"] = file
+    for name, held in secrets.items():
+        if (size := sum(len(files[file]) for file in held.values())) > MAX_SECRET_BYTES:
+            expected = "more --hosts" if name.startswith("parts-") else "fewer agents"
+            if name == "public":
+                expected = "--images with images that contain the large files"
+            raise UserError(
+                f"{', '.join(held.values())} have {size:,} bytes, and the Secret {name} holds "
+                f"{MAX_SECRET_BYTES:,} at most; use {expected}"
+            )
+    return secrets
+
+
+def _refuse_foreign_files(out: Path) -> None:
+    """Raise ``UserError`` if writing to ``out`` would overwrite files that vicinal did not generate."""
+    if out.exists() and not out.is_dir():
+        raise UserError(f"{out}: is not a directory; choose another --out")
+    first = out / KUSTOMIZATION_FILE
+    if first.exists() and not _is_generated_file(first):
+        raise UserError(f"{first}: was not written by vicinal deploy; choose another --out")
+    if (out / "secrets").exists() and not first.exists():
+        raise UserError(
+            f"{out / 'secrets'}: exists but does not belong to a deployment; choose another --out"
+        )
+
+
+def _is_generated_file(file: Path) -> bool:
+    return _GENERATED_MARKER in file.read_text("utf-8", "replace").partition("\n")[0]

@@ -1,0 +1,322 @@
+"""Record and evaluate a run whose agents were started separately, for ``vicinal record``.
+
+The agents stop by themselves and publish their final reports. The observer receives the reports through
+read-only broker users and evaluates them as ``vicinal run`` does.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from contextlib import AsyncExitStack, suppress
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from vicinal.broker import tls, topics
+from vicinal.broker.transport import Address, BrokerError
+from vicinal.node._build import describe_build_mismatch
+from vicinal.node._driver.telemetry import RETRANSMIT_DELAY_RANGE
+from vicinal.node._process.connection import ReconnectingConnection
+from vicinal.runner import api
+from vicinal.runner._judge import precheck
+from vicinal.runner._judge.run_statistics import RunReports
+from vicinal.runner._launch.broker_run import STALL_TIMEOUT
+from vicinal.runner._launch.report_collector import ReportCollector
+from vicinal.runner._launch.stall_timer import STALL_POLL_SECONDS, StallTimer
+from vicinal.runner._record import directory
+from vicinal.runner._record.files import read_json
+from vicinal.runner._record.recorder_process import RecorderProcess
+from vicinal.runner.errors import RunFailed, UserError
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Coroutine, Mapping
+
+    from vicinal.runner._judge.result import Result
+    from vicinal.topologies import LoadedScenario
+
+
+@dataclass(frozen=True, slots=True)
+class RecorderAccess:
+    """The connection settings for observing a run.
+
+    Attributes:
+        run: the run's id.
+        client: the MQTT client library.
+        place: the broker's location, as returned by ``Address.place``.
+        recorder, judge: the credentials of the two connections: user, password and client_id.
+        observer: credentials to pass to the web page, or None.
+        faults: the fields of ``container_faults.FaultEndpoints``, or None if this process injects no faults.
+        hosts: the names of the hosts that run their agents as one group.
+        patient: whether to wait for a broker that is not yet reachable.
+    """
+
+    run: str
+    client: Any
+    place: dict[str, Any]
+    recorder: dict[str, Any]
+    judge: dict[str, Any]
+    observer: dict[str, Any] | None = None
+    faults: dict[str, Any] | None = None
+    hosts: tuple[str, ...] = ()
+    patient: bool = False
+
+    @classmethod
+    def read(cls, path: Path) -> RecorderAccess:
+        """Read the recorder's broker address and credentials from a JSON file that ``vicinal compose`` wrote.
+
+        Raises:
+            UserError: naming the file and what is wrong with it.
+        """
+        data = read_json(path, "access file")
+        try:
+            run, client, place = data["run"], data["client"], data["broker"]
+            access = cls(
+                *(run, client, place, data["recorder"], data["judge"]),
+                *(data.get("observer"), data.get("faults"), tuple(data.get("hosts", ()))),
+                patient=bool(data.get("patient")),
+            )
+            Address.at(access.place, None, None)
+            users = (access.recorder, access.judge, access.observer)
+            for user in (user for user in users if user is not None):
+                _ = user["user"], user["password"], user["client_id"]
+        except (KeyError, TypeError) as error:
+            raise UserError(
+                f"access file {path}: {error!r}; expected the recorder.json that `vicinal compose` writes"
+            ) from None
+        if mismatch := describe_build_mismatch(data.get("build")):
+            raise UserError(f"access file {path}: {mismatch}")
+        return access
+
+
+@dataclass(frozen=True, slots=True)
+class ObserveOptions:
+    """Options for observing a run.
+
+    Attributes:
+        out: the run directory, which must not exist. If None, ``<runs>/<run id>``, with a numeric suffix if
+            necessary.
+        runs: the parent of the default run directory.
+        ready: an optional file to create once all subscriptions are active, for health checks.
+        patience: the seconds without progress after which the run is abandoned.
+        watch, warn: as in ``vicinal.runner.api.Options``.
+        beside: a background coroutine function, called with the run directory once all subscriptions are
+            active. It is cancelled when the run ends. If it raises, the run ends.
+        mode: the execution mode to store with the run.
+    """
+
+    out: Path | None = None
+    runs: Path = Path("runs")
+    ready: Path | None = None
+    patience: float = STALL_TIMEOUT
+    watch: Callable[[str, dict[str, Any]], None] = lambda agent, progress: None
+    warn: Callable[[str], None] = lambda text: None
+    beside: Callable[[Path], Coroutine[Any, Any, None]] | None = None
+    mode: str = "observed"
+
+
+async def record_external_run(
+    loaded: LoadedScenario, access: RecorderAccess, options: ObserveOptions
+) -> Result:
+    """Record a run until every agent has reported its result, then evaluate it.
+
+    Raises:
+        UserError: if the broker is unreachable, a certificate or password is wrong, or the directory exists.
+        RunFailed: if an agent fails or is lost, or the run stalls.
+    """
+    address = Address.at(access.place, access.judge["user"], access.judge["password"])
+    try:
+        if address.tls:
+            tls.context(address)
+    except BrokerError as error:
+        raise UserError(str(error)) from None
+    foreseen = precheck.require_solvable(loaded, options.warn)
+    out = options.out if options.out is not None else _unused_run_directory(options.runs, access.run)
+    run_dir = directory.create_run_directory(out, access.run)
+    try:
+        directory.write_scenario_and_metadata(run_dir, loaded, access.run, {options.mode: True})
+        look = {"client": access.client, "broker": access.place, "observer": access.observer}
+        directory.mark_run_live(run_dir, **(look if access.observer is not None else {}))
+        with directory.record_failure_on_error(run_dir, options.warn):
+            reports, seconds = await _collect_final_reports(loaded, access, address, run_dir, options)
+        ended = RunReports(access.run, options.mode, reports, seconds, run_dir=str(run_dir))
+        try:
+            return await asyncio.to_thread(
+                api.evaluate_and_save_run, loaded, ended, foreseen, api.Options(warn=options.warn)
+            )
+        except (KeyError, TypeError, ValueError, IndexError) as error:
+            raise RunFailed(f"the agents' final reports cannot be evaluated: {error!r}") from error
+    finally:
+        directory.mark_run_ended(run_dir)
+
+
+async def _collect_final_reports(
+    loaded: LoadedScenario, access: RecorderAccess, address: Address, run_dir: Path, options: ObserveOptions
+) -> tuple[dict[str, dict[str, Any]], float]:
+    """Wait for every agent's final report to arrive through the broker. Return the reports and the run's
+    duration in seconds.
+
+    The duration is measured from when this process is ready to observe until the last report.
+    """
+    ended, on_file = asyncio.Event(), asyncio.Event()
+    watch = ReportCollector(loaded.parts(access.run), options.watch, options.warn, ended.set, access.hosts)
+    async with AsyncExitStack() as stack:
+        if loaded.spec.record.every:
+            config = {
+                "run": access.run,
+                "directory": str(run_dir),
+                "client": access.client,
+                **access.recorder,
+                "place": access.place,
+                "agents": sorted(loaded.recorded),
+                "patient": access.patient,
+            }
+            scribe = RecorderProcess(
+                config, options.warn, restart=loaded.spec.recovery.restart, over=on_file.set
+            )
+            stack.push_async_callback(scribe.stop)
+        else:
+            scribe = None
+        connection = ReconnectingConnection(access.client, address, access.judge["client_id"], watch.receive)
+        stack.push_async_callback(connection.close)
+        opened = asyncio.Event()
+        heard = [topics.all_reports(access.run), topics.all_status(access.run)]
+        keeping = asyncio.create_task(
+            connection.keep(heard, opened.set, patient=access.patient), name="judge"
+        )
+        stack.push_async_callback(_cancel_and_wait, keeping)
+        opening = asyncio.create_task(opened.wait(), name="opened")
+        stack.push_async_callback(_cancel_and_wait, opening)
+        longest = options.patience if access.patient else None
+        await asyncio.wait({keeping, opening}, timeout=longest, return_when=asyncio.FIRST_COMPLETED)
+        if keeping.done():
+            raise UserError(str(keeping.exception()))
+        if not opening.done():
+            raise UserError(
+                f"{address}: not reached within {options.patience:g} s; check that the broker is running"
+            )
+        if scribe is not None:
+            await scribe.start()
+        patience, must_go_on = options.patience, {"the judge lost its connection to the broker": keeping}
+        if access.faults is not None and loaded.spec.faults is not None:
+            harming, standstill = await _start_fault_injection(
+                stack, loaded, access, run_dir, options.warn, watch
+            )
+            patience, must_go_on = patience + standstill, {**must_go_on, "fault injection failed": harming}
+        if options.ready is not None:
+            try:
+                options.ready.touch()
+            except OSError as error:
+                raise UserError(f"ready file {options.ready}: {error.strerror}") from None
+        since = watch.moved = time.monotonic()
+        beside = None
+        if options.beside is not None:
+            beside = asyncio.create_task(options.beside(run_dir), name="beside")
+            stack.push_async_callback(_cancel_and_wait, beside)
+        try:
+            await _wait_for_run_end(ended, must_go_on, beside, watch, patience)
+        except asyncio.CancelledError:
+            if words := watch.describe_disconnected():
+                # The run was cancelled, possibly because an agent disconnected without a result. Raise an
+                # error that names the agent.
+                raise RunFailed(words) from None
+            raise
+        if watch.failure is not None:
+            raise watch.failure
+        seconds = time.monotonic() - since
+        if scribe is not None and (connection.losses or access.patient):
+            # The recorder may have missed telemetry if it reconnected later than the agents. It cannot
+            # request that data, so wait for the agents to retransmit it on their own. The recorder warns of
+            # any remaining gaps when it stops.
+            with suppress(TimeoutError):
+                async with asyncio.timeout(sum(RETRANSMIT_DELAY_RANGE)):
+                    await on_file.wait()
+    if watch.rejected:
+        dropped = ", ".join(f"{count} {kind}" for kind, count in sorted(watch.rejected.items()))
+        options.warn(f"the judge dropped messages: {dropped}")
+    return watch.reports, seconds
+
+
+async def _start_fault_injection(
+    stack: AsyncExitStack,
+    loaded: LoadedScenario,
+    access: RecorderAccess,
+    run_dir: Path,
+    warn: Callable[[str], None],
+    watch: ReportCollector,
+) -> tuple[asyncio.Task[None], float]:
+    """Start injecting the scenario's faults. Return the injecting task, and the number of seconds for which
+    the faults may stall the run.
+    """
+    from vicinal.runner._launch import container_faults
+    from vicinal.runner._record.events import RunEventLog
+
+    assert access.faults is not None
+    broker, listening = Address.at(access.place, None, None), asyncio.Event()
+
+    def moved() -> None:
+        watch.moved = time.monotonic()
+
+    journal = RunEventLog(run_dir, warn)
+    play = container_faults.start_agents_and_inject_faults(
+        loaded, access.faults, broker, journal, warn, listening.set, moved
+    )
+    harming = asyncio.create_task(play, name="faults")
+    stack.push_async_callback(_cancel_and_wait, harming)
+    there = asyncio.create_task(listening.wait(), name="listening")
+    stack.push_async_callback(_cancel_and_wait, there)
+    await asyncio.wait({harming, there}, return_when=asyncio.FIRST_COMPLETED)
+    if harming.done():
+        harming.result()
+    return harming, container_faults.fault_stall_seconds(loaded)
+
+
+async def _wait_for_run_end(
+    ended: asyncio.Event,
+    must_go_on: Mapping[str, asyncio.Task[None]],
+    beside: asyncio.Task[None] | None,
+    watch: ReportCollector,
+    patience: float,
+) -> None:
+    """Wait until the run has ended.
+
+    Args:
+        ended: the event that is set when the run ends.
+        must_go_on: tasks that must keep running, keyed by the error text to use if they end.
+        watch: the collector of the agents' reports.
+        patience: the stall timeout in seconds.
+    Raises:
+        RunFailed: if the run stalls or a required task, such as the broker connection, ends.
+        Exception: any exception raised by ``beside``.
+    """
+    ending = asyncio.create_task(ended.wait(), name="ended")
+    waiting = StallTimer(patience)
+    try:
+        while not ended.is_set():
+            tasks = {ending, *must_go_on.values(), *([beside] if beside is not None else ())}
+            await asyncio.wait(tasks, timeout=STALL_POLL_SECONDS, return_when=asyncio.FIRST_COMPLETED)
+            if beside is not None and beside.done() and not ended.is_set():
+                beside.result()
+            for lost, task in must_go_on.items():
+                if task.done():
+                    raise RunFailed(f"{lost}: {task.exception()}") from task.exception()
+            if waiting.has_expired(watch.moved):
+                raise RunFailed(f"no progress for {patience:g} s: {watch.describe_stall()}")
+    finally:
+        await _cancel_and_wait(ending)
+
+
+async def _cancel_and_wait(task: asyncio.Task[object]) -> None:
+    task.cancel()
+    await asyncio.wait({task})
+
+
+def _unused_run_directory(folder: Path, run: str) -> Path:
+    """Return an unused path for a run directory: the run id, with a numeric suffix if that name is taken. The
+    name can be taken because restarted containers reuse their run id.
+    """
+    number, out = 1, folder / run
+    while out.exists():
+        number += 1
+        out = folder / f"{run}-{number}"
+    return out

@@ -1,0 +1,282 @@
+"""Measure how much agents gain by deviating from honest behaviour, for several sizes of deviation. The other
+agents either keep their equilibrium messages or continue to learn in response.
+"""
+
+from __future__ import annotations
+
+import functools
+import math
+from dataclasses import asdict, dataclass
+from typing import TYPE_CHECKING
+
+from vicinal.interface.strategies import STRATEGIES, Strategy, build
+from vicinal.interface.strategies.deviating import protocol_of, with_strategy
+from vicinal.runner._deviate.trial import ExperimentSetup, hash_sent_messages, run_trial
+from vicinal.runner.errors import RunFailed
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Mapping, Sequence
+
+    from vicinal.interface.deviations import Payoff
+    from vicinal.runner._deviate.trial import TrialResult
+
+# The tolerance for deciding that a deviation from the equilibrium is profitable. The gain must exceed this
+# fraction of the payoffs' magnitude (see ``_payoff_scale``).
+GAIN_TOLERANCE = 1e-9
+# Number of samples over which the payoff of a randomised strategy is averaged.
+PAYOFF_SAMPLES = 64
+# The default round limit for a run with deviating agents is TIMES * R + EXTRA, where R is the number of
+# rounds that the all-honest run took.
+ROUND_LIMIT_FACTOR, EXTRA_ROUNDS = 4, 100
+# A run has diverged if an allocation exceeds the largest allocation of the honest run by this factor.
+DIVERGENCE_FACTOR = 1e6
+
+
+@dataclass(frozen=True, slots=True)
+class DeviateOptions:
+    """The settings of a deviation experiment.
+
+    Attributes:
+        agents: the deviating agents, in ascending order.
+        strategy: the strategy's name.
+        sizes: the deviation sizes, in ascending order.
+        seed: the seed for randomised strategies.
+        rounds: the round limit. If None, ``ROUND_LIMIT_FACTOR`` times the rounds of the honest run, plus
+            ``EXTRA_ROUNDS``.
+    """
+
+    agents: tuple[str, ...]
+    strategy: str
+    sizes: tuple[float, ...]
+    seed: int = 0
+    rounds: int | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class DeviationPoint:
+    """The agents' payoff gains for one size (strength) of deviation from honest behaviour.
+
+    Attributes:
+        size: the size of the deviation.
+        held: each deviator's unilateral gain over honesty, with all other messages fixed.
+        learning: the result of the run in which the deviators persist and the others learn.
+        gains: each agent's gain in that run over the honest run; empty if the run diverged.
+        naive: each deviator's gain over honesty under naive price iteration; empty without links.
+        changes_report: False if the deviators send exactly the honest messages and expect the same payoff.
+            Such a size is no evidence for honesty.
+    """
+
+    size: float
+    held: dict[str, float]
+    learning: TrialResult
+    gains: dict[str, float]
+    naive: dict[str, float]
+    changes_report: bool = True
+
+
+@dataclass(frozen=True, slots=True)
+class DeviationReport:
+    """The results of a deviation experiment.
+
+    Attributes:
+        scenario, mechanism: the names of the scenario and the mechanism.
+        agents: the deviating agents.
+        strategy: the strategy's name.
+        honest_size: the size at which the strategy is honest, or None if there is none.
+        over: the transport: ``lockstep``, ``virtual`` or ``broker``.
+        bound: the number of rounds after which a run is evaluated even if it has not converged.
+        optimal_welfare: the planner's welfare, or None if the environment has no planner.
+        honest: the result of the run without deviators.
+        naive: each deviator's payoff under naive price iteration when all agents are honest.
+        scale: the magnitude of payoffs and taxes, against which gains are compared.
+        points: one entry per size, in ascending order.
+    """
+
+    scenario: str
+    mechanism: str
+    agents: tuple[str, ...]
+    strategy: str
+    honest_size: float | None
+    over: str
+    bound: int
+    optimal_welfare: float | None
+    honest: TrialResult
+    naive: dict[str, float]
+    scale: float
+    points: tuple[DeviationPoint, ...]
+
+    @property
+    def best_unilateral_deviation(self) -> tuple[float, str, float]:
+        """The most profitable deviation while the other agents keep their equilibrium messages, as a tuple
+        (gain, deviating agent, size of the deviation).
+        """
+        return max((p.held[i], i, p.size) for p in self.points for i in self.agents)
+
+    @property
+    def honesty_is_best_response(self) -> bool:
+        """Whether honesty is at least as profitable as every tested deviation, when the other agents'
+        messages stay fixed.
+        """
+        return self.best_unilateral_deviation[0] <= GAIN_TOLERANCE * self.scale
+
+    @property
+    def effective_deviations(self) -> tuple[DeviationPoint, ...]:
+        """The results of the trials in which deviating actually changed the agents' messages. Without such a
+        trial, the experiment cannot tell whether honesty is best.
+        """
+        return tuple(point for point in self.points if point.changes_report)
+
+    def total_gain(self, gains: dict[str, float], *, deviators: bool = True) -> float | None:
+        """Return the total payoff gain of the deviating agents, or of the honest agents if ``deviators`` is
+        false. Return None if ``gains`` is empty.
+        """
+        if not gains:
+            return None
+        return math.fsum(g for i, g in gains.items() if (i in self.agents) == deviators)
+
+    def as_dict(self) -> dict[str, object]:
+        """Return the experiment's results as a JSON-serialisable dict."""
+        gain, agent, size = self.best_unilateral_deviation
+        return {
+            **asdict(self),
+            "held_peaks_at_honesty": self.honesty_is_best_response,
+            "changes_report": bool(self.effective_deviations),
+            "best_held": {"gain": gain, "agent": agent, "size": size},
+        }
+
+
+def measure_deviation_gains(
+    stage: ExperimentSetup,
+    wish: DeviateOptions,
+    told: Callable[[str], None] = lambda text: None,
+    known: tuple[TrialResult, Mapping[str, Payoff]] | None = None,
+) -> DeviationReport:
+    """Measure the gains from deviating. Run the scenario once with all agents honest, and then once for each
+    size (strength) of deviation.
+
+    Args:
+        stage: the scenario and the transport.
+        wish: the deviators, strategy and sizes.
+        told: called with a progress line after each run.
+        known: an earlier result of ``run_honest_baseline`` for these deviators, to avoid repeating the honest
+            run.
+    Raises:
+        ValueError: if a size is out of the strategy's range.
+        RunFailed: if the honest run does not converge, or an agent fails.
+    """
+    strategies = {size: build(_strategy_spec(stage, wish, size)) for size in wish.sizes}
+    honest, held = known or run_honest_baseline(stage, wish.agents)
+    told(f"honest: {honest.how}")
+    plain = {i: _expected_payoff(payoff, Strategy(0.0)) for i, payoff in held.items()}
+    bound = wish.rounds if wish.rounds is not None else ROUND_LIMIT_FACTOR * honest.rounds + EXTRA_ROUNDS
+    game = stage.loaded.game()
+    naive = stage.lies.naive(game, {})
+    far = (
+        DIVERGENCE_FACTOR * max((abs(x) for row in honest.allocation.values() for x in row), default=0.0)
+        or math.inf
+    )
+    scale = _payoff_scale(honest, plain)
+    honest_messages = functools.cache(
+        lambda: hash_sent_messages(stage.parts(bound), protocol_of, wish.agents)
+    )
+    points: list[DeviationPoint] = []
+    for size, strategy in strategies.items():
+        parts = {
+            i: with_strategy(
+                part, {**_strategy_spec(stage, wish, size), "life": stage.lies.plugin_hooks.protocol}
+            )
+            if i in wish.agents
+            else part
+            for i, part in stage.parts(bound).items()
+        }
+        ended, _ = run_trial(stage, parts, protocol_of, f"size-{len(points)}", far)
+        told(f"{wish.strategy} {size:g}: {ended.how}")
+        lied = stage.lies.naive(game, dict.fromkeys(wish.agents, strategy)) if naive else {}
+        held_gains = {i: _expected_payoff(payoff, strategy) - plain[i] for i, payoff in held.items()}
+        # Find out whether this deviation actually changes the messages that the deviating agents send. A
+        # changed payoff proves that it does. Compare the messages themselves only as a last resort, because
+        # that takes another run.
+        changes_report = size != strategy.honest and (
+            ended.welfare is None
+            or any(abs(gain) > GAIN_TOLERANCE * scale for gain in held_gains.values())
+            or hash_sent_messages(parts, protocol_of, wish.agents) != honest_messages()
+        )
+        points.append(
+            DeviationPoint(
+                size=size,
+                held=held_gains,
+                learning=ended,
+                gains={i: p - honest.payoffs[i] for i, p in ended.payoffs.items()},
+                naive={i: lied[i] - naive[i] for i in wish.agents} if lied else {},
+                changes_report=changes_report,
+            )
+        )
+    return DeviationReport(
+        scenario=str(stage.loaded.spec.name),
+        mechanism=stage.loaded.contract()["mechanism"],
+        agents=wish.agents,
+        strategy=wish.strategy,
+        honest_size=type(strategies[wish.sizes[0]]).honest,
+        over=stage.over,
+        bound=bound,
+        optimal_welfare=_optimal_welfare(stage),
+        honest=honest,
+        naive={i: naive[i] for i in wish.agents} if all(p.naive for p in points) else {},
+        scale=scale,
+        points=tuple(points),
+    )
+
+
+def _payoff_scale(honest: TrialResult, held: Mapping[str, float]) -> float:
+    """Return the scale for deciding whether a gain from deviating is significant. It is the magnitude of the
+    deviating agents' payoffs and taxes.
+
+    These payoffs and taxes may be 0, so the mean magnitude over all agents is used as a lower bound.
+    """
+    sizes = {i: max(abs(payoff), abs(honest.taxes[i])) for i, payoff in honest.payoffs.items()}
+    return max(math.fsum(sizes.values()) / len(sizes), *(max(sizes[i], abs(held[i])) for i in held))
+
+
+def _strategy_spec(stage: ExperimentSetup, wish: DeviateOptions, size: float) -> dict[str, object]:
+    """Describe the deviating agents' strategy as plain data: its name, the size of the deviation and a random
+    seed. ``build`` creates the strategy from this description.
+
+    Mechanism-specific strategies are named by import path so that agent processes can load them.
+    """
+    own = stage.lies.strategies.get(wish.strategy) if wish.strategy not in STRATEGIES else None
+    name = wish.strategy if own is None else f"{own.__module__}:{own.__qualname__}"
+    return {"name": name, "size": size, "seed": wish.seed}
+
+
+def run_honest_baseline(
+    stage: ExperimentSetup, agents: tuple[str, ...]
+) -> tuple[TrialResult, Mapping[str, Payoff]]:
+    """Run the scenario with all agents honest, as the baseline for measuring gains from deviating.
+
+    Return the outcome and a payoff function for each of ``agents``. The function maps a strategy to the
+    agent's payoff, assuming that the other agents keep their equilibrium messages.
+
+    The honest run always uses lockstep, since every transport gives the same result bit for bit.
+    """
+    here = ExperimentSetup.of(stage.loaded)
+    ended, results = run_trial(here, here.parts(stage.loaded.spec.stopping.max_rounds), protocol_of)
+    if not ended.rest:
+        raise RunFailed(f"honest play: {ended.how}; without an equilibrium there is nothing to compare with")
+    return ended, here.lies.plugin_hooks.unilateral_payoffs(here.loaded.game(), results, agents)
+
+
+def _expected_payoff(payoff: Payoff, strategy: Strategy) -> float:
+    """Return a strategy's payoff, averaged over samples if the strategy is randomised."""
+    draws = PAYOFF_SAMPLES if strategy.random and strategy.size != strategy.honest else 1
+    return math.fsum(payoff(strategy, k) for k in range(1, draws + 1)) / draws
+
+
+def _optimal_welfare(stage: ExperimentSetup) -> float | None:
+    game, environment = stage.loaded.game(), stage.loaded.environment
+    best = environment.optimum(game)
+    return None if best is None else environment.welfare(game, best)
+
+
+def abbreviate_agent_ids(agents: Sequence[str], most: int = 4) -> str:
+    """Format an abbreviated list of agent ids for a title."""
+    return ", ".join(agents[:most]) + (f" and {len(agents) - most} more" if len(agents) > most else "")

@@ -1,0 +1,354 @@
+"""Run one trial of a deviation experiment, and compute the agents' payoffs from their true utility
+functions.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import hashlib
+import math
+from collections import deque
+from dataclasses import asdict, dataclass, replace
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from vicinal.broker import codec
+from vicinal.node.protocol.errors import Diverged
+from vicinal.node.utilities import UtilityError
+from vicinal.runner._judge.result_defaults import (
+    fill_report_defaults,
+    fill_result_defaults,
+    require_outcome_fields,
+)
+from vicinal.runner._virtual.lockstep import run_protocol_in_lockstep
+from vicinal.runner.errors import RunFailed
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Mapping
+    from pathlib import Path
+
+    from vicinal.interface.deviations import DeviationModel
+    from vicinal.node.protocol import AgentConfig, Protocol, Say
+    from vicinal.node.protocol.numbers import Vector
+    from vicinal.topologies import LoadedScenario
+
+    ProtocolFactory = Callable[[AgentConfig, Any], Protocol]
+    UtilityFunction = Callable[[Vector], float]
+
+DEVIATING_PROTOCOL = "vicinal.interface.strategies.deviating:protocol_of"
+# A run that does not converge is evaluated by averaging its allocations and payments over its final rounds.
+# The average covers the last 1/PART of the rounds, but no more than MOST rounds.
+TAIL_DIVISOR, MAX_TAIL_ROUNDS = 4, 1000
+
+
+@dataclass(frozen=True, slots=True)
+class TrialResult:
+    """The allocations, payments and payoffs of one trial (a single run) of a deviation experiment.
+
+    If the trial did not converge, the values are means over its last rounds, or the final values if no rounds
+    were recorded. If it diverged, they are empty or None.
+
+    Attributes:
+        rest: whether every agent converged.
+        how: a description of how the trial ended.
+        rounds: the length of the trial, in ``unit``.
+        allocation, taxes: each agent's amounts and payment.
+        payoffs: each agent's v_i(x_i) - t_i, using its true utility.
+        welfare: the value of ``Environment.welfare``.
+        tax_sum: the sum of all payments.
+        unit: ``rounds``, the ``play_rounds`` of a run; or the ``steps`` of a network mechanism.
+    """
+
+    rest: bool
+    how: str
+    rounds: int
+    allocation: dict[str, list[float]]
+    taxes: dict[str, float]
+    payoffs: dict[str, float]
+    welfare: float | None
+    tax_sum: float | None
+    unit: str = "rounds"
+
+    def as_dict(self) -> dict[str, object]:
+        """Return the outcome as JSON data."""
+        return asdict(self)
+
+
+@dataclass(frozen=True, slots=True)
+class ExperimentSetup:
+    """The settings that all trials of an experiment share.
+
+    Attributes:
+        loaded: the scenario.
+        values: each agent's true utility function, if it depends only on the agent's own amounts.
+        over: ``lockstep``, ``virtual`` or ``broker``.
+        directory: the output directory for trials over a broker; otherwise None.
+    """
+
+    loaded: LoadedScenario
+    values: Mapping[str, UtilityFunction]
+    over: str = "lockstep"
+    directory: Path | None = None
+
+    @classmethod
+    def of(
+        cls, loaded: LoadedScenario, over: str = "lockstep", directory: Path | None = None
+    ) -> ExperimentSetup:
+        """Create the experiment's setup from a scenario. The scenario's mechanism must produce an
+        allocation.
+        """
+        return cls(loaded, true_utility_functions(loaded), over, directory)
+
+    @property
+    def lies(self) -> DeviationModel:
+        """The mechanism's ``DeviationModel``, which defines the possible deviations from honest behaviour and
+        the payoff of each.
+        """
+        found = self.loaded.family.plugin_hooks.deviations
+        assert found is not None
+        return found
+
+    @property
+    def _allocation_field(self) -> str:
+        """The name of the field that holds an agent's allocation, in its final result and in its
+        telemetry.
+        """
+        outcome = self.loaded.family._declared_outcome
+        return "allocation" if outcome is None or outcome.allocation is None else outcome.allocation.name
+
+    def _read_payment(self, fields: Mapping[str, float]) -> float | None:
+        """Return an agent's payment from its final result or from one round of its telemetry. Return None if
+        the payment field that the mechanism declares is absent.
+        """
+        outcome = self.loaded.family._declared_outcome
+        # Mechanisms written for version 0.1 do not declare their payment field, so try the usual names.
+        if outcome is None:
+            return float(fields.get("tax", fields.get("payment", 0.0)))
+        if outcome.payment is None:
+            return 0.0
+        return float(fields[outcome.payment.name]) if outcome.payment.name in fields else None
+
+    def parts(self, bound: int | None) -> dict[str, AgentConfig]:
+        """Return each agent's configuration for a trial of at most ``bound`` rounds."""
+        rules = self.loaded.contract()
+        stopping = self.lies.stopping(rules)
+        if bound is not None:
+            stopping["max_rounds"] = bound
+        rules = {**rules, "stopping": stopping}
+        parts = self.loaded.parts("deviate")
+        return {i: replace(part, contract=rules, record_every=1) for i, part in parts.items()}
+
+
+def true_utility_functions(loaded: LoadedScenario) -> dict[str, UtilityFunction]:
+    """Return each agent's true utility function, which maps the agent's allocation (an array) to its value
+    for that agent.
+    """
+    environment = loaded.environment
+
+    def of(own: dict[str, Any]) -> UtilityFunction:
+        return lambda x: environment.value(own, x.tolist())
+
+    return {i: of(own) for i, own in loaded.utilities.items()}
+
+
+def run_trial(
+    stage: ExperimentSetup,
+    parts: Mapping[str, AgentConfig],
+    protocol: ProtocolFactory,
+    name: str = "run",
+    far: float = math.inf,
+) -> tuple[TrialResult, dict[str, dict[str, Any]]]:
+    """Run the agents once with the given configurations, and evaluate the outcome by their true utilities.
+
+    Args:
+        stage: the experiment's setup.
+        parts: each agent's configuration.
+        protocol: the function that starts an agent's protocol, for trials in this process.
+        name: the run's name, for trials over a broker.
+        far: a trial that has not converged counts as diverged if an allocation exceeds this.
+    Returns:
+        The outcome, and each agent's result; no results if the trial diverged.
+    Raises:
+        RunFailed: if an agent fails. The message names the agent.
+    """
+    limit = next(iter(parts.values())).contract["stopping"].get("max_rounds")
+    try:
+        match stage.over:
+            case "lockstep":
+                results, seen = _run_in_lockstep(stage, parts, protocol, limit)
+            case "virtual":
+                results, seen = _run_in_virtual_time(stage, parts, protocol), {}
+            case _:
+                results, seen = _run_over_broker(stage, parts, name), {}
+    except Diverged as error:
+        return _diverged_result(str(error), limit or 0), {}
+    except UtilityError as error:
+        raise RunFailed(str(error)) from error
+    require_outcome_fields(stage.loaded.family, results)
+    largest = max(
+        float(np.abs(result[stage._allocation_field]).max(initial=0.0)) for result in results.values()
+    )
+    if largest > far and not all(result["satisfied"] for result in results.values()):
+        return _diverged_result(f"allocations of {largest:.3g}", limit or 0), {}
+    return _evaluate_trial(stage, results, seen), results
+
+
+def hash_sent_messages(
+    parts: Mapping[str, AgentConfig], protocol: ProtocolFactory, agents: tuple[str, ...]
+) -> bytes:
+    """Run all agents in turn without a network, and return one hash of all messages that ``agents`` send."""
+    digest = hashlib.sha256()
+
+    def observe(round_: int, says: Mapping[str, Say]) -> None:
+        digest.update(codec.pack([(says[i].body, sorted(says[i].to.items())) for i in agents]))
+
+    run_protocol_in_lockstep(parts, protocol, observe, Diverged)
+    return digest.digest()
+
+
+def _diverged_result(how: str, rounds: int) -> TrialResult:
+    return TrialResult(False, f"diverges: {how}", rounds, {}, {}, {}, None, None)
+
+
+def _run_in_lockstep(
+    stage: ExperimentSetup, parts: Mapping[str, AgentConfig], protocol: ProtocolFactory, limit: int | None
+) -> tuple[dict[str, dict[str, Any]], dict[str, deque[tuple[Vector, float]]]]:
+    """Run all agents in turn without a network. Return their final results, and their allocations and taxes
+    in the last rounds.
+
+    If the run did not converge, it is evaluated by the average of those rounds.
+    """
+    most = min(MAX_TAIL_ROUNDS, max(1, limit // TAIL_DIVISOR)) if limit else 1
+    seen: dict[str, deque[tuple[Vector, float]]] = {i: deque(maxlen=most) for i in parts}
+
+    def observe(round_: int, says: Mapping[str, Say]) -> None:
+        for i, say in says.items():
+            record = say.record or {}
+            x = [v for key, v in record.items() if key.partition(".")[0] == stage._allocation_field]
+            if x and (payment := stage._read_payment(record)) is not None:
+                seen[i].append((np.array(x), payment))
+
+    ended = run_protocol_in_lockstep(parts, protocol, observe, Diverged)
+    returned = {i: asdict(result) for i, result in ended.results.items()}
+    results = fill_result_defaults(stage.loaded.family, returned, stage.loaded.graph, ended.rounds)
+    return {i: dict(result) for i, result in results.items()}, seen
+
+
+def _run_in_virtual_time(
+    stage: ExperimentSetup, parts: Mapping[str, AgentConfig], protocol: ProtocolFactory
+) -> dict[str, dict[str, Any]]:
+    from vicinal.runner._virtual.virtual_time import run_virtual
+
+    try:
+        reports, _ = run_virtual(
+            parts,
+            stage.loaded.spec.seed,
+            faults=stage.loaded.spec.faults,
+            durable=stage.loaded.spec.recovery.durable != "none",
+            protocol=protocol,
+        )
+    except RunFailed as error:
+        _reraise(error)
+    return _require_all_results(parts, fill_report_defaults(stage.loaded.family, reports, stage.loaded.graph))
+
+
+def _run_over_broker(
+    stage: ExperimentSetup, parts: Mapping[str, AgentConfig], name: str
+) -> dict[str, dict[str, Any]]:
+    from vicinal.runner._launch.broker_run import LaunchSettings, run_processes
+
+    assert stage.directory is not None
+    where = stage.directory / name
+    where.mkdir(mode=0o700)
+    run = f"{stage.loaded.spec.name}-{name}"[:64]
+    own = {i: replace(part, run=run) for i, part in parts.items()}
+    folder = str(stage.loaded.path.parent.resolve())
+    settings = LaunchSettings(
+        None,
+        None,
+        where,
+        lambda agent, progress: None,
+        lambda text: None,
+        protocol=DEVIATING_PROTOCOL,
+        import_path=tuple(dict.fromkeys((*stage.loaded.import_path, folder))),
+    )
+    try:
+        reports, _, _ = asyncio.run(run_processes(stage.loaded, own, run, settings))
+    except RunFailed as error:
+        _reraise(error)
+    return _require_all_results(parts, fill_report_defaults(stage.loaded.family, reports, stage.loaded.graph))
+
+
+def _require_all_results(
+    parts: Mapping[str, AgentConfig], reports: Mapping[str, Mapping[str, Any]]
+) -> dict[str, dict[str, Any]]:
+    """Return every agent's result, or raise ``RunFailed`` if an agent has none."""
+    absent = [i for i in parts if not reports.get(i, {}).get("result")]
+    if absent:
+        raise RunFailed(
+            f"{', '.join(absent)} ended without a result; expected a scenario whose agents all stay"
+        )
+    return {i: dict(reports[i]["result"]) for i in parts}
+
+
+def _reraise(error: RunFailed) -> None:
+    """Re-raise a run's failure, as ``Diverged`` if an agent raised that exception.
+
+    The agents' errors reach the runner only as text, so this function looks for the exception's name in the
+    message.
+    """
+    if "Diverged" in str(error):
+        raise Diverged(str(error)) from error
+    raise error
+
+
+def _evaluate_trial(
+    stage: ExperimentSetup,
+    results: Mapping[str, Mapping[str, Any]],
+    seen: Mapping[str, deque[tuple[Vector, float]]],
+) -> TrialResult:
+    rest = all(result["satisfied"] for result in results.values())
+    rounds = max(int(result.get("steps", result.get("play_rounds", 0))) for result in results.values())
+    unit = "steps" if any("steps" in result for result in results.values()) else "rounds"
+    last = {
+        i: (np.atleast_1d(np.asarray(r[stage._allocation_field])), stage._read_payment(r) or 0.0)
+        for i, r in results.items()
+    }
+    rows = {i: [last[i]] for i in results}
+    how = f"converged after {rounds} {unit}"
+    if not rest:
+        span = min((len(row) for row in seen.values()), default=0)
+        if span:
+            rows = {i: list(seen[i])[-span:] for i in results}
+        judged = f"the mean of the last {span}" if span else "the last one"
+        how = f"not converged within {rounds} {unit}; {judged} is judged"
+        if span > 1 and _allocations_are_constant(rows):
+            how = f"not converged within {rounds} {unit}: allocations are constant, but a residual remains"
+    environment, game = stage.loaded.environment, stage.loaded.game()
+    columns = zip(*([x.tolist() for x, _ in row] for row in rows.values()), strict=True)
+    allocations = [dict(zip(rows, column, strict=True)) for column in columns]
+    worth_of = [environment.utilities_of_allocation(game, amounts) for amounts in allocations]
+    values = {i: [worth[i] for worth in worth_of] for i in rows}
+    taxes = {i: math.fsum(tax for _, tax in row) / len(row) for i, row in rows.items()}
+    worth = {i: math.fsum(row) / len(row) for i, row in values.items()}
+    return TrialResult(
+        rest=rest,
+        how=how,
+        rounds=rounds,
+        allocation={i: np.mean([x for x, _ in row], axis=0).tolist() for i, row in rows.items()},
+        taxes=taxes,
+        payoffs={i: worth[i] - taxes[i] for i in results},
+        welfare=math.fsum(environment.welfare(game, amounts) for amounts in allocations) / len(allocations),
+        tax_sum=math.fsum(taxes.values()),
+        unit=unit,
+    )
+
+
+def _allocations_are_constant(rows: Mapping[str, list[tuple[Vector, float]]]) -> bool:
+    """Return whether every agent's allocation stayed constant over the given rounds, to within the relative
+    precision that is used for payoffs (1e-9).
+    """
+    tracks = [np.array([x for x, _ in row]) for row in rows.values()]
+    largest = max(float(np.abs(track).max(initial=0.0)) for track in tracks)
+    return max(float(np.ptp(track, axis=0).max(initial=0.0)) for track in tracks) <= 1e-9 * largest

@@ -1,0 +1,31 @@
+"""The result type of the diagnostics in ``vicinal doctor``."""
+
+from __future__ import annotations
+
+from dataclasses import asdict, dataclass
+from typing import Literal
+
+# The status of a checked component. ``broken`` means that runs will fail, ``poor`` that runs will be slow or
+# sometimes fail, and ``absent`` that an optional component is missing.
+DiagnosisStatus = Literal["ok", "poor", "absent", "broken"]
+
+
+@dataclass(frozen=True, slots=True)
+class Diagnosis:
+    """The result of one diagnostic.
+
+    Attributes:
+        name: the component that was checked.
+        verdict: the component's status.
+        found: the observed value, with its unit.
+        todo: the remedy, or the purpose of a missing optional component; empty if no action is needed.
+    """
+
+    name: str
+    verdict: DiagnosisStatus
+    found: str
+    todo: str = ""
+
+    def as_dict(self) -> dict[str, object]:
+        """Return the diagnosis as a JSON-serialisable dict."""
+        return asdict(self)

@@ -1,0 +1,110 @@
+"""Check the versions of Python and the dependencies, and look for optional programs."""
+
+from __future__ import annotations
+
+import re
+import shutil
+import sys
+from importlib import metadata
+
+from vicinal.broker.embedded import find_server
+from vicinal.broker.transport import BrokerError
+from vicinal.runner._doctor.diagnosis import Diagnosis
+
+MIN_PYTHON = (3, 11)
+# Matches a requirement: the name, the version bounds, and an optional marker that names an extra.
+_REQUIREMENT = re.compile(r"(?P<name>[A-Za-z0-9._-]+)\s*(?P<bounds>[^;]*?)\s*(?:;\s*(?P<marker>.*))?\Z")
+_BOUND = re.compile(r"(>=|<=|==|!=|<|>)\s*([0-9][^,\s]*)")
+_EXTRA = re.compile(r"extra\s*==\s*['\"]([^'\"]+)['\"]")
+# The optional extras to report on, with their purposes. Development extras are omitted.
+EXTRAS = {"plot": "figures", "compose": "vicinal compose", "fast": "a faster event loop"}
+
+
+def check_python_version() -> Diagnosis:
+    """Check the Python version."""
+    found = f"{sys.version.split()[0]}, {sys.executable}"
+    if sys.version_info < MIN_PYTHON:
+        return Diagnosis("Python", "broken", found, "expected 3.11 or newer")
+    return Diagnosis("Python", "ok", found)
+
+
+def check_packages() -> list[Diagnosis]:
+    """Check that vicinal's required packages, and the optional ones for ``EXTRAS``, are installed in
+    supported versions.
+    """
+    try:
+        needed = metadata.requires("vicinal") or []
+        ours = metadata.version("vicinal")
+    except metadata.PackageNotFoundError:
+        return [Diagnosis("vicinal", "broken", "is not installed", "pip install vicinal")]
+    findings = [Diagnosis("vicinal", "ok", ours)]
+    for requirement in needed:
+        parts = _REQUIREMENT.match(requirement)
+        assert parts is not None, requirement
+        extra = _EXTRA.search(parts["marker"] or "")
+        if extra is None or extra[1] in EXTRAS:
+            findings.append(check_package(parts["name"], parts["bounds"], extra[1] if extra else None))
+    return findings
+
+
+def check_package(name: str, bounds: str, extra: str | None = None) -> Diagnosis:
+    """Check that a package is installed in a supported version.
+
+    Args:
+        name: the distribution name.
+        bounds: the version bounds, such as ``>=2.5,<2.6``.
+        extra: the extra that the package belongs to, or None if it is required.
+    """
+    fix = f"pip install 'vicinal[{extra}]'" if extra is not None else f"pip install '{name}{bounds}'"
+    why = f"for {EXTRAS[extra]}: " if extra is not None else ""
+    try:
+        found = metadata.version(name)
+    except metadata.PackageNotFoundError:
+        return Diagnosis(name, "broken" if extra is None else "absent", "is not installed", why + fix)
+    if not version_satisfies(found, bounds):
+        return Diagnosis(name, "broken" if extra is None else "poor", found, f"expected {bounds}: {fix}")
+    return Diagnosis(name, "ok", found)
+
+
+def version_satisfies(version: str, bounds: str) -> bool:
+    """Return whether a version satisfies all bounds, ignoring suffixes such as rc1 or .post1."""
+    for operator, bound in _BOUND.findall(bounds):
+        seen, wanted = _version_numbers(version), _version_numbers(bound)
+        width = max(len(seen), len(wanted))
+        seen, wanted = seen + (0,) * (width - len(seen)), wanted + (0,) * (width - len(wanted))
+        holds = {
+            ">=": seen >= wanted,
+            "<=": seen <= wanted,
+            "==": seen == wanted,
+            "!=": seen != wanted,
+            "<": seen < wanted,
+            ">": seen > wanted,
+        }
+        if not holds[operator]:
+            return False
+    return True
+
+
+def _version_numbers(version: str) -> tuple[int, ...]:
+    match = re.match(r"\d+(?:\.\d+)*", version)
+    return tuple(map(int, match[0].split("."))) if match else ()
+
+
+def check_optional_programs() -> list[Diagnosis]:
+    """Report whether the optional programs Mosquitto, Docker and Chromium are installed."""
+    try:
+        mosquitto = Diagnosis("mosquitto", "ok", find_server("mosquitto"))
+    except BrokerError:
+        mosquitto = Diagnosis("mosquitto", "absent", "not found", 'for broker.server = "mosquitto"')
+    return [
+        mosquitto,
+        _check_program("docker", ("docker",), "to run projects from `vicinal compose`"),
+        _check_program("chromium", ("chromium", "chromium-browser", "google-chrome"), "to test the page"),
+    ]
+
+
+def _check_program(name: str, binaries: tuple[str, ...], use: str) -> Diagnosis:
+    found = next((path for binary in binaries if (path := shutil.which(binary))), None)
+    if found is None:
+        return Diagnosis(name, "absent", "not on PATH", use)
+    return Diagnosis(name, "ok", found)

@@ -1,0 +1,1 @@
+"""Evaluate finished runs. Unlike the agents, the runner knows the whole scenario."""

@@ -1,0 +1,247 @@
+"""Reconstruct the network's final connected components from the agents' reports.
+
+A report (``vicinal.node._process.agent_reports.build_final_report``) gives the agent's epoch and the
+neighbours that it considers present. A run is settled when neighbours agree on each other's presence and on
+the epoch.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any, TypeVar
+
+from vicinal.runner.errors import RunFailed
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Mapping
+
+    Reports = Mapping[str, Mapping[str, Any]]
+
+T = TypeVar("T")
+
+
+@dataclass(slots=True)
+class MembershipLog:
+    """The agents that left, died or joined late. The launcher or the simulator fills it in.
+
+    Attributes:
+        left: the time in seconds at which each agent announced that it leaves permanently.
+        died: the time at which each agent died permanently.
+        joined: the time at which each late agent started.
+        accounts: the message counters of departed agents, summed over their incarnations.
+    """
+
+    left: dict[str, float] = field(default_factory=dict)
+    died: dict[str, float] = field(default_factory=dict)
+    joined: dict[str, float] = field(default_factory=dict)
+    accounts: dict[str, dict[str, Any]] = field(default_factory=dict)
+
+    @property
+    def departure_times(self) -> dict[str, float]:
+        """The departure time of each agent that left or died."""
+        return {**self.died, **self.left}
+
+
+@dataclass(frozen=True, slots=True)
+class Component:
+    """A connected group of agents that computed one result together.
+
+    Attributes:
+        agents: the members, in ascending order.
+        unheard: the members that departed before reporting their result.
+        epoch: the number of the computation, counted from 0.
+        diameter: the component's diameter, or None if it has no result.
+        rounds: its number of rounds (the largest tick count in asynchronous mode), or None without a result.
+        stranded: the reason why it has no result, or None if it has one.
+    """
+
+    agents: tuple[str, ...]
+    unheard: tuple[str, ...]
+    epoch: int
+    diameter: int | None
+    rounds: int | None
+    stranded: str | None
+
+    @property
+    def size(self) -> int:
+        """The number of agents in the component."""
+        return len(self.agents)
+
+    @property
+    def reported(self) -> tuple[str, ...]:
+        """The agents of the component that reported a result."""
+        return tuple(i for i in self.agents if i not in self.unheard) if self.unheard else self.agents
+
+    def as_dict(self) -> dict[str, object]:
+        """Return the component as JSON data."""
+        return {
+            "size": self.size,
+            "epoch": self.epoch,
+            "diameter": self.diameter,
+            "rounds": self.rounds,
+            "stranded": self.stranded,
+            "unheard": list(self.unheard),
+            "agents": list(self.agents),
+        }
+
+
+def valid_reports(reports: Reports, gone: Collection[str]) -> dict[str, Mapping[str, Any]]:
+    """Return the agents' final reports that are still valid. The report of a departed agent is omitted if its
+    neighbours have since restarted the computation without it.
+    """
+    stale = {
+        j
+        for i, report in reports.items()
+        if i not in gone
+        for j in gone
+        if j in reports and (j in report["absent"] or _reports_conflict(reports, i, j))
+    }
+    return {i: report for i, report in reports.items() if i not in stale} if stale else dict(reports)
+
+
+def describe_report_conflict(reports: Reports) -> str | None:
+    """Describe a disagreement between the agents' final reports about which neighbours are present or which
+    epoch (restart of the computation) they ended in. Return None if the reports agree.
+    """
+    silent: dict[str, tuple[str, int]] = {}
+    for i, report in reports.items():
+        for j in report["neighbours"]:
+            if j in reports:
+                if i not in reports[j]["neighbours"]:
+                    return f"agent {i} counts {j} present, {j} does not count {i}"
+                if _reports_conflict(reports, i, j):
+                    return f"agent {i} ended in epoch {report['epoch']}, {j} in {reports[j]['epoch']}"
+            else:
+                k, epoch = silent.setdefault(j, (i, report["epoch"]))
+                if epoch != report["epoch"]:
+                    return f"agent {i} ended in epoch {report['epoch']} with {j}, {k} in {epoch}"
+    return None
+
+
+def components_from_reports(
+    reports: Reports, links: Collection[tuple[str, str]], *, free: bool = False
+) -> list[Component]:
+    """Return the network's connected components, the largest first.
+
+    Args:
+        reports: the final reports that were received.
+        links: the edges of the scenario's graph.
+        free: whether the agents ran asynchronously, so that their tick counts may differ.
+    Raises:
+        RunFailed: if the reports contradict each other.
+    """
+    if (wrong := describe_report_conflict(reports)) is not None:
+        raise RunFailed(f"the agents' reports contradict each other: {wrong}")
+    present: dict[str, set[str]] = {i: set(report["neighbours"]) for i, report in reports.items()}
+    for i, report in reports.items():
+        for j in report["neighbours"]:
+            present.setdefault(j, set()).add(i)
+    found: list[Component] = []
+    seen: set[str] = set()
+    for start in sorted(reports):
+        if start not in seen:
+            group = _connected([start], present)
+            seen |= group
+            counted = (reports[start]["result"] or {}).get("agents", 0)
+            if len(group) < counted:
+                group = _connected([start], _add_departed_edges(present, reports, links))
+            overtaken = _obsolete_component(start, group, reports, links) if len(group) < counted else None
+            found.append(overtaken or _build_component(sorted(group), reports, free=free))
+    return sorted(found, key=lambda c: (-c.size, c.agents))
+
+
+def _connected(starts: Collection[str], present: Mapping[str, Collection[str]]) -> set[str]:
+    group, fringe = set(starts), list(starts)
+    while fringe:
+        for j in present.get(fringe.pop(), ()):
+            if j not in group:
+                group.add(j)
+                fringe.append(j)
+    return group
+
+
+def _add_departed_edges(
+    present: Mapping[str, set[str]], reports: Reports, links: Collection[tuple[str, str]]
+) -> dict[str, set[str]]:
+    """Complete the graph that the agents reported by adding the edges between departed agents. No remaining
+    agent can report those edges, so they come from the scenario.
+
+    Both ``present`` and the returned dict map each agent to its set of neighbours.
+    """
+    absent = {j for report in reports.values() for j in report["absent"]}
+    more = {i: set(others) for i, others in present.items()}
+    for i, j in links:
+        if not {i, j} & (absent | set(reports)):
+            more.setdefault(i, set()).add(j)
+            more.setdefault(j, set()).add(i)
+    return more
+
+
+def _obsolete_component(
+    start: str, group: set[str], reports: Reports, links: Collection[tuple[str, str]]
+) -> Component | None:
+    """Check whether a restart of the computation has made a connected component's result obsolete. If so,
+    return the component marked as having no result; otherwise return None.
+
+    A result is obsolete when some agents that computed it have restarted in a later epoch, and the rest could
+    not learn of this because the agents between them left permanently.
+
+    Args:
+        start: an agent of the component that has a result.
+        group: the known members, which are fewer than took part.
+    """
+    epoch, known = reports[start]["epoch"], set(reports)
+    across: dict[str, set[str]] = {}
+    for i, j in links:
+        across.setdefault(i, set()).add(j)
+        across.setdefault(j, set()).add(i)
+    silent = _connected(group - known, {i: near - known for i, near in across.items()})
+    for i in sorted(known - group):
+        parted = across.get(i, set()) & silent & set(reports[i]["absent"])
+        if parted and reports[i]["epoch"] > epoch:
+            why = (
+                f"its result, of epoch {epoch}, is obsolete: agent {i} has restarted in epoch "
+                f"{reports[i]['epoch']}; no agent remained to inform agent {start}"
+            )
+            return Component(tuple(sorted(group)), tuple(sorted(group - known)), epoch, None, None, why)
+    return None
+
+
+def _build_component(members: list[str], reports: Reports, *, free: bool) -> Component:
+    heard = [i for i in members if i in reports]
+    first = reports[heard[0]]
+    epoch, stranded = first["epoch"], first["stranded"]
+    unheard = tuple(i for i in members if i not in reports)
+    if any((reports[i]["result"] is None) != (stranded is not None) for i in heard):
+        raise RunFailed(f"of the agents {', '.join(heard[:8])} some have a result and others have none")
+    if stranded is not None:
+        return Component(tuple(members), unheard, epoch, None, None, stranded)
+    counted = require_common_value("agents", {i: reports[i]["result"]["agents"] for i in heard})
+    if counted != len(members):
+        raise RunFailed(
+            f"agent {heard[0]} and its component counted {counted} members, but there are {len(members)}"
+        )
+    rounds = {i: reports[i]["rounds"] for i in heard}
+    return Component(
+        tuple(members),
+        unheard,
+        epoch,
+        int(require_common_value("diameter", {i: reports[i]["result"]["diameter"] for i in heard})),
+        max(rounds.values()) if free else int(require_common_value("rounds", rounds)),
+        None,
+    )
+
+
+def require_common_value(what: str, values: Mapping[str, T]) -> T:
+    """Return the value that all agents report, or raise ``RunFailed`` unless they agree exactly."""
+    first = next(iter(values.values()))
+    if any(value != first for value in values.values()):
+        raise RunFailed(f"the agents disagree on {what}: {dict(list(values.items())[:8])}")
+    return first
+
+
+def _reports_conflict(reports: Reports, i: str, j: str) -> bool:
+    """Return whether two neighbours' final reports conflict: ``i`` says that it computed its result with
+    ``j``, but they ended in different attempts at the computation (epochs).
+    """
+    return j in reports[i]["neighbours"] and reports[i]["epoch"] != reports[j]["epoch"]

@@ -1,0 +1,185 @@
+"""Read a finished run from its directory, so that its checks can be repeated without trusting their stored
+results.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field, replace
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from vicinal.runner import _limits
+from vicinal.runner._judge.result import evaluate_reports
+from vicinal.runner._judge.run_statistics import RunReports
+from vicinal.runner._judge.split_runs import (
+    find_agents_without_result,
+    find_components,
+    restrict_run_to_agents,
+)
+from vicinal.runner._record import final_reports
+from vicinal.runner._record import parquet as record
+from vicinal.runner._record.directory import read_json_object, read_meta
+from vicinal.runner._record.sorted_scan import count_rows
+from vicinal.runner._record.stored_code import load_for_display, load_with_code
+from vicinal.runner.errors import UserError
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+    import networkx as nx
+    from numpy.typing import NDArray
+
+    from vicinal.runner._judge.result import Result
+    from vicinal.runner._record.parquet import Record
+    from vicinal.topologies import LoadedScenario
+
+
+@dataclass(frozen=True, slots=True)
+class RecordedRun:
+    """A finished run, as read from its directory.
+
+    Attributes:
+        directory: the run's directory.
+        run, mode: the run's id and its execution mode.
+        loaded: the resolved scenario, restricted to the agents that stayed until the end.
+        whole: the scenario with all agents that ever took part.
+        rules: the public rules.
+        accounts: each agent's final report, in ascending order of ids.
+        record: the measurements; empty if nothing was recorded.
+        components: one ``RecordedRun`` per component if the network ended split; otherwise empty.
+        stranded: for each agent that ended without a valid result, the reason.
+    """
+
+    directory: Path
+    run: str
+    mode: str
+    loaded: LoadedScenario
+    whole: LoadedScenario
+    rules: dict[str, Any]
+    accounts: dict[str, dict[str, Any]]
+    record: Record
+    components: tuple[RecordedRun, ...] = ()
+    stranded: dict[str, str] = field(default_factory=dict)
+
+    @property
+    def agents(self) -> tuple[str, ...]:
+        """The agents' ids, in ascending order."""
+        return self.loaded.agents
+
+    @property
+    def graph(self) -> nx.DiGraph:
+        """The communication graph of all agents that ever took part."""
+        return self.whole.graph
+
+    @property
+    def free(self) -> bool:
+        """Whether the agents ran asynchronously."""
+        return bool(self.loaded.spec.synchrony.mode == "free")
+
+    @property
+    def results(self) -> dict[str, dict[str, Any]]:
+        """The result in each agent's final report."""
+        return {agent: account["result"] for agent, account in self.accounts.items()}
+
+    def judged(self) -> Result:
+        """Evaluate the run again from the agents' final reports and recorded measurements, including the slow
+        checks.
+        """
+        ended = RunReports(self.run, self.mode, self.accounts, 0.0, run_dir=str(self.directory))
+        return evaluate_reports(self.loaded, ended, self.record, thorough=True)
+
+    def missing_rounds(self) -> str | None:
+        """Explain why some agents' per-round measurements were not recorded, or return None if all were."""
+        if not self.loaded.spec.record.every:
+            return "nothing was recorded (record.every = 0)"
+        recorded = len(self.whole.recorded.intersection(self.agents))
+        if recorded < len(self.agents):
+            return f"only {recorded} of {len(self.agents)} agents were recorded (record.agents)"
+        return None
+
+    def complete(self, name: str) -> tuple[NDArray[np.int64], NDArray[np.float64]]:
+        """Return the values of the measurement ``name`` for the rounds in which every agent recorded it.
+
+        Returns:
+            The round numbers, and the values with shape (rounds, agents, goods). Rounds and agents are in
+                ascending order.
+        """
+        rounds, values, agents = self.record.goods(name)
+        values = values[:, [k for k, agent in enumerate(agents) if agent in self.accounts]]
+        whole = ~np.isnan(values).any(axis=(1, 2))
+        return rounds[whole], values[whole]
+
+
+def load_recorded_run(directory: Path, *, code: bool = True) -> RecordedRun:
+    """Load a finished run from its directory.
+
+    With ``code=False``, use data stored with the run instead of executing the user's Python code.
+
+    Raises:
+        UserError: if the directory is missing, incomplete, still being written or in an unknown format, if
+            the run failed, or if the files belong to different runs. The message names the file.
+    """
+    meta = read_meta(directory)
+    result = _read_result_file(directory)
+    loaded = load_with_code(directory) if code else load_for_display(directory)
+    if loaded.hash != meta.get("hash"):
+        raise UserError(
+            f"{directory / 'resolved.json'}: hash {loaded.hash[:12]}; expected that of meta.json, "
+            f"{str(meta.get('hash'))[:12]}: not the scenario that was run"
+        )
+    _limits.require_within_limits(
+        loaded, _limits.ExecutionMode("check", rows=count_rows(record.list_record_files(directory)))
+    )
+    recorded = _read_record(directory, loaded)
+    if recorded.run is not None and recorded.run != meta.get("run"):
+        raise UserError(
+            f"{directory / 'telemetry.parquet'}: belongs to run {recorded.run}; "
+            f"expected {meta.get('run')}, as in meta.json"
+        )
+    spec = loaded.spec
+    events = spec.faults.event if spec.faults is not None else ()
+    may_split = spec.recovery.on_down == "continue" or any(event.kind == "leave" for event in events)
+    reports = final_reports.read_all_final_reports(directory, loaded.agents, some=may_split)
+    run, mode = str(meta.get("run")), str(result.get("mode"))
+    evidence = RecordedRun(directory, run, mode, loaded, loaded, loaded.contract(), reports, recorded)
+    if not may_split:
+        return evidence
+    groups = find_components(loaded, reports)
+    stranded = find_agents_without_result(loaded, {i: reports[i] for group in groups for i in group})
+    groups = [finished for group in groups if (finished := [i for i in group if i not in stranded])]
+    if not groups:
+        raise UserError(
+            f"{directory / final_reports.REPORTS_FILE}: no agent has a result; expected a finished run"
+        )
+    components = tuple(restrict_run_to_agents(evidence, group) for group in groups)
+    if len(components) == 1:
+        return replace(components[0], stranded=stranded)
+    remaining = restrict_run_to_agents(evidence, [i for group in groups for i in group])
+    return replace(remaining, components=components, stranded=stranded)
+
+
+def _read_result_file(directory: Path) -> dict[str, Any]:
+    """Read ``result.json`` to confirm that the run has ended and to learn its execution mode."""
+    if (directory / "failed.json").exists():
+        error = read_json_object(directory / "failed.json").get("error")
+        raise UserError(f"{directory / 'failed.json'}: the run did not end: {error}; expected a finished run")
+    if not (directory / "result.json").exists():
+        raise UserError(
+            f"{directory / 'result.json'}: missing: the run is still being written, or was killed, or "
+            "its disk was full; expected a finished run"
+        )
+    return read_json_object(directory / "result.json")
+
+
+def _read_record(directory: Path, loaded: LoadedScenario) -> Record:
+    found = record.read_record(directory)
+    if found.unreadable:
+        raise UserError(f"{found.unreadable[0]}: not Parquet, or truncated; expected a complete record")
+    if loaded.spec.record.every and not (directory / "telemetry.parquet").exists():
+        parts = directory / "telemetry"
+        if not parts.is_dir():
+            if loaded.family.may_skip_measurements(loaded.contract()) and not len(found):
+                return found
+            raise UserError(f"{directory / 'telemetry.parquet'}: missing; expected the record of the run")
+    return found

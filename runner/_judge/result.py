@@ -1,0 +1,392 @@
+"""The result of a run: its communication statistics, its outcome (such as allocations and prices), and
+whether it passed its checks.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import MISSING, dataclass, field, fields, replace
+from typing import TYPE_CHECKING, Any, Literal
+
+from vicinal.interface import plugins
+from vicinal.interface._overrides import is_outdated
+from vicinal.interface.game import FinishedRun
+from vicinal.interface.mechanism import Mechanism
+from vicinal.node.protocol.imports import import_object
+from vicinal.node.protocol.plain_data import to_plain_data
+from vicinal.runner._judge.components import Component, require_common_value
+from vicinal.runner._judge.outcome_table import (
+    build_outcome_table,
+    describe_columns,
+    describe_outcome,
+    index_by_node,
+)
+from vicinal.runner._judge.result_defaults import fill_report_defaults, require_outcome_fields
+from vicinal.runner._judge.run_statistics import RunReports, RunStatistics, compute_run_statistics
+from vicinal.runner._judge.shared_capacity import check_shared_capacity, measure_shared_capacity
+from vicinal.runner.errors import UserError
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+    from pathlib import Path
+
+    from vicinal.interface.checks import Check
+    from vicinal.interface.legend import Quantity
+    from vicinal.interface.outcome import OutcomeTable
+    from vicinal.runner._record.parquet import Record
+    from vicinal.runner._show.data_frame import FrameLibrary
+    from vicinal.topologies import LoadedScenario
+
+# The fields of an agent's result that count rounds. In asynchronous mode each agent counts on its own, so the
+# counts may differ between agents.
+_COUNTS = ("play_rounds", "rounds")
+# The display and export functions that ``Result`` calls. Their modules import this one, so they are given as
+# import paths to avoid a cycle.
+_VIEWS = {
+    "html": "vicinal.runner._show.notebook:result_to_html",
+    "frame": "vicinal.runner._show.data_frame:result_to_frame",
+    "csv": "vicinal.runner._show.csv_export:result_to_csv",
+    "plot": "vicinal.runner._show.figures.python_api:plot",
+}
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Result(RunStatistics):
+    """The result of a finished run, with the same data that ``--json`` prints.
+
+    It also has the attributes of ``RunStatistics``.
+
+    Attributes:
+        mechanism: the mechanism's name.
+        play_rounds: the number of rounds or ticks after the set-up phase.
+        stopped_unsatisfied: the number of agents that stopped without having converged.
+        numbers: the values from ``Mechanism.judge``. Each is also an attribute of the result.
+        nodes: each agent's node in the graph passed to ``vicinal.run``; empty if no graph was passed.
+        stalled: the reason why the agents stopped for lack of progress, or None if they did not.
+        notices: warnings about the input and the run, in the order in which they arose.
+        presentation: the names and layout from which ``outcome_table`` is built, as JSON data.
+    """
+
+    mechanism: str
+    play_rounds: int
+    stopped_unsatisfied: int
+    numbers: dict[str, Any]
+    nodes: dict[str, Any] = field(default_factory=dict, compare=False)
+    stalled: str | None = None
+    notices: list[str] = field(default_factory=list, compare=False)
+    # A display-only substitute for the mechanism, set if a stored run was opened without importing the user's
+    # code (see LoadedScenario._stand_in). If it is None, the mechanism is loaded by name.
+    _family: Mechanism | None = field(default=None, compare=False)
+    presentation: dict[str, Any] = field(default_factory=dict, compare=False)
+    # A mechanism written for version 0.1 may have metrics named ``checks``, ``passed`` or ``stalled``. These
+    # attributes then hold the metrics, so vicinal calls ``list_run_checks``, ``has_passed`` and
+    # ``explain_stall`` instead. This field keeps the reason for a stall in that case.
+    _stall_reason: str | None = None
+
+    def __post_init__(self) -> None:
+        if isinstance(self.stalled, str | None):
+            object.__setattr__(self, "_stall_reason", self.stalled)
+        if not isinstance(metric := self.numbers.get("stalled"), str | None):
+            object.__setattr__(self, "stalled", metric)
+
+    def __repr__(self) -> str:
+        """Return a one-line summary that says whether the run passed its checks."""
+        how = "passed" if self.has_passed() else f"FAILED: {self.verdict}"
+        where = f"; {self.run_dir}" if self.run_dir is not None else ""
+        if negative := self._count_negative_shares():
+            where += f"; negative shares: {negative}"
+        if self.notices:
+            where += f"; notices: {len(self.notices)}"
+        return (
+            f"<{self.scenario or self.mechanism}: {self.agents} agents, {self.rounds} rounds, {how}{where}>"
+        )
+
+    def _count_negative_shares(self) -> int:
+        """Count the negative entries in the agents' allocations, ignoring those within the run's tolerance of
+        zero.
+        """
+        shares = [x for q in self.quantities if q.share for own in q.values.values() for x in own]
+        accuracy = (self.numbers.get("tolerance") or 0.0) * max(map(abs, shares), default=0.0)
+        return sum(x < -accuracy for x in shares)
+
+    def _repr_html_(self) -> str:
+        """Return the tables of ``vicinal run --agents`` as HTML for notebooks."""
+        return str(import_object(_VIEWS["html"])(self))
+
+    def to_frame(self, library: FrameLibrary | None = None, *, of: Literal["agent", "link"] = "agent") -> Any:
+        """Return the final values as a data frame with one row per agent or link.
+
+        The columns are the mechanism's quantities, such as ``allocation``, ``price`` and ``tax``, and their
+        reference values, such as ``allocation_target``. Vectors become ``allocation.0``, ``allocation.1``,
+        ... The named columns of ``outcome_table`` follow, such as ``partner`` or ``allocation.water``. Agents
+        have the names of the graph's nodes.
+
+        Args:
+            library: the data frame library. By default, the first installed of pandas, polars and pyarrow.
+            of: whether the rows are agents or links.
+        Raises:
+            UserError: if the library is not installed.
+        """
+        return import_object(_VIEWS["frame"])(self, library, of)
+
+    def to_csv(self, path: str | Path | None = None, *, of: Literal["agent", "link"] = "agent") -> str:
+        """Return the outcome as CSV with one row per agent or link, and write it to ``path`` if given.
+
+        Text that a spreadsheet would evaluate, such as the name ``=1+1``, gets a leading apostrophe.
+
+        Raises:
+            UserError: if there are no such rows, or the file cannot be written.
+        """
+        return str(import_object(_VIEWS["csv"])(self, path, of))
+
+    def plot(self, what: str | Sequence[str] | None = None, *, ax: Any = None, **more: Any) -> Any:
+        """Plot the run's recorded measurements. See ``vicinal.plot``, which can also compare several runs.
+
+        >>> result.plot("allocations", ax=axes)  # doctest: +SKIP
+        >>> result.plot(width="column", out="figure.pdf")  # doctest: +SKIP
+        """
+        return import_object(_VIEWS["plot"])(self, what, ax=ax, **more)
+
+    @classmethod
+    def made(cls, **said: Any) -> Result:
+        """Create a result from keyword arguments. Arguments that name no field of ``Result`` are stored in
+        its ``numbers`` dict.
+        """
+        names = {known.name for known in fields(cls)}
+        # The field "stalled" holds a text that explains a stall. A value of any other type is a mechanism's
+        # own metric with the same name, such as a count, and belongs in `numbers`.
+        if not isinstance(said.get("stalled"), str | None):
+            names.remove("stalled")
+        facts = {name: said.pop(name) for name in names & said.keys()}
+        return cls(**facts, numbers=said)
+
+    @classmethod
+    def of_play(
+        cls, mechanism: str, whole: Component, first: Mapping[str, Any], numbers: Mapping[str, Any]
+    ) -> Result:
+        """Create a result without message statistics, for protocols that were executed without a network."""
+        rounds = whole.rounds or 0
+        return cls(
+            run="",
+            scenario="",
+            mode="lockstep",
+            agents=whole.size,
+            diameter=whole.diameter or 0,
+            rounds=rounds,
+            stopped_in_round=rounds - 1,
+            messages=0,
+            bytes=0,
+            published=0,
+            retransmissions=0,
+            seconds=0.0,
+            first_round_seconds=None,
+            dropped={},
+            run_dir=None,
+            components=[whole],
+            mechanism=mechanism,
+            play_rounds=int(first.get("play_rounds", 0)),
+            stopped_unsatisfied=0,
+            numbers=dict(numbers),
+            stalled=find_stall_reason([first]),
+        )
+
+    def __getattr__(self, name: str) -> Any:
+        if name != "numbers" and not name.startswith("__") and name in self.numbers:
+            return self.numbers[name]
+        if isinstance(getattr(type(self), name, None), property):
+            # A property raised AttributeError. Evaluate it again, so that the caller sees the original error.
+            return object.__getattribute__(self, name)
+        raise AttributeError(f"a result of {self.mechanism!r} has no {name!r}" if name != "numbers" else name)
+
+    @property
+    def family(self) -> Mechanism:
+        """The mechanism that was run."""
+        return self._family or plugins.load_mechanism(self.mechanism)
+
+    @property
+    def checks(self) -> list[Check]:
+        """The results of the run's checks, including informational checks that neither pass nor fail."""
+        checks: list[Check] = self.numbers["checks"] if "checks" in self.numbers else self.list_run_checks()
+        return checks
+
+    def list_run_checks(self) -> list[Check]:
+        """Return the results of the run's checks, even if the mechanism has a metric named ``checks``."""
+        shared = self.numbers.get("shared_capacity")
+        return [*self.family.plugin_hooks.checks(self), *([check_shared_capacity(shared)] if shared else [])]
+
+    @property
+    def outcome_table(self) -> OutcomeTable | None:
+        """The outcome with one row per agent, or None if the mechanism declares no outcome."""
+        if self.presentation:
+            return build_outcome_table(self.presentation, self.numbers)
+        outcome = self.family._declared_outcome
+        return None if outcome is None else build_outcome_table(describe_columns(outcome), self.numbers)
+
+    def __dir__(self) -> list[str]:
+        return sorted({*object.__dir__(self), *self.numbers})
+
+    @property
+    def quantities(self) -> list[Quantity]:
+        """The run's output quantities, such as allocations and prices, for display in tables and figures."""
+        return list(self.family.quantities(self))
+
+    @property
+    def passed(self) -> bool:
+        """Whether every agent converged and has a result, and no check failed."""
+        passed: bool = self.numbers["passed"] if "passed" in self.numbers else self.has_passed()
+        return passed
+
+    def has_passed(self) -> bool:
+        """Return whether the run passed, even if the mechanism has a metric named ``passed``."""
+        return not (self.stopped_unsatisfied or self.explain_stall() or self.stranded or self._broken)
+
+    def explain_stall(self) -> str | None:
+        """Return why the run stalled, or None, even if the mechanism has a metric named ``stalled``."""
+        return self.stalled if isinstance(self.stalled, str | None) else self._stall_reason
+
+    @property
+    def _broken(self) -> list[Check]:
+        return [law for law in self.list_run_checks() if law.verdict == "fail"]
+
+    @property
+    def verdict(self) -> str:
+        """The string "kept" if the run passed, and otherwise a description of the failures."""
+        if self.has_passed():
+            return "kept"
+        if isinstance(reason := self.numbers.get("infeasible"), str):
+            return f"infeasible: {reason}{self.trouble}"
+        broken = [
+            f"{law.name} {law.text}, {law.flaw or f'tolerance {law.tolerance:.3g}'}" for law in self._broken
+        ]
+        if stall := self.explain_stall():
+            broken.insert(0, f"stalled: {stall}")
+        return "; ".join([*broken, f"{self.stopped_unsatisfied} agents did not converge"]) + self.trouble
+
+    def as_dict(self) -> dict[str, Any]:
+        """Return the result as JSON data."""
+        facts = RunStatistics.as_dict(replace(self, _family=None))
+        numbers = facts.pop("numbers")
+        del facts["nodes"], facts["_family"]  # these fields may hold objects that JSON cannot represent
+        del facts["_stall_reason"]
+        laws = [law.as_dict() for law in self.list_run_checks()]
+        return {**facts, **numbers, "kept_promise": self.has_passed(), "verdict": self.verdict, "laws": laws}
+
+
+def evaluate_reports(
+    loaded: LoadedScenario,
+    ended: RunReports,
+    record: Record | None = None,
+    *,
+    foreseen: Mapping[str, Any] | None = None,
+    thorough: bool = False,
+) -> Result:
+    """Evaluate the agents' reports with full knowledge of the scenario.
+
+    Args:
+        loaded: the scenario.
+        ended: the reports of the run.
+        record: the per-round measurements.
+        foreseen: the values that the pre-run check, ``precheck.require_solvable``, returned.
+        thorough: whether to include checks that take seconds.
+    Raises:
+        RunFailed: if the reports contradict each other.
+        UserError: if a user's mechanism omits a declared field or returns a reserved name.
+    """
+    family, free = loaded.family, loaded.spec.synchrony.mode == "free"
+    ended = replace(ended, reports=fill_report_defaults(family, ended.reports, loaded.graph))
+    facts, parts, results = compute_run_statistics(loaded, ended)
+    for part in parts:
+        for fact in family.agreed:
+            if not (free and fact in _COUNTS):
+                require_common_value(fact, {i: results[i][fact] for i in part.reported})
+    run = FinishedRun(loaded.game(), facts["components"], results, free, record, thorough, loaded.environment)
+    numbers = {**evaluate_with_mechanism(family, run), **(foreseen or {})}
+    if shared := measure_shared_capacity(loaded, [{i: results[i] for i in part.reported} for part in parts]):
+        numbers["shared_capacity"] = shared
+    first = next(iter(results.values()))
+    played = numbers.pop("play_rounds", None)
+    if played is None:
+        played = max(int(r["play_rounds"]) for r in results.values()) if "play_rounds" in first else 0
+    unsatisfied = sum(not r["satisfied"] for r in results.values())
+    # Both the agents and the mechanism's evaluation (``Mechanism.judge``) can explain why a run stalled.
+    # Prefer the mechanism's explanation, which may be more specific.
+    stalled = find_stall_reason([numbers, *results.values()])
+    if isinstance(numbers.get("stalled"), str | None):
+        numbers.pop("stalled", None)
+    result = Result(
+        **facts,
+        mechanism=family.name,
+        play_rounds=played,
+        stopped_unsatisfied=unsatisfied,
+        numbers=index_by_node(numbers, loaded.nodes),
+        presentation=describe_outcome(loaded, numbers, parts),
+        nodes=loaded.nodes,
+        stalled=stalled,
+    )
+    allowed = {"stalled", "checks", "passed"} if family._former_interface else {"stalled"}
+    for name in sorted((numbers.keys() & dir(Result)) - allowed):
+        if name in ("checks", "passed") or numbers[name] != getattr(result, name):
+            raise UserError(
+                f"mechanism {family.name}: judge() returns {name!r}, which Result reserves; rename it"
+            )
+    return result
+
+
+def find_stall_reason(reports: Sequence[Mapping[str, Any]]) -> str | None:
+    """Return the first explanation of why the run stalled. An explanation is a non-empty string stored
+    under the key ``stalled``.
+    """
+    return next((text for report in reports if isinstance(text := report.get("stalled"), str) and text), None)
+
+
+def evaluate_with_mechanism(mechanism: Mechanism, run: FinishedRun) -> dict[str, Any]:
+    """Have the mechanism evaluate a finished run (``Mechanism.judge``), and return the computed values by
+    name.
+
+    The declared columns of the outcome that ``judge`` does not return are added from the agents' results.
+    """
+    outcome = mechanism._declared_outcome
+    # A subclass with its own ``judge`` need not produce the outcome that its base class declares.
+    if outcome is not None and not is_outdated(mechanism, "outcome", ("judge",)):
+        require_outcome_fields(mechanism, run.results)
+    judged = mechanism.judge(run)
+    numbers = dict(judged if isinstance(judged, Mapping) else to_plain_data(judged))
+    if outcome is None:
+        return numbers
+    from vicinal.interface._default_evaluation import collect_outcome_columns
+
+    missing = [column for column in outcome.columns if column.key not in numbers]
+    # The default ``quantities`` needs the names of the recorded measurements.
+    if missing or type(mechanism).quantities is Mechanism.quantities:
+        return collect_outcome_columns(missing, run) | numbers
+    return numbers
+
+
+def result_from_json(path: Path, data: dict[str, Any], loaded: LoadedScenario) -> Result:
+    """Rebuild a result from the ``result.json`` of this or an earlier version.
+
+    Raises:
+        UserError: if required keys are missing.
+    """
+    found = {"mechanism": loaded.spec.mechanism.name, **loaded.family.upgrade_stored_result(data)}
+    found["_family"] = loaded._placeholder_mechanism
+    known = {f.name: f for f in fields(Result) if f.name not in ("numbers", "nodes")}
+    needed = {name for name, f in known.items() if f.default is MISSING and f.default_factory is MISSING}
+    if missing := sorted(needed - found.keys()):
+        raise UserError(f"{path}: {missing[0]!r} is missing; expected the result file of a finished run")
+    if isinstance(found.get("components"), list):
+        found["components"] = [_component_from_json(path, part) for part in found["components"]]
+    # Drop the keys of result.json that are not fields of Result.
+    for said in ("finished", "component_size", "kept_promise", "verdict", "laws"):
+        found.pop(said, None)
+    if "presentation" not in found:  # written by an earlier version
+        found["presentation"] = describe_outcome(loaded, found, found.get("components", ()))
+    return Result.made(**found)
+
+
+def _component_from_json(path: Path, part: Any) -> Component:
+    try:
+        lists = tuple(part["agents"]), tuple(part["unheard"])
+        return Component(*lists, *(part[key] for key in ("epoch", "diameter", "rounds", "stranded")))
+    except (KeyError, TypeError) as error:
+        raise UserError(f"{path}: a component without {error}; expected a run's result file") from None

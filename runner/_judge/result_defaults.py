@@ -1,0 +1,93 @@
+"""Fill in the optional fields of agents' results, and check that no field of the outcome is missing."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import networkx as nx
+
+from vicinal.runner.errors import UserError
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from vicinal.interface.game import Results
+    from vicinal.interface.mechanism import Mechanism
+    from vicinal.runner._judge.components import Reports
+
+
+def fill_result_defaults(mechanism: Mechanism, results: Results, graph: nx.DiGraph, rounds: int) -> Results:
+    """Return the agents' results with defaults filled in for the optional fields of ``AgentResult``. The
+    agents must form one connected component.
+    """
+    if all(_is_complete(mechanism, result) for result in results.values()):
+        return results
+    defaults = {
+        "satisfied": True,
+        "agents": len(graph),
+        "diameter": _measure_diameter(graph),
+        "play_rounds": rounds,
+    }
+    return {
+        agent: {**result, **{name: value for name, value in defaults.items() if result.get(name) is None}}
+        for agent, result in results.items()
+    }
+
+
+def fill_report_defaults(mechanism: Mechanism, reports: Reports, graph: nx.DiGraph) -> Reports:
+    """Return the agents' final reports, with defaults for the optional fields that their results leave unset.
+    Defaults such as the number of agents are computed separately for each connected component.
+    """
+    finished = {agent: report for agent, report in reports.items() if report["result"] is not None}
+    for agent, report in finished.items():
+        if not isinstance(report["result"], dict):
+            raise UserError(
+                f"mechanism {mechanism.name}: agent {agent} returned {report['result']!r}; "
+                "expected an AgentResult"
+            )
+    if all(_is_complete(mechanism, report["result"]) for report in finished.values()):
+        return reports
+    completed = dict(reports)
+    for epoch in {report["epoch"] for report in finished.values()}:
+        present = nx.Graph({i: list(r["neighbours"]) for i, r in finished.items() if r["epoch"] == epoch})
+        for members in nx.connected_components(present):
+            results = {
+                i: finished[i]["result"] for i in members if i in finished and finished[i]["epoch"] == epoch
+            }
+            rounds = max(finished[i]["rounds"] for i in results)
+            component = graph.subgraph(members).copy()
+            component.remove_edges_from([edge for edge in component.edges if not present.has_edge(*edge)])
+            for agent, result in fill_result_defaults(mechanism, results, component, rounds).items():
+                completed[agent] = {**finished[agent], "result": result}
+    return completed
+
+
+class MissingOutcomeField(UserError):
+    """An agent's result lacks a field of the declared outcome. In a stored run, this fails the check."""
+
+
+def require_outcome_fields(mechanism: Mechanism, results: Results) -> None:
+    """Raise ``UserError`` if a result lacks a field that the mechanism declares in its outcome."""
+    outcome = mechanism._declared_outcome
+    for column in outcome.columns if outcome is not None else ():
+        for agent, result in results.items():
+            if column.name not in result:
+                raise MissingOutcomeField(
+                    f"mechanism {mechanism.name}: agent {agent}'s result has no field {column.name!r}, only "
+                    f"{', '.join(result)}; add the field or change the mechanism's `outcome`"
+                )
+
+
+def _is_complete(mechanism: Mechanism, result: Mapping[str, object]) -> bool:
+    counts_rounds = "play_rounds" in result or "play_rounds" in mechanism.agreed
+    required = ("satisfied", "agents", "diameter", *(("play_rounds",) if counts_rounds else ()))
+    return all(result.get(name) is not None for name in required)
+
+
+def _measure_diameter(graph: nx.DiGraph) -> int:
+    if len(graph) == 1:
+        return 0
+    undirected = graph.to_undirected()
+    if graph.number_of_edges() < 2 * undirected.number_of_edges() and nx.is_strongly_connected(graph):
+        return int(nx.diameter(graph))
+    return int(nx.diameter(undirected, usebounds=True))

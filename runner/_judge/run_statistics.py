@@ -1,0 +1,218 @@
+"""The statistics that every run has, regardless of its mechanism."""
+
+from __future__ import annotations
+
+from collections import Counter
+from dataclasses import dataclass, field, fields
+from typing import TYPE_CHECKING, Any
+
+from vicinal.node.protocol.plain_data import to_plain_data
+from vicinal.runner._judge.components import (
+    Component,
+    MembershipLog,
+    components_from_reports,
+    require_common_value,
+    valid_reports,
+)
+from vicinal.runner.errors import RunFailed
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from vicinal.runner._record.parquet import Record
+    from vicinal.topologies import LoadedScenario
+
+
+@dataclass(frozen=True, slots=True)
+class RunReports:
+    """The agents' final reports and the timing of a run that has ended but has not been evaluated yet.
+
+    Attributes:
+        run: the run's id.
+        mode: ``processes``, ``virtual``, ``lockstep`` or ``observed``.
+        reports: each agent's final report (see ``vicinal.node._process.agent_reports.build_final_report``).
+            Departed agents are included if they had a result.
+        seconds: the wall time or virtual time.
+        launched_at: the monotonic time of the launch; None in virtual time.
+        run_dir: the run's directory.
+        roll: the agents that left, died or joined late.
+    """
+
+    run: str
+    mode: str
+    reports: Mapping[str, Mapping[str, Any]]
+    seconds: float
+    launched_at: float | None = None
+    run_dir: str | None = None
+    roll: MembershipLog = field(default_factory=MembershipLog)
+    # The contents of telemetry.parquet, if they are still in memory.
+    _record: Record | None = field(default=None, repr=False, compare=False, kw_only=True)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RunStatistics:
+    """The communication statistics of a finished run.
+
+    Attributes:
+        run, scenario: the run's id and the scenario's name.
+        mode: ``processes``, ``virtual`` or ``lockstep``.
+        synchrony: ``rounds``, or ``free`` for asynchronous mode.
+        agents: the number of agents with a result.
+        components: the final connected components, the largest first; usually one. The statistics below are
+            totals over all components where possible, and maxima otherwise.
+        left, died, joined: the time in seconds at which agents left, died permanently or started late.
+        diameter: the largest distance between two agents of a component, as the agents measured it.
+        rounds: the rounds of the last epoch, including discovery and agreement. In asynchronous mode, the
+            largest tick count of any agent.
+        stopped_in_round: the round, from 0, after which all agents stopped. In asynchronous mode, the round
+            of the stopping rule, including discovery and agreement.
+        messages, bytes: the messages received, not counting duplicates or, in asynchronous mode, outdated
+            ones; and their payload size, which is 0 in lockstep.
+        published: the messages published: one per agent and round (or tick) on undirected graphs.
+        retransmissions: the additional copies published.
+        seconds: the time from the launch to the last result; virtual seconds in a virtual run.
+        first_round_seconds: the wall time from the launch until every agent had completed its first round.
+        dropped: the number of messages that agents dropped, by reason.
+        restarts: the number of agent restarts. Counters cover all incarnations, except for the last 0.2 s of
+            a killed process. In virtual time they are exact.
+        run_dir: the run's directory, or None if nothing was written.
+    """
+
+    run: str
+    scenario: str
+    mode: str
+    synchrony: str = "rounds"
+    agents: int
+    diameter: int
+    rounds: int
+    stopped_in_round: int
+    messages: int
+    bytes: int
+    published: int
+    retransmissions: int
+    seconds: float
+    first_round_seconds: float | None
+    dropped: dict[str, int]
+    restarts: int = 0
+    run_dir: str | None
+    components: list[Component] = field(default_factory=list)
+    left: dict[str, float] = field(default_factory=dict)
+    died: dict[str, float] = field(default_factory=dict)
+    joined: dict[str, float] = field(default_factory=dict)
+
+    @property
+    def stranded(self) -> list[str]:
+        """The agents that ended without a valid result, for example because their connected component was too
+        small for the mechanism.
+        """
+        return [agent for part in self.components if part.stranded is not None for agent in part.reported]
+
+    @property
+    def component_size(self) -> dict[str, int]:
+        """The size of each agent's final component, including the agent itself."""
+        return {agent: part.size for part in self.components for agent in part.reported}
+
+    @property
+    def trouble(self) -> str:
+        """A suffix for the run's pass/fail message, such as "; 2 agents have no result". It is empty if
+        all agents have a result.
+        """
+        return f"; {len(self.stranded)} agents have no result" if self.stranded else ""
+
+    def as_dict(self) -> dict[str, Any]:
+        """Return the statistics as JSON data."""
+        told = {f.name: to_plain_data(getattr(self, f.name)) for f in fields(self) if f.name != "components"}
+        parts = [part.as_dict() for part in self.components]
+        return {**told, "components": parts, "component_size": self.component_size}
+
+
+def compute_run_statistics(
+    loaded: LoadedScenario, ended: RunReports
+) -> tuple[dict[str, Any], list[Component], dict[str, dict[str, Any]]]:
+    """Compute a run's communication statistics and connected components from the agents' final reports.
+
+    Returns:
+        The fields of ``RunStatistics`` by name, the components that have a result, and their agents' results.
+    Raises:
+        RunFailed: if the reports contradict each other, or no agent has a result.
+    """
+    roll = ended.roll
+    synchrony = str(loaded.spec.synchrony.mode)
+    free = synchrony == "free"
+    standing = valid_reports(ended.reports, roll.departure_times)
+    if not free:
+        for i, report in standing.items():
+            if (report["result"] or {}).get("stopped") is not None:
+                # The execution modes can differ if the user gave `vicinal record` a different scenario from
+                # the one that the agents ran.
+                raise RunFailed(
+                    f'agent {i} ran asynchronously, but the given scenario has synchrony.mode = "rounds"; '
+                    "expected the scenario that the agents run"
+                )
+    parts = components_from_reports(standing, loaded.graph.edges, free=free)
+    if missing := [i for i in loaded.agents if i not in standing and i not in roll.departure_times]:
+        raise RunFailed(f"agent {missing[0]} sent no final report")
+    with_result = [part for part in parts if part.stranded is None]
+    if not with_result:
+        raise RunFailed(next((part.stranded for part in parts if part.stranded), "no agent remains"))
+    results = {i: standing[i] for part in with_result for i in part.reported}
+    results = {i: results[i] for i in sorted(results)}
+    if free:
+        stopped = max(
+            _agreed_stop_round({i: results[i] for i in part.reported}, part.rounds or 0)
+            for part in with_result
+        )
+    else:
+        stopped = max(part.rounds or 0 for part in with_result) - 1
+    accounts = [*standing.values(), *(roll.accounts[i] for i in roll.accounts if i not in standing)]
+    dropped: Counter[str] = Counter()
+    for account in accounts:
+        dropped.update(account["rejected"])
+    first_rounds = [at for r in standing.values() if (at := r["first_round_at"]) is not None]
+    facts = {
+        "run": ended.run,
+        "scenario": str(loaded.spec.name),
+        "mode": ended.mode,
+        "synchrony": synchrony,
+        "agents": len(results),
+        "diameter": max(part.diameter or 0 for part in with_result),
+        "rounds": max(part.rounds or 0 for part in with_result),
+        "stopped_in_round": stopped,
+        "messages": sum(r["received"] for r in accounts),
+        "bytes": sum(r["received_bytes"] for r in accounts),
+        "published": sum(r["sent"] for r in accounts),
+        "retransmissions": sum(r["resent"] for r in accounts),
+        "seconds": ended.seconds,
+        "first_round_seconds": max(first_rounds) - ended.launched_at
+        if ended.launched_at is not None and first_rounds
+        else None,
+        "dropped": dict(sorted(dropped.items())),
+        "restarts": sum(r["restarts"] for r in accounts),
+        "run_dir": ended.run_dir,
+        "components": parts,
+        "left": dict(sorted(roll.left.items())),
+        "died": dict(sorted(roll.died.items())),
+        "joined": dict(sorted(roll.joined.items())),
+    }
+    return facts, with_result, {i: report["result"] for i, report in results.items()}
+
+
+def _agreed_stop_round(reports: Mapping[str, Mapping[str, Any]], ticks: int) -> int:
+    """Return the round in which the agents of an asynchronous run agreed to stop.
+
+    If the run reached ``max_rounds`` instead, return the number of the last tick (an agent's local step).
+    """
+    stopped = {i: at for i, r in reports.items() if (at := r["result"]["stopped"]) is not None}
+    return int(require_common_value("the round of the stopping rule", stopped)) if stopped else ticks - 1
+
+
+def run_length_in_rounds(what: str, values: Mapping[str, int], parts: list[Component], synchrony: str) -> int:
+    """Return the length of a run in rounds, as the maximum over the network's connected components. For an
+    asynchronous run, return the most steps that any agent took.
+
+    Raises:
+        RunFailed: if the agents of one component report different round counts.
+    """
+    if synchrony == "free":
+        return max(values.values())
+    return max(int(require_common_value(what, {i: values[i] for i in part.reported})) for part in parts)

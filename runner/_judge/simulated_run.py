@@ -1,0 +1,91 @@
+"""Check that a simulated run neither stopped early nor reached a wrong result.
+
+The checks take the configurations, results and per-round records of the lockstep run. Runs under faults must
+equal that run bit for bit, so the checks cover them too.
+"""
+
+from __future__ import annotations
+
+import math
+import random
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import asdict
+from typing import Any
+
+import networkx as nx
+
+from vicinal.interface import plugins
+from vicinal.interface.game import FinishedRun, Game
+from vicinal.node.protocol.agent_config import AgentConfig, AgentId
+from vicinal.runner._judge.components import Component
+from vicinal.runner._judge.result import Result, evaluate_with_mechanism
+from vicinal.runner._judge.result_defaults import fill_result_defaults
+
+MeasurementRounds = Sequence[Mapping[AgentId, Mapping[str, float]]]
+GuaranteeCheck = Callable[
+    [Mapping[AgentId, AgentConfig], Mapping[AgentId, Any], MeasurementRounds], Iterator[str]
+]
+
+
+def find_result_errors(
+    parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, Any], records: MeasurementRounds
+) -> Iterator[str]:
+    """Check a simulated run's results, and yield a message for each error. The reported number of agents and
+    graph diameter must be right, and the mechanism's own checks must pass.
+    """
+    first, size = next(iter(results.values())), (len(parts), graph_diameter(parts))
+    reported = getattr(first, "agents", None), getattr(first, "diameter", None)
+    if any(value not in (None, actual) for value, actual in zip(reported, size, strict=True)):
+        yield f"N = {reported[0]} and D = {reported[1]}, expected {size[0]} and {size[1]}"
+    yield from find_failed_checks(parts, results, records)
+
+
+def find_failed_checks(
+    parts: Mapping[AgentId, AgentConfig], results: Mapping[AgentId, Any], records: MeasurementRounds
+) -> Iterator[str]:
+    """Yield an error message for each of the mechanism's checks that the run fails. Yield nothing if some
+    agent did not converge.
+    """
+    rules = dict(next(iter(parts.values())).contract)
+    family, graph = plugins.load_mechanism(rules["mechanism"]), graph_from_configs(parts)
+    plain = fill_result_defaults(
+        family, {i: asdict(results[i]) for i in sorted(results)}, graph, len(records)
+    )
+    first = next(iter(plain.values()))
+    if not all(result["satisfied"] for result in plain.values()):
+        return
+    whole = Component(tuple(sorted(parts)), (), 0, first["diameter"], len(records), None)
+    game = Game(rules, {i: dict(part.utility) for i, part in parts.items()}, graph)
+    free = any(part.free for part in parts.values())
+    environment = plugins.environment(family.environments[0]) if len(family.environments) == 1 else None
+    numbers = evaluate_with_mechanism(
+        family, FinishedRun(game, (whole,), plain, free, environment=environment)
+    )
+    found = Result.of_play(family.name, whole, first, numbers)
+    for law in family.plugin_hooks.checks(found):
+        if law.verdict == "fail":
+            yield f"{law.name}: {law.text}, limit {law.tolerance:.3g}{f'; {law.flaw}' if law.flaw else ''}"
+
+
+def find_tax_sum_errors(taxes: Sequence[float]) -> Iterator[str]:
+    """Yield a violation if the sum of the taxes is not finite or depends on the order of summation."""
+    rng, order = random.Random(0), list(taxes)
+    sums = {math.fsum(order)}
+    for _ in range(5):
+        rng.shuffle(order)
+        sums.add(math.fsum(order))
+    if len(sums) != 1 or not all(map(math.isfinite, sums)):
+        yield f"the taxes add up to {sorted(sums)}, depending on the order"
+
+
+def graph_diameter(parts: Mapping[AgentId, AgentConfig]) -> int:
+    """Return the diameter of the communication graph."""
+    graph = graph_from_configs(parts)
+    return int(nx.diameter(graph))
+
+
+def graph_from_configs(parts: Mapping[AgentId, AgentConfig]) -> nx.DiGraph:
+    """Return the communication graph that the agents' configurations describe."""
+    graph: nx.DiGraph = nx.DiGraph([(i, j) for i, part in parts.items() for j in part.hears])
+    graph.add_nodes_from(parts)  # an agent may have no neighbours
+    return graph

@@ -1,0 +1,50 @@
+"""Broker permissions and credentials for the clients of a run."""
+
+from __future__ import annotations
+
+import secrets
+from typing import TYPE_CHECKING
+
+from vicinal.broker import access
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+    from vicinal.broker.transport import Address
+    from vicinal.node.protocol.agent_config import AgentConfig
+    from vicinal.runner._launch.host_groups import HostGroupPlan
+
+
+def create_broker_grants(
+    run: str,
+    parts: Mapping[str, AgentConfig],
+    shares: Sequence[Sequence[str]],
+    shared: bool,
+    parties: Sequence[HostGroupPlan] | None = None,
+) -> dict[str, access.Grant]:
+    """Return the password and topic permissions of each broker user of a run. The keys are user names and not
+    agent ids, because an agent could be called "recorder" or "host-0".
+    """
+    grants = [access.recorder_grant(run), access.observer_grant(run)]
+    if parties is not None:
+        for host, (share, own) in enumerate(zip(shares, parties, strict=True)):
+            grants.append(access.party_grant(run, str(host), own.seat, share))
+    elif shared:
+        for host, share in enumerate(shares):
+            grants.append(access.host_grant(run, str(host), [parts[agent] for agent in share]))
+    else:
+        grants += [access.agent_grant(run, agent, part.hears, part.heard_by) for agent, part in parts.items()]
+    return {grant.user: grant for grant in grants}
+
+
+def connection_credentials(grant: access.Grant, address: Address, own: bool) -> dict[str, str | None]:
+    """Return the user name, password and client id for one broker connection.
+
+    If ``own`` is true, the broker is the embedded one and the login comes from ``grant``. Otherwise the login
+    comes from the external broker's URL.
+    """
+    # A client that knows another's id can take over its connection, so make the id unguessable.
+    client_id = f"{grant.user}-{secrets.token_hex(8)}"
+    if own:
+        return {"user": grant.user, "password": grant.password, "client_id": client_id}
+    return {"user": address.user, "password": address.password, "client_id": client_id}

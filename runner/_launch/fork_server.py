@@ -1,0 +1,139 @@
+"""Start and control the fork server (``vicinal.node.__main__``). That process imports the agents' code once
+and then forks the processes that run the agents (hosts).
+
+The server's imports take half as long as the runner's. Commands start it early with ``prestart_fork_server``,
+so that both import in parallel. This module must therefore import nothing heavy.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import json
+import os
+import socket
+import subprocess
+import sys
+from typing import TYPE_CHECKING
+
+from vicinal.runner._launch.platform_support import require_fork_support
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping, Sequence
+
+# The environment variables that limit BLAS threads in agent processes. Agents' arrays are small, so extra
+# threads would only compete for the cores.
+_THREAD_COUNT_VARIABLES = (
+    "OMP_NUM_THREADS",
+    "OPENBLAS_NUM_THREADS",
+    "MKL_NUM_THREADS",
+    "VECLIB_MAXIMUM_THREADS",
+)
+# The maximum number of file descriptors in one message to the fork server. It matches the number that the
+# server reads at once.
+_SOCKETS_PER_MESSAGE = 64
+_POLL_SECONDS = 0.005
+
+_prestarted: list[ForkServer] = []
+
+
+class ForkServer:
+    """A running fork server. It exits when ``control`` is closed.
+
+    Attributes:
+        process: the server process.
+        control: socket for sending commands and receiving fork and exit notifications.
+    """
+
+    def __init__(self) -> None:
+        require_fork_support()
+        # Hide the user's working directory from agents: it may contain scenario files with all private
+        # utilities.
+        environment = {name: value for name, value in os.environ.items() if name not in ("PWD", "OLDPWD")}
+        self._lines: list[socket.socket] = []
+        self.control, theirs = socket.socketpair()
+        with theirs:
+            self.process = subprocess.Popen(
+                # Python's -P flag keeps a folder named `node` in the working directory from shadowing
+                # vicinal's package.
+                [sys.executable, "-P", "-m", "vicinal.node", str(theirs.fileno())],
+                pass_fds=[theirs.fileno()],
+                cwd="/",
+                stdin=subprocess.DEVNULL,
+                env=environment | dict.fromkeys(_THREAD_COUNT_VARIABLES, "1"),
+                # With a new session, Ctrl-C reaches only the runner, which then stops the agent processes.
+                start_new_session=True,
+            )
+
+    def configure(self, played: Sequence[str], temporary: Sequence[str] = ()) -> None:
+        """Tell the fork server which modules to preload, which folders to remove at exit, and which limit
+        on open files to use.
+        """
+        import resource
+
+        files = resource.getrlimit(resource.RLIMIT_NOFILE)
+        order = {"played": played, "temporary": temporary, "files": files}
+        # Ignore a broken connection, because the task that reads this socket reports the fork server's exit.
+        with contextlib.suppress(ConnectionError):
+            self.control.sendall(json.dumps(order).encode() + b"\n")
+
+    def control_sockets(self, count: int) -> list[socket.socket]:
+        """Return the sockets through which the runner controls the agent processes, one per process. If fewer
+        than ``count`` processes exist, fork the missing ones first.
+        """
+        pairs = {host: socket.socketpair() for host in range(len(self._lines), count)}
+        self._lines += [mine for mine, _ in pairs.values()]
+        self.fork({host: theirs for host, (_, theirs) in pairs.items()})
+        return self._lines
+
+    def fork(self, hosts: Mapping[int, socket.socket]) -> None:
+        """Ask the fork server to create one agent process for each control socket. Then close this process's
+        copies of the sockets.
+        """
+        every = list(hosts.items())
+        try:
+            for first in range(0, len(every), _SOCKETS_PER_MESSAGE):
+                some = every[first : first + _SOCKETS_PER_MESSAGE]
+                numbers = "".join(f"{host}\n" for host, _ in some).encode()
+                # Ignore a broken connection, because the task that reads this socket reports the fork
+                # server's exit.
+                with contextlib.suppress(ConnectionError):
+                    socket.send_fds(self.control, [numbers], [line.fileno() for _, line in some])
+        finally:
+            for line in hosts.values():
+                line.close()
+
+    async def wait(self) -> int:
+        """Wait for the server to exit and return its exit code."""
+        while (code := self.process.poll()) is None:  # noqa: ASYNC110  # started before the event loop
+            await asyncio.sleep(_POLL_SECONDS)
+        return code
+
+    def stop_unused(self) -> None:
+        """Stop a fork server that no run has used, and any host processes that it has already forked."""
+        for line in (*self._lines, self.control):
+            line.close()
+        # Kill the fork server only if it has no child processes. Otherwise it must stay alive to reap them.
+        if not self._lines:
+            self.process.kill()
+        self.process.wait()
+
+
+def acquire_fork_server() -> ForkServer:
+    """Return a fork server, the process that forks a run's agent processes. Use the one that
+    ``prestart_fork_server()`` started in advance, or else start a new one.
+    """
+    return _prestarted.pop() if _prestarted else ForkServer()
+
+
+@contextlib.contextmanager
+def prestart_fork_server() -> Iterator[ForkServer]:
+    """Start a fork server in advance for the next run. If no run has taken it by the end of the ``with``
+    block, stop it.
+    """
+    _prestarted.append(ForkServer())
+    try:
+        yield _prestarted[-1]
+    finally:
+        while _prestarted:
+            _prestarted.pop().stop_unused()

@@ -1,0 +1,224 @@
+"""Track the progress messages and results that agent processes send to the runner. The runner uses them to
+detect when the run has finished or failed, and whether an agent keeps forcing its neighbours to restart
+the protocol.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import signal
+import time
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Any
+
+from vicinal.runner._judge.components import MembershipLog, describe_report_conflict, valid_reports
+from vicinal.runner._launch.host_processes import ControlMessage
+from vicinal.runner._record.counters import IncarnationCounters
+from vicinal.runner.errors import RunFailed
+
+
+class RestartStormDetector:
+    """A detector for agents that keep forcing their neighbours to restart the protocol. It warns once about
+    each such agent.
+
+    Args:
+        warn: called with the warning.
+    """
+
+    def __init__(self, warn: Callable[[str], None]) -> None:
+        self._warn, self._named = warn, set[str]()
+
+    def check_progress_report(self, agent: str, info: Mapping[str, Any]) -> None:
+        """Warn if an agent has received so many requests to restart the protocol that it now rejects them.
+        The warning names the neighbour that caused the most restarts.
+        """
+        if "epoch-storm" not in info["rejected"] or not (by := info["restarted_by"]):
+            return
+        src = max(by, key=lambda j: (by[j], j))
+        if src not in self._named:
+            self._named.add(src)
+            self._warn(
+                f"agent {agent} has restarted {by[src]} times at the request of {src} and now ignores "
+                f"most such requests; {src} is hostile or faulty, or forwards requests of an agent that is"
+            )
+
+
+Watch = Callable[[str, ControlMessage], None]
+Warn = Callable[[str], None]
+
+
+@dataclass(slots=True)
+class LaunchState:
+    """The runner's view of a run in progress.
+
+    Attributes:
+        shares: host -> its agents.
+        roll: log of agents that joined late, left or died.
+        goes_on: whether the run continues without an agent that was killed.
+        reports: agent -> the final report of its latest epoch.
+        doomed: hosts that must not be restarted.
+        outcome: completes when all remaining agents have reported consistent results, or with the error that
+            ended the run.
+        revive: called with (host, exit code); returns whether the host is being restarted.
+        progress: agent -> its latest progress report.
+        moved: monotonic time of the last progress. Asynchronous agents always tick, so their ticks do not
+            count while any of them suspects a neighbour.
+        all_heard: set once every host has sent a message.
+        lives: the agents' counters over all incarnations.
+    """
+
+    shares: Sequence[Sequence[str]]
+    watch: Watch
+    warn: Warn
+    roll: MembershipLog = field(default_factory=MembershipLog)
+    goes_on: bool = False
+    reports: dict[str, ControlMessage] = field(default_factory=dict)
+    doomed: set[int] = field(default_factory=set)
+    began: float = field(default_factory=time.monotonic)
+    progress: dict[str, ControlMessage] = field(default_factory=dict)
+    moved: float = field(default_factory=time.monotonic)
+    stalled: set[str] = field(default_factory=set)
+    failures: dict[int, ControlMessage] = field(default_factory=dict)
+    farewells: set[int] = field(default_factory=set)
+    lives: IncarnationCounters = field(default_factory=IncarnationCounters)
+    outcome: asyncio.Future[None] = field(default_factory=lambda: asyncio.get_running_loop().create_future())
+    all_left: asyncio.Event = field(default_factory=asyncio.Event)
+    revive: Callable[[int, int], bool] = lambda host, code: False
+    storms: RestartStormDetector = field(init=False)
+    all_heard: asyncio.Event = field(init=False, default_factory=asyncio.Event)
+    _heard: set[int] = field(init=False, default_factory=set)
+    _warned: set[str] = field(init=False, default_factory=set)
+
+    def __post_init__(self) -> None:
+        self.storms = RestartStormDetector(self.warn)
+
+    def handle_host_message(self, host: int, message: ControlMessage) -> None:
+        """Handle one message from an agent process, such as a progress report or a result."""
+        self._heard.add(host)
+        if len(self._heard) == len(self.shares):
+            self.all_heard.set()
+        match message["type"]:
+            case "progress":
+                for agent, info in message["agents"].items():
+                    before = self.progress.get(agent)
+                    if info["free"]:
+                        (self.stalled.add if info["suspects"] else self.stalled.discard)(agent)
+                    moved = before is None or (before["round"], before["state"]) != (
+                        info["round"],
+                        info["state"],
+                    )
+                    if moved and not self.stalled:
+                        self.moved = time.monotonic()
+                    self.storms.check_progress_report(agent, info)
+                    if info.get("stalled_by"):
+                        self.fail(RunFailed(info["stalled_by"]))
+                    if info["not_durable"] and not (before and before["not_durable"]):
+                        self.warn(info["not_durable"])
+                    self.lives.update_counters(agent, info)
+                    self.progress[agent] = info
+                    self.watch(agent, info)
+                    if agent in self.reports and info["epoch"] > self.reports[agent]["epoch"]:
+                        # The agent has restarted the computation since it reported its result, so that result
+                        # is stale.
+                        del self.reports[agent]
+            case "result":
+                self.reports[message["agent"]] = message
+                self.lives.update_counters(message["agent"], message)
+                self._complete_if_all_reported()
+            case "left":
+                self.lives.update_counters(message["agent"], message)
+                self.mark_agent_lost(message["agent"], died=False)
+            case "failed":
+                self.failures[host] = message
+                names = ", ".join(message["agents"][:5]) + (" ..." if len(message["agents"]) > 5 else "")
+                text = message["error"] if message["named"] else f"agent {names}: {message['error']}"
+                self.fail(RunFailed(f"{text} [{message['kind']}]"))
+            case "warning" if message["kind"] not in self._warned:
+                # Show only the first warning of each kind, because a broker problem makes many agents send
+                # the same warning.
+                self._warned.add(message["kind"])
+                self.warn(message["text"])
+            case "bye":
+                self._left(host)
+
+    def handle_host_exit(self, host: int, code: int) -> None:
+        """Handle the exit of an agent process (host) by restarting it, if restarts are allowed.
+
+        Without a restart, its agents are marked as lost if the run may continue without them. If the run
+        needs them and their results are missing, the run fails.
+        """
+        gone = self.roll.departure_times
+        missing = [agent for agent in self.shares[host] if agent not in self.reports and agent not in gone]
+        final = host in self.doomed or host in self.failures or host in self.farewells
+        if not final and self.revive(host, code):
+            for agent in self.shares[host]:
+                self.lives.count_restart(agent)
+            return
+        self._left(host)
+        if host in self.doomed or (self.goes_on and code < 0 and host not in self.failures):
+            for agent in self.shares[host]:
+                self.mark_agent_lost(agent, died=code != -signal.SIGTERM)
+        elif missing and host not in self.failures:
+            how = f"was killed by signal {-code}" if code < 0 else f"ended with exit code {code}"
+            names = ", ".join(missing[:5]) + (" ..." if len(missing) > 5 else "")
+            self.fail(RunFailed(f"the process of agent {names} {how}"))
+
+    def mark_agent_lost(self, agent: str, *, died: bool) -> None:
+        """Mark an agent as permanently gone and stop waiting for its result."""
+        if agent in self.roll.departure_times:
+            return
+        where = self.roll.died if died else self.roll.left
+        where[agent] = round(time.monotonic() - self.began, 3)
+        self.warn(
+            f"agent {agent} has {'died' if died else 'left'} permanently; the others continue without it"
+        )
+        self.stalled.discard(agent)
+        if agent in self.progress:
+            self.watch(agent, {**self.progress[agent], "state": "gone", "suspects": {}, "absent": {}})
+            del self.progress[agent]  # An agent that is gone must not be named as the cause of a later stall.
+        self.moved = time.monotonic()
+        self._complete_if_all_reported()
+
+    def _complete_if_all_reported(self) -> None:
+        """Complete the run if all remaining agents have reported consistent results."""
+        if self.outcome.done():
+            return
+        there = sum(map(len, self.shares)) - len(self.roll.departure_times.keys() - self.reports.keys())
+        if not there:
+            self.fail(RunFailed(f"every agent is gone: {', '.join(sorted(self.roll.departure_times)[:5])}"))
+        elif (
+            len(self.reports) == there
+            and describe_report_conflict(valid_reports(self.reports, self.roll.departure_times)) is None
+        ):
+            self.outcome.set_result(None)
+
+    def fail(self, error: Exception) -> None:
+        """End the run with an error. Only the first error is kept."""
+        if not self.outcome.done():
+            self.outcome.set_exception(error)
+
+    def _left(self, host: int) -> None:
+        self.farewells.add(host)
+        if len(self.farewells) == len(self.shares):
+            self.all_left.set()
+
+    def describe_stall(self) -> str:
+        """Describe which agent is blocked and which neighbours it is waiting for."""
+        return explain_stall(self.progress)
+
+
+def explain_stall(progress: Mapping[str, Mapping[str, Any]]) -> str:
+    """Describe the likely cause of a stall, given each agent's latest progress report."""
+    for info in progress.values():
+        if info.get("stalled_by"):
+            return str(info["stalled_by"])
+    waiting = {agent: info["waiting_for"] for agent, info in progress.items() if info.get("waiting_for")}
+    if not progress:
+        return "no agent has reported"
+    # Describe the waiting agent that is furthest behind, because it is the most likely to be a neighbour of
+    # the agent that caused the stall.
+    agent = min(waiting or progress, key=lambda a: (progress[a]["round"], a))
+    info = progress[agent]
+    awaited = ", ".join(waiting.get(agent, ())) or "nobody"
+    return f"agent {agent} ({info['state']}, round {info['round']}) waits for {awaited}"

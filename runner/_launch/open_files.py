@@ -1,0 +1,64 @@
+"""Raise the operating system's limit on open files for large runs. Most shells set it to 1024."""
+
+from __future__ import annotations
+
+import os
+
+from vicinal.runner._launch.platform_support import require_fork_support
+from vicinal.runner.errors import UserError
+
+# The number of file descriptors reserved in every run, regardless of its size. They serve libraries, the
+# event loop, the recorder and the process that guards the broker. Measured use is 13 in the runner and 15 in
+# the broker.
+_SPARE_FILES = 32
+
+
+def required_open_files(connections: int, processes: int) -> int:
+    """Return the limit on open files that a run needs. The runner opens two files per agent process, and the
+    broker opens one per connection.
+    """
+    return max(2 * processes, connections) + _SPARE_FILES
+
+
+def limit_allows(limit: int, wanted: int) -> bool:
+    """Return whether ``limit`` allows ``wanted`` open files."""
+    import resource
+
+    return limit == resource.RLIM_INFINITY or limit >= wanted
+
+
+def raise_open_file_limit(connections: int, processes: int) -> None:
+    """Raise the soft limit on open files if it is too low for the run. Child processes that start later
+    inherit the new limit.
+
+    Raises:
+        UserError: if the hard limit is too low.
+    """
+    require_fork_support()
+    import resource
+
+    wanted = required_open_files(connections, processes)
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    if limit_allows(soft, wanted):
+        return
+    if not limit_allows(hard, wanted):
+        raise UserError(
+            f"{processes:,} processes with {connections:,} connections need {wanted:,} open files, and the "
+            f'hard limit is {hard:,}; use fewer processes: --hosts 2, with broker.connections = "host"'
+        )
+    resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))
+
+
+def reserve_open_files(count: int) -> int:
+    """Raise the soft limit on open files so that ``count`` more files can be opened. Return how many more
+    can actually be opened, which is fewer if the hard limit is too low.
+    """
+    require_fork_support()
+    import resource
+
+    used = len(os.listdir("/dev/fd"))
+    _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    if not limit_allows(hard, used + count + _SPARE_FILES):
+        count = hard - used - _SPARE_FILES
+    raise_open_file_limit(used + count, 0)
+    return max(0, count)

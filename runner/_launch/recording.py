@@ -1,0 +1,52 @@
+"""Start a run's recorder and forward its acknowledgements to the agent processes."""
+
+from __future__ import annotations
+
+import asyncio
+from contextlib import suppress
+from functools import partial
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    from vicinal.runner._launch.host_processes import ControlMessage, HostProcesses
+    from vicinal.runner._launch.launch_state import LaunchState
+    from vicinal.runner._record.acknowledgements import TelemetryAcknowledgement
+    from vicinal.runner._record.recorder_process import RecorderProcess
+
+
+async def start_recorder(scribe: RecorderProcess, launched: LaunchState, timeout: float) -> None:
+    """Start the recorder after the agents, so that its imports do not slow down their start."""
+    with suppress(TimeoutError):
+        async with asyncio.timeout(timeout):
+            await launched.all_heard.wait()
+    await scribe.start()
+
+
+def forward_acknowledgements(
+    hosts: HostProcesses, shares: Sequence[Sequence[str]]
+) -> dict[str, Callable[..., None]]:
+    """Return callbacks that forward the recorder's status to the agent processes. The agents learn which
+    telemetry has been saved, and when the recorder starts or stops listening.
+
+    Pass the callbacks to ``RecorderProcess``.
+    """
+    host_of = {agent: host for host, share in enumerate(shares) for agent in share}
+
+    def recorded(marks: Sequence[TelemetryAcknowledgement]) -> None:
+        by_host: dict[int, list[TelemetryAcknowledgement]] = {}
+        for mark in marks:
+            by_host.setdefault(host_of[mark[0]], []).append(mark)
+        for host, own in by_host.items():
+            hosts.send(host, {"type": "recorded", "marks": own}, if_room=True)
+
+    def to_all(message: ControlMessage) -> None:
+        for host in range(len(shares)):
+            hosts.send(host, message)
+
+    return {
+        "recorded": recorded,
+        "again": partial(to_all, {"type": "recorder", "state": "listening"}),
+        "over": partial(to_all, {"type": "recorder", "state": "over"}),
+    }

@@ -1,0 +1,121 @@
+"""Control connections over which the fault injector starts and signals agent processes (hosts) that run in
+other containers.
+
+``vicinal.node._process.fault_target`` implements the host's side and documents the messages.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import itertools
+import json
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from collections.abc import Awaitable, Callable, Sequence
+
+    from vicinal.runner._record.events import RunEventLog
+
+ControlConnection = tuple[asyncio.StreamReader, asyncio.StreamWriter]
+
+
+class RemoteHosts:
+    """A remote control for the agent processes (hosts) in other containers. The fault injector
+    ``FaultInjector`` uses it to send them signals and commands.
+
+    Args:
+        shares: host -> its agents.
+        revival: waits until a dead host may restart, and returns the agents that must lose their state.
+        journal: the run's event log.
+        warn: called with a message when a host exits.
+        moved: called when a host connects or starts. This counts as progress until its agents report.
+
+    Attributes:
+        pids: running host -> a synthetic process id that is never reused.
+        all_forked: set once every host has connected.
+    """
+
+    def __init__(
+        self,
+        shares: Sequence[Sequence[str]],
+        revival: Callable[[int], Awaitable[set[str]]],
+        journal: RunEventLog,
+        warn: Callable[[str], None],
+        moved: Callable[[], None],
+    ) -> None:
+        self.pids: dict[int, int] = {}
+        self.all_forked = asyncio.Event()
+        self._shares, self._revival, self._journal = shares, revival, journal
+        self._warn, self._moved = warn, moved
+        self._host_of = {agent: host for host, share in enumerate(shares) for agent in share}
+        self._numbers = itertools.count(1)
+        self._writers: dict[int, asyncio.StreamWriter] = {}
+        self._arrived: asyncio.Queue[ControlConnection] = asyncio.Queue()
+
+    def accept_connection(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        """Queue a new control connection from an agent process. The ``serve_connections`` method then serves
+        it.
+        """
+        self._arrived.put_nowait((reader, writer))
+
+    async def serve_connections(self) -> None:
+        """Serve all control connections until cancelled."""
+        async with asyncio.TaskGroup() as group:
+            while True:
+                group.create_task(self._serve_connection(*await self._arrived.get()))
+
+    def start(self, host: int, forget: set[str] | None = None) -> None:
+        """Tell an agent process in another container to start its agents. The process first deletes the saved
+        state of the agents listed in ``forget``.
+        """
+        self._moved()
+        self.pids[host] = next(self._numbers)
+        self.send(host, {"start": sorted(forget or ())})
+
+    def kill(self, pid: int, number: int) -> None:
+        """Send signal ``number`` to an agent process in another container, like ``os.kill``.
+
+        ``pid`` is not a real process id, but the number that ``self.pids`` assigns to that process.
+        """
+        for host, own in self.pids.items():
+            if own == pid:
+                return self.send(host, {"signal": int(number)})
+        raise ProcessLookupError(pid)
+
+    def send(self, host: int, message: dict[str, object]) -> None:
+        """Send a control message to an agent process. It is lost if the process has exited."""
+        self._writers[host].write(json.dumps(message).encode() + b"\n")
+
+    async def _serve_connection(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        host = None
+        with contextlib.suppress(ConnectionError):  # treat a broken connection as end of file
+            while line := await reader.readline():
+                match json.loads(line):
+                    case {"agent": str(agent)} if agent in self._host_of:
+                        host = self._host_of[agent]
+                        self._writers[host] = writer
+                        self._moved()
+                        if self.all_forked.is_set():  # the host's container was restarted
+                            await self._restart_host(host)
+                        elif len(self._writers) == len(self._shares):
+                            self.all_forked.set()
+                    case {"ended": int(code)} if host is not None:
+                        self._on_host_exit(host, f"ended by signal {-code}")
+                        await self._restart_host(host)
+        writer.close()
+        if host is not None and host in self.pids and self._writers[host] is writer:
+            self._on_host_exit(host, "ended with its container")
+
+    def _on_host_exit(self, host: int, how: str) -> None:
+        del self.pids[host]
+        self._warn(f"agent {self._names(host)} {how}")
+        self._journal.log_event("down", f"{self._names(host)} {how}", self._shares[host])
+
+    async def _restart_host(self, host: int) -> None:
+        self.start(host, await self._revival(host))
+        self._journal.log_event("back", f"{self._names(host)} restarted", self._shares[host])
+
+    def _names(self, host: int) -> str:
+        share = self._shares[host]
+        return ", ".join(share[:4]) + (" ..." if len(share) > 4 else "")

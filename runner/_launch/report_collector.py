@@ -1,0 +1,172 @@
+"""Collection of progress and results from agents that were started externally, such as in containers.
+
+This module does no I/O. It takes topics and payloads and signals when the run has ended. Malformed messages
+are counted by kind and dropped.
+"""
+
+from __future__ import annotations
+
+import time
+from collections import Counter
+from typing import TYPE_CHECKING, Any
+
+from vicinal.broker import topics
+from vicinal.broker.codec import Malformed
+from vicinal.node._driver import status
+from vicinal.node._driver.status import DOWN
+from vicinal.node._process import report_format
+from vicinal.runner._launch.launch_state import RestartStormDetector, explain_stall
+from vicinal.runner._record.counters import IncarnationCounters
+from vicinal.runner.errors import RunFailed
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Collection, Mapping
+
+    from vicinal.node.protocol.agent_config import AgentConfig
+
+_MAX_NAMED_AGENTS = 5  # maximum number of agents listed in an error message
+
+
+class ReportCollector:
+    """Collector of the progress, results, errors and connection statuses that agents publish on the broker.
+
+    Args:
+        parts: agent -> its expected configuration.
+        progress: called with (agent, progress report).
+        warn: called with non-fatal warnings.
+        changed: called when the last result arrives or the run fails.
+        hosts: names of host groups. Messages published under these names are ignored.
+
+    Attributes:
+        failure: the error that ended the run, or None.
+        moved: monotonic time of the last progress.
+        rejected: counts of dropped messages by kind.
+    """
+
+    def __init__(
+        self,
+        parts: Mapping[str, AgentConfig],
+        progress: Callable[[str, dict[str, Any]], None],
+        warn: Callable[[str], None],
+        changed: Callable[[], None],
+        hosts: Collection[str] = (),
+    ) -> None:
+        self.run = next(iter(parts.values())).run
+        self._lives, self._incarnations = IncarnationCounters(), dict[str, int]()
+        self._results: dict[str, dict[str, Any]] = {}
+        self.failure: RunFailed | None = None
+        self.moved = time.monotonic()
+        self.rejected: Counter[str] = Counter()
+        self._digests = {agent: part.digest() for agent, part in parts.items()}
+        self._standing: dict[str, dict[str, Any]] = {}
+        self._down: set[str] = set()
+        self._progress, self._warn, self._changed = progress, warn, changed
+        self._storms, self._hosts = RestartStormDetector(warn), hosts
+
+    @property
+    def reports(self) -> dict[str, dict[str, Any]]:
+        """Each agent's final report, which holds its result and message counters. The counters are summed
+        across the agent's restarts.
+        """
+        return {agent: {**found, **self._lives.total(agent)} for agent, found in self._results.items()}
+
+    @property
+    def unreported_agents(self) -> list[str]:
+        """The ids of the agents that have not reported a result yet, in ascending order."""
+        return [agent for agent in self._digests if agent not in self._results]
+
+    def receive(self, topic: str, payload: bytes) -> None:
+        """Handle one broker message. Never raises."""
+        try:
+            source = topics.Topic.parse(topic)
+            if source.src in self._hosts and source.src not in self._digests:
+                return
+            if source.run != self.run or source.src not in self._digests:
+                raise Malformed("foreign", f"{topic!r} belongs to no agent of this run")
+            if not payload:
+                return  # a retained message was cleared
+            if source.channel == topics.REPORT:
+                self._handle_report(source.src, *report_format.decode_report(payload, source.src))
+            elif source.channel == topics.STATUS:
+                self._handle_status(source.src, status.decode_status(payload))
+        except topics.BadTopic:
+            self.rejected["topic"] += 1
+        except Malformed as error:
+            self.rejected[error.kind] += 1
+
+    def describe_stall(self) -> str:
+        """Describe which agents keep the run from finishing."""
+        unheard = [agent for agent in self.unreported_agents if agent not in self._standing]
+        if unheard and self._standing:
+            return f"no report was received from agent {_abbreviate_agents(unheard)}"
+        standing = {agent: info for agent, info in self._standing.items() if agent not in self._results}
+        return self.describe_disconnected() or explain_stall(standing)
+
+    def describe_disconnected(self) -> str:
+        """Describe the agents that disconnected before reporting a result. Return "" if there are none."""
+        dead = sorted(self._down - set(self._results))
+        return (
+            f"the connection of agent {_abbreviate_agents(dead)} was lost before it had a result"
+            if dead
+            else ""
+        )
+
+    def _handle_report(self, agent: str, what: str, content: dict[str, Any]) -> None:
+        match what:
+            case report_format.FAILED:
+                self._fail(content["error"])
+            case report_format.RESULT:
+                self._update_counters(agent, content)
+                if agent not in self._results:
+                    self.moved = time.monotonic()
+                    last = self._standing.get(agent, {"kind": "", "record": {}})
+                    self._progress(agent, {**last, "state": "lingering", "round": content["rounds"] - 1})
+                self._results[agent] = content
+                if len(self._results) == len(self._digests):
+                    self._changed()
+            case report_format.PROGRESS:
+                self._update_counters(agent, content)
+                before = self._standing.get(agent)
+                if before is None or (before["round"], before["state"]) != (
+                    content["round"],
+                    content["state"],
+                ):
+                    self.moved = time.monotonic()
+                self._storms.check_progress_report(agent, content)
+                if content["not_durable"] and not (before and before["not_durable"]):
+                    self._warn(content["not_durable"])
+                self._standing[agent] = content
+                self._progress(agent, content)
+
+    def _handle_status(self, agent: str, heard: status.AgentStatus) -> None:
+        if heard.rules_digest != self._digests[agent]:
+            return self._fail(
+                f"agent {agent} uses rules that differ from the scenario's (digest "
+                f"{heard.rules_digest[:32]}, "
+                f"expected {self._digests[agent]})"
+            )
+        if heard.state == DOWN:
+            self._down.add(agent)
+        else:
+            self._down.discard(agent)
+
+    def _update_counters(self, agent: str, account: dict[str, Any]) -> None:
+        """Save an agent's latest message counters, and count a restart if its process has been replaced since
+        its previous report.
+
+        A replacement process reports a higher incarnation number.
+        """
+        known = self._incarnations.setdefault(agent, account["incarnation"])
+        if account["incarnation"] > known:
+            self._incarnations[agent] = account["incarnation"]
+            self._lives.count_restart(agent)
+        self._lives.update_counters(agent, account)
+
+    def _fail(self, text: str) -> None:
+        if self.failure is None:
+            self.failure = RunFailed(text)
+            self._changed()
+
+
+def _abbreviate_agents(agents: list[str]) -> str:
+    return ", ".join(agents[:_MAX_NAMED_AGENTS]) + (" ..." if len(agents) > _MAX_NAMED_AGENTS else "")

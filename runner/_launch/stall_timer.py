@@ -1,0 +1,33 @@
+"""A timer that detects when a run has made no progress for too long."""
+
+from __future__ import annotations
+
+import time
+
+# Seconds between checks for progress.
+STALL_POLL_SECONDS = 1.0
+
+
+class StallTimer:
+    """Timer for the time without progress, excluding time during which this process was suspended.
+
+    After Ctrl-Z or system sleep, much time has passed but pending progress reports have not been read yet.
+    That must not count as a stall.
+
+    Args:
+        seconds: the timeout.
+    """
+
+    def __init__(self, seconds: float) -> None:
+        self.seconds = seconds
+        self._looked = time.monotonic()
+        self._moved, self._waited = self._looked, 0.0
+
+    def has_expired(self, moved: float) -> bool:
+        """Return whether the timeout has expired. ``moved`` is the monotonic time of the last progress."""
+        now = time.monotonic()
+        if moved != self._moved:
+            self._moved, self._waited = moved, 0.0
+        self._waited += min(now - max(self._looked, moved), 2 * STALL_POLL_SECONDS)
+        self._looked = now
+        return self._waited > self.seconds

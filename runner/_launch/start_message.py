@@ -1,0 +1,74 @@
+"""Build the start message, which tells a host process (``vicinal.node._process.host.Host``) which agents to
+run and how to reach the broker. It is passed over a socket or in a file.
+"""
+
+from __future__ import annotations
+
+import secrets
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+    from vicinal.node.protocol.agent_config import AgentConfig, AgentId
+
+Credentials = dict[str, str | None]  # user, password, client_id
+
+
+def tag_with_launch_id(parts: Mapping[AgentId, AgentConfig]) -> dict[AgentId, AgentConfig]:
+    """Tag the agents' configurations with one new random id, which distinguishes this launch from other
+    launches of the same run.
+
+    Return copies of the configurations with that id in their ``seal`` field.
+    """
+    seal = secrets.token_hex(4)
+    return {agent: replace(part, seal=seal) for agent, part in parts.items()}
+
+
+def build_start_message(
+    parts: Sequence[AgentConfig],
+    place: Mapping[str, object],
+    *,
+    client: str,
+    protocol: str,
+    access: Mapping[str, Credentials] | None,
+    shared: Credentials | None,
+    stores: Mapping[str, str],
+    sync: bool,
+    import_path: Sequence[str],
+    patient: bool,
+) -> dict[str, object]:
+    """Build the JSON-serialisable ``start`` message, which configures one host process and its agents.
+
+    Args:
+        parts: the configurations of the host's agents; at least one.
+        place: the broker's address, from ``Address.place``.
+        client: name of the MQTT client library.
+        protocol: the agents' entry point, as ``module:function``.
+        access: agent -> credentials, or None if the agents share a connection.
+        shared: credentials of the shared connection, or None.
+        stores: agent -> directory for its durable state. Other agents lose their state in a crash.
+        sync: whether each round is synced to disk before the next message is sent.
+        import_path: folders that contain the user's modules.
+        patient: whether to keep retrying if the broker is unreachable at the start.
+    """
+    return {
+        "type": "start",
+        "run": parts[0].run,
+        "client": client,
+        "protocol": protocol,
+        "import_path": list(import_path),
+        "broker": dict(place),
+        "shared": shared,
+        "agents": [
+            {"part": part.as_dict(), **({"access": access[part.agent]} if access is not None else {})}
+            for part in parts
+        ],
+        "stores": {part.agent: stores[part.agent] for part in parts if part.agent in stores},
+        "sync": sync,
+        "life": 0,
+        "released": False,
+        "recorded": any(part.record_every for part in parts),
+        "patient": patient,
+    }

@@ -1,0 +1,181 @@
+"""Define the Parquet format of a run's measurements, and convert between ``Record`` and Arrow tables."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+from itertools import chain
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from vicinal.runner._record.columns import Integers, Record
+from vicinal.runner._record.files import replace_atomically
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator, Mapping, Sequence
+    from pathlib import Path
+
+    import pyarrow as pa
+    import pyarrow.parquet as pq
+    from numpy.typing import NDArray
+
+# The type of each Parquet column, in file order. "category" denotes a dictionary-encoded string column.
+SCHEMA: Mapping[str, str] = {
+    "run": "category",
+    "agent": "category",
+    "epoch": "int64",  # increases when the agents restart the computation, such as after state loss
+    "round": "int64",
+    "time": "float64",  # Unix time in seconds, read from the agent's own clock
+    "name": "category",
+    "value": "float64",
+}
+# The number of rows in a Parquet row group, which is the smallest part of a file that can be read alone.
+ROW_GROUP_SIZE = 1 << 17
+# The Parquet metadata key for ``Record.thinned_from``, the round from which the measurements are downsampled.
+_THINNED_FROM = b"vicinal.thinned_from"
+# Use Parquet's dictionary encoding only for string columns, and its column statistics only for the epoch and
+# round. This makes writing twice as fast.
+_OPTIONS = {
+    "compression": "zstd",
+    "use_dictionary": ["run", "agent", "name"],
+    "write_statistics": ["epoch", "round"],
+}
+
+
+class RecordError(Exception):
+    """Raised when a run's measurements cannot be written to disk. The message gives the path and
+    the cause.
+    """
+
+
+@contextlib.contextmanager
+def atomic_record_file(path: Path) -> Iterator[Path]:
+    """Yield a temporary path that replaces ``path`` on success. Convert ``OSError`` to ``RecordError``."""
+    try:
+        with replace_atomically(path) as temporary:
+            yield temporary
+    except OSError as error:
+        cause = os.strerror(error.errno) if error.errno else error  # shorter than pyarrow's own text
+        raise RecordError(f"cannot write {path}: {cause}") from error
+
+
+def write_pieces(pieces: Iterable[Record], path: Path, *, undivided: bool = False) -> bool:
+    """Write a run's measurements, given in pieces, atomically to one Parquet file. If there are no pieces,
+    write nothing and return False.
+
+    With ``undivided``, each piece becomes one row group, which is faster to read as a whole.
+
+    Raises:
+        RecordError: if the file cannot be written.
+    """
+    import pyarrow.parquet as pq
+
+    tables = map(_to_table, filter(len, pieces))
+    if (first := next(tables, None)) is None:
+        return False
+    with (
+        atomic_record_file(path) as temporary,
+        pq.ParquetWriter(temporary, first.schema, **_OPTIONS) as writer,
+    ):
+        for table in chain([first], tables):
+            writer.write_table(table, len(table) if undivided else ROW_GROUP_SIZE)
+    return True
+
+
+def open_parquet_file(path: Path) -> pq.ParquetFile:
+    """Open a file of measurements as a ``pyarrow.parquet.ParquetFile``.
+
+    Raises:
+        OSError, ValueError: if the file is unreadable, is not Parquet or has other columns.
+    """
+    import pyarrow.parquet as pq
+
+    file = pq.ParquetFile(path.absolute())
+    if file.schema_arrow.names != list(SCHEMA):
+        raise ValueError(f"{path}: expected the columns {', '.join(SCHEMA)}")
+    return file
+
+
+def read_row_group(file: pq.ParquetFile, group: int) -> Record:
+    """Read one row group of an open Parquet file.
+
+    Raises:
+        OSError, ValueError: if the data is damaged.
+    """
+    table = file.read_row_group(group, use_threads=False)
+    if not table.num_rows:
+        return Record()
+    table = table.unify_dictionaries().combine_chunks()
+    thinned_from = (table.schema.metadata or {}).get(_THINNED_FROM)
+    agents, agent = _sorted_codes(table.column("agent").chunk(0))
+    names, name = _sorted_codes(table.column("name").chunk(0))
+    return Record(
+        run=str(table.column("run")[0].as_py()),
+        agents=agents,
+        names=names,
+        agent=agent,
+        epoch=_column_to_numpy(table.column("epoch").chunk(0)),
+        round=_column_to_numpy(table.column("round").chunk(0)),
+        time=_column_to_numpy(table.column("time").chunk(0)),
+        name=name,
+        value=_column_to_numpy(table.column("value").chunk(0)),
+        thinned_from=None if thinned_from is None else int(thinned_from),
+    )
+
+
+def _column_to_numpy(column: pa.Array) -> NDArray[Any]:
+    """Convert an Arrow column to NumPy through its buffer.
+
+    pyarrow's own conversions import pandas if it is installed, which takes half a second.
+    """
+    # Fall back on pyarrow's conversion for nulls and unexpected types, which files from other tools may have.
+    if column.null_count or str(column.type) not in ("int32", "int64", "double"):
+        return np.asarray(column)
+    whole = np.frombuffer(column.buffers()[1], str(column.type), column.offset + len(column))
+    return whole[column.offset :]
+
+
+def _sorted_codes(column: pa.ChunkedArray) -> tuple[tuple[str, ...], Integers]:
+    words: list[str] = column.dictionary.to_pylist()
+    order = sorted(range(len(words)), key=words.__getitem__)
+    rank = np.empty(len(words), np.int64)
+    rank[order] = np.arange(len(words))
+    return tuple(words[i] for i in order), rank[_column_to_numpy(column.indices)]
+
+
+def _to_table(record: Record) -> pa.Table:
+    import pyarrow as pa
+
+    types = {
+        "category": pa.dictionary(pa.int32(), pa.string()),
+        "int64": pa.int64(),
+        "float64": pa.float64(),
+    }
+
+    def array(values: NDArray[np.generic]) -> pa.Array:
+        # Build the Arrow array from raw buffers, because pyarrow's usual conversion would import pandas (see
+        # ``_column_to_numpy``).
+        buffers = [None, pa.py_buffer(np.ascontiguousarray(values))]
+        return pa.Array.from_buffers(pa.from_numpy_dtype(values.dtype), len(values), buffers)
+
+    def coded(words: Sequence[str], codes: Integers) -> pa.DictionaryArray:
+        texts = [word.encode() for word in words]
+        ends = np.cumsum([0, *map(len, texts)], dtype=np.int32)
+        dictionary = pa.StringArray.from_buffers(
+            len(texts), pa.py_buffer(ends), pa.py_buffer(b"".join(texts))
+        )
+        return pa.DictionaryArray.from_arrays(array(codes.astype(np.int32)), dictionary)
+
+    columns = {
+        "run": coded([record.run or ""], np.zeros(len(record), np.int64)),
+        "agent": coded(record.agents, record.agent),
+        "epoch": array(record.epoch),
+        "round": array(record.round),
+        "time": array(record.time),
+        "name": coded(record.names, record.name),
+        "value": array(record.value),
+    }
+    metadata = None if record.thinned_from is None else {_THINNED_FROM: str(record.thinned_from)}
+    schema = pa.schema([(column, types[kind]) for column, kind in SCHEMA.items()], metadata)
+    return pa.Table.from_arrays([columns[column] for column in SCHEMA], schema=schema)

@@ -1,0 +1,136 @@
+"""Decoding of telemetry batches. Each batch holds one agent's measurements for several rounds."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from vicinal.broker.codec import COUNT_LIMIT, Malformed, is_all_finite, unpack
+from vicinal.node.protocol.shapes import integer
+
+if TYPE_CHECKING:
+    from numpy.typing import NDArray
+
+BATCH_VERSION = 2
+# The maximum number of measurement names in a batch. This many names of maximum length still fit into one
+# message.
+MAX_COLUMNS = 8192
+# Measurement names are restricted so that analysis tools accept them as column names without quoting.
+_NAME_PATTERN = re.compile(r"[A-Za-z][A-Za-z0-9_.-]{0,63}\Z")
+# The largest valid round number. Rounds are sent as float64, which represents integers exactly up to 2**53.
+_MAX_ROUND = 2.0**53
+_SUPPORTED_VERSION = integer(BATCH_VERSION, BATCH_VERSION)
+
+
+@dataclass(frozen=True, slots=True)
+class TelemetryBatch:
+    """One agent's measurements for several rounds, with one row per round and one column per measurement.
+
+    Attributes:
+        agent: the agent's id.
+        columns: the measurement names.
+        rounds: the non-negative round number of each row.
+        times: the time of each row, in Unix seconds.
+        values: the finite measured values, with shape (rounds, measurements).
+        last: whether this is the agent's final batch.
+        epoch: the epoch of the measurements.
+        origin: the incarnation that started numbering this epoch's rows from 0.
+        floor: rows with a lower number are already stored or will never be sent.
+        first: sequence number of the first row.
+    """
+
+    agent: str
+    columns: tuple[str, ...]
+    rounds: NDArray[np.int64]
+    times: NDArray[np.float64]
+    values: NDArray[np.float64]
+    last: bool = False
+    epoch: int = 0
+    origin: int = 0
+    floor: int = 0
+    first: int = 0
+
+    @property
+    def value_count(self) -> int:
+        """The number of rows that this batch adds to the run's telemetry table, one per measured value."""
+        return self.values.size
+
+    @property
+    def stream_id(self) -> tuple[int, int]:
+        """The identifier of this batch's telemetry stream. A stream is a sequence of one agent's recorded
+        rounds, numbered from 0.
+
+        The identifier is (epoch, origin). The epoch increases whenever the agents restart the computation.
+
+        ``origin`` says which incarnation of the agent's process began the stream.
+        """
+        return self.epoch, self.origin
+
+    @property
+    def next_sequence_number(self) -> int:
+        """The sequence number at which the agent's next telemetry batch starts.
+
+        Each recorded round takes one number. An agent's final batch takes one more, for its end marker.
+        """
+        return self.first + len(self.rounds) + self.last
+
+    def drop_rows_before(self, row: int) -> TelemetryBatch:
+        """Return the batch without the recorded rounds whose sequence numbers are below ``row``."""
+        skip = max(row - self.first, 0)
+        return replace(
+            self,
+            rounds=self.rounds[skip:],
+            times=self.times[skip:],
+            values=self.values[skip:],
+            first=self.first + skip,
+        )
+
+
+def is_measurement_name(name: object) -> bool:
+    return isinstance(name, str) and _NAME_PATTERN.match(name) is not None
+
+
+def decode_batch(payload: bytes, agent: str) -> TelemetryBatch:
+    """Decode and validate a telemetry payload.
+
+    Args:
+        payload: the bytes published on the telemetry topic.
+        agent: the sender, taken from the topic.
+
+    Raises:
+        Malformed: for any invalid payload; no other exception is raised. The kinds are ``oversized``,
+            ``undecodable``, ``header`` (wrong fields, types or names), ``shape`` and ``not-finite``.
+    """
+    fields = unpack(payload)
+    if type(fields) is not tuple or len(fields) != 11 or not _SUPPORTED_VERSION(fields[0]):
+        raise Malformed("header", f"{agent}: not a telemetry batch of version {BATCH_VERSION}")
+    _, *counts, last, columns, rounds, times, values = fields
+    if not (
+        all(type(count) is int and 0 <= count < COUNT_LIMIT for count in counts)
+        and counts[3] <= counts[4]
+        and type(last) is bool
+        and type(columns) is tuple
+        and all(map(is_measurement_name, columns))
+        and len(set(columns)) == len(columns)
+        and type(rounds) is type(times) is type(values) is np.ndarray
+    ):
+        raise Malformed("header", f"{agent}: telemetry with unexpected fields or names")
+    if len(columns) > MAX_COLUMNS:
+        expected = f"at most {MAX_COLUMNS}, or record.every = 0"
+        raise Malformed("header", f"{agent}: {len(columns)} measurements per round; expected {expected}")
+    shape = (rounds.size, len(columns))
+    if rounds.ndim != 1 or times.shape != rounds.shape or values.shape != shape:
+        raise Malformed(
+            "shape", f"{agent}: expected values {shape}, got {rounds.shape}, {times.shape}, {values.shape}"
+        )
+    if not (is_all_finite(rounds) and is_all_finite(times) and is_all_finite(values)):
+        raise Malformed("not-finite", f"{agent}: a number in its telemetry is not finite")
+    if rounds.size and not (rounds.min() >= 0 and rounds.max() < _MAX_ROUND and (rounds % 1 == 0).all()):
+        raise Malformed("header", f"{agent}: round numbers must be integers >= 0")
+    _, epoch, origin, floor, first = counts
+    return TelemetryBatch(
+        agent, columns, rounds.astype(np.int64), times, values, last, epoch, origin, floor, first
+    )

@@ -1,0 +1,228 @@
+"""A run's measurements in memory: the class ``Record``, and functions that join, filter and sort records."""
+
+from __future__ import annotations
+
+import math
+from dataclasses import dataclass, field, replace
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+from numpy.typing import NDArray
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Iterator, Sequence
+
+    from vicinal.runner._record.batch import TelemetryBatch
+
+Vector = NDArray[np.float64]
+Integers = NDArray[np.int64]
+
+# The attributes of a Record that have one entry per row.
+_ARRAYS = ("agent", "epoch", "round", "time", "name", "value")
+
+
+@dataclass(frozen=True)
+class Record:
+    """The measurements of a run, as column arrays. Empty if nothing was recorded.
+
+    Attributes:
+        run: the run id, or None in an empty record.
+        agents: agent ids, ascending.
+        names: measurement names, ascending.
+        agent, name: indices into ``agents`` and ``names``, one per row.
+        epoch, round, time, value: one entry per row.
+        unreadable: files that were skipped because they are not valid records.
+        thinned_from: the round from which only some of the measured rounds are included, or None if the
+            record was not thinned.
+    """
+
+    run: str | None = None
+    agents: tuple[str, ...] = ()
+    names: tuple[str, ...] = ()
+    agent: Integers = field(default_factory=lambda: np.empty(0, np.int64))
+    epoch: Integers = field(default_factory=lambda: np.empty(0, np.int64))
+    round: Integers = field(default_factory=lambda: np.empty(0, np.int64))
+    time: Vector = field(default_factory=lambda: np.empty(0))
+    name: Integers = field(default_factory=lambda: np.empty(0, np.int64))
+    value: Vector = field(default_factory=lambda: np.empty(0))
+    unreadable: tuple[str, ...] = ()
+    thinned_from: int | None = None
+    # A function that reads all the measurements from disk, piece by piece. It is set only if this record
+    # holds just a sample of them.
+    _read_pieces: Callable[[], Iterator[Record]] | None = field(default=None, repr=False, compare=False)
+
+    def __len__(self) -> int:
+        return self.value.size
+
+    def _scan(self, epoch: int | None = None) -> Iterator[Record]:
+        """Yield all stored measurements of one attempt at the computation (epoch), in pieces ordered by
+        round. If this record is only a sample, read the full data from disk.
+
+        Use this to test a property in every round. The default is the last epoch. A piece may also hold
+        earlier epochs or, if ``epoch`` is given, later ones. All pieces list the same agents and names.
+        """
+        if self._read_pieces is None:
+            yield self
+            return
+        wanted = self.epoch.max() if epoch is None else epoch
+        for piece in recode_records(self._read_pieces(), self.agents, self.names):
+            if piece.epoch[0] <= wanted <= piece.epoch[-1]:
+                yield piece
+
+    @property
+    def epochs(self) -> tuple[int, ...]:
+        """The epochs in which measurements were recorded, in ascending order. A new epoch begins whenever the
+        agents restart the computation.
+        """
+        return tuple(np.unique(self.epoch).tolist())
+
+    def series(self, name: str, epoch: int | None = None) -> tuple[Integers, Vector, tuple[str, ...]]:
+        """Return the values of the measurement ``name`` by round and agent. If the agents restarted the
+        computation, ``epoch`` selects the attempt, by default the last.
+
+        Returns:
+            The rounds in which any agent recorded it (ascending), the values with shape (rounds, agents), and
+                all agents of the record. Missing values are NaN. For duplicate rows, the later one is used.
+        """
+        mask = self.name == self.names.index(name) if name in self.names else np.zeros(len(self), bool)
+        mask &= self.epoch == (self.epoch.max(initial=0) if epoch is None else epoch)
+        rows = np.flatnonzero(mask)
+        at = self.round[rows]
+        # Drop consecutive duplicates first, so that np.unique sorts fewer numbers.
+        rounds = np.unique(at[np.diff(at, prepend=-1) != 0])
+        values = np.full((rounds.size, len(self.agents)), np.nan)
+        values[np.searchsorted(rounds, at), self.agent[rows]] = self.value[rows]
+        return rounds, values, self.agents
+
+    def goods(self, name: str) -> tuple[Integers, Vector, tuple[str, ...]]:
+        """Return the values of a measurement by round, agent and good. A single good is recorded as ``name``,
+        and several goods as ``name.0``, ``name.1`` and so on.
+
+        Returns:
+            The rounds, the values with shape (rounds, agents, goods), and the agents. The last axis has
+                length 1 for a scalar or missing measurement.
+        """
+        parts = [name]
+        if name not in self.names and f"{name}.0" in self.names:
+            parts = []
+            while f"{name}.{len(parts)}" in self.names:
+                parts.append(f"{name}.{len(parts)}")
+        every = [self.series(part) for part in parts]
+        rounds = np.unique(np.concatenate([own for own, _, _ in every]))
+        values = np.full((rounds.size, len(self.agents), len(parts)), np.nan)
+        for k, (own, part, _) in enumerate(every):
+            values[np.searchsorted(rounds, own), :, k] = part
+        return rounds, values, self.agents
+
+    @property
+    def measurements(self) -> tuple[str, ...]:
+        """The recorded names, with the entries ``x.0``, ``x.1``, ... of a vector listed once as ``x``."""
+        vectors = {name.removesuffix(".0") for name in self.names if name.endswith(".0")}
+        return tuple(
+            dict.fromkeys(
+                stem if (stem := name.rpartition(".")[0]) in vectors else name for name in self.names
+            )
+        )
+
+    def latest_vectors(self, name: str) -> dict[str, list[float]]:
+        """Return each agent's value of a vector measurement, from the last round in which it recorded all
+        entries. Agents without such a round are omitted.
+        """
+        _, values, agents = self.goods(name)
+        # known[round, agent] is true if the agent recorded every entry of the vector in that round.
+        known = np.asarray(~np.isnan(values).any(axis=2))
+        return {
+            i: values[own.nonzero()[0][-1], k].tolist()
+            for k, i in enumerate(agents)
+            if (own := known[:, k]).any()
+        }
+
+    def latest(self, name: str) -> dict[str, float]:
+        """Return each agent's last recorded value of ``name``."""
+        _, values, agents = self.series(name)
+        newest: dict[str, float] = {}
+        for agent, column in zip(agents, values.T, strict=True):
+            known = column[~np.isnan(column)]
+            if known.size:
+                newest[agent] = float(known[-1])
+        return newest
+
+
+def record_from_batches(run: str, batches: Sequence[TelemetryBatch]) -> Record:
+    """Convert one or more telemetry batches to a record."""
+    agents = positions_by_name(sorted({batch.agent for batch in batches}))
+    layouts = {batch.columns for batch in batches}
+    names = positions_by_name(sorted(set().union(*layouts)))
+    codes = {columns: np.array([names[name] for name in columns], np.int64) for columns in layouts}
+    sizes = [batch.value_count for batch in batches]
+    widths = np.repeat([len(batch.columns) for batch in batches], [len(batch.rounds) for batch in batches])
+    return Record(
+        run,
+        tuple(agents),
+        tuple(names),
+        agent=np.array([agents[batch.agent] for batch in batches], np.int64).repeat(sizes),
+        epoch=np.array([batch.epoch for batch in batches], np.int64).repeat(sizes),
+        round=np.concatenate([batch.rounds for batch in batches]).repeat(widths),
+        time=np.concatenate([batch.times for batch in batches]).repeat(widths),
+        name=np.concatenate([np.tile(codes[batch.columns], len(batch.rounds)) for batch in batches]),
+        value=np.concatenate([batch.values.reshape(-1) for batch in batches]),
+    )
+
+
+def positions_by_name(words: Sequence[str]) -> dict[str, int]:
+    """Map each string to its position in the sequence."""
+    return {word: k for k, word in enumerate(words)}
+
+
+def select_rows(record: Record, rows: NDArray[np.bool_] | NDArray[np.integer] | slice) -> Record:
+    """Return the rows of a record that a mask, an index array or a slice selects."""
+    return replace(record, **{column: getattr(record, column)[rows] for column in _ARRAYS})
+
+
+def recode_records(
+    records: Iterable[Record], agents: tuple[str, ...], names: tuple[str, ...]
+) -> Iterator[Record]:
+    """Yield each record, re-encoded so that its agent and name columns are indices into ``agents`` and
+    ``names``. These two tuples must include all of the record's own agents and measurement names.
+    """
+    agent_index, name_index = positions_by_name(agents), positions_by_name(names)
+    for record in records:
+        agent, name = record.agent, record.name
+        if record.agents != agents:
+            agent = np.array([agent_index[i] for i in record.agents], np.int64)[agent]
+        if record.names != names:
+            name = np.array([name_index[n] for n in record.names], np.int64)[name]
+        yield replace(record, agents=agents, names=names, agent=agent, name=name)
+
+
+def concatenate_records(records: Sequence[Record]) -> Record:
+    """Join the rows of several records of one run, in the given order."""
+    records = [record for record in records if len(record)]
+    if len(records) < 2:
+        return records[0] if records else Record()
+    agents = tuple(sorted(set().union(*{record.agents for record in records})))
+    names = tuple(sorted(set().union(*{record.names for record in records})))
+    records = list(recode_records(records, agents, names))
+    columns: dict[str, Any] = {c: np.concatenate([getattr(record, c) for record in records]) for c in _ARRAYS}
+    thinned = min((r.thinned_from for r in records if r.thinned_from is not None), default=None)
+    return replace(records[0], thinned_from=thinned, **columns)
+
+
+def sort_rows(record: Record) -> Record:
+    """Sort a record by epoch, round, agent and measurement name. Of duplicate rows, the last one is kept."""
+    if not len(record):
+        return record
+    keys = [record.epoch, record.round, record.agent, record.name]
+    sizes = [int(key.max()) + 1 for key in keys]
+    if math.prod(sizes) < 2**63:
+        # One combined key sorts several times faster than four separate keys.
+        combined = keys[0].copy()
+        for key, size in zip(keys[1:], sizes[1:], strict=True):
+            combined *= size
+            combined += key
+        if (combined[1:] > combined[:-1]).all():
+            return record
+        keys = [combined]
+    order = np.lexsort(keys[::-1])  # stable, so duplicates keep their order
+    differs = np.any([np.diff(key[order]) != 0 for key in keys], axis=0)
+    return select_rows(record, order[np.append(differs, True)])

@@ -1,0 +1,113 @@
+"""Downsample (thin) the recorded measurements of a long run.
+
+Each epoch is kept whole until it has both ``FULL_ROUNDS`` recorded rounds and ``FULL_VALUES`` values. Later
+rounds are grouped into intervals whose length is 2 % of the round number. Each series (one measurement of one
+agent) keeps its first value in every interval and its last ``KEPT_FINAL_VALUES`` values. A run that is ten
+times as long therefore adds about 120 rounds. The rule depends only on the rows, so every execution mode
+gives the same record, and thinning twice changes nothing.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from dataclasses import replace
+from functools import cache
+from itertools import pairwise
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from vicinal.runner._record.columns import Integers, Record, concatenate_records, select_rows, sort_rows
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+FULL_ROUNDS, FULL_VALUES = 256, 200_000
+# Downsampling keeps this many values at the end of each time series. An agent may record two more steps after
+# the step that holds its outcome, so three values are needed to preserve the outcome.
+KEPT_FINAL_VALUES = 3
+
+
+def needs_downsampling(rounds: int, values: int) -> bool:
+    """Return whether a run with this many recorded rounds and values is long enough to be downsampled."""
+    return rounds >= FULL_ROUNDS and values >= FULL_VALUES
+
+
+def next_interval_start(round_: int) -> int:
+    """Return the first round after ``round_`` at which a downsampling interval starts."""
+    starts = _interval_starts()
+    return int(starts[starts.searchsorted(round_, "right")])
+
+
+def downsample(pieces: Iterable[Record]) -> Record:
+    """Downsample a run's measurements. Each piece of the input must be sorted and non-empty, and no round
+    may be split across pieces.
+    """
+    epochs: dict[int, _EpochDownsampler] = defaultdict(_EpochDownsampler)
+    for piece in pieces:
+        for start, stop in pairwise([*_run_starts(piece.epoch).tolist(), len(piece)]):
+            epochs[int(piece.epoch[start])].add(select_rows(piece, slice(start, stop)))
+    return concatenate_records([part for epoch in epochs.values() for part in epoch.finish()])
+
+
+def downsampling_notice(first_round: int) -> str:
+    """Return a message telling the user that the measurements are downsampled from ``first_round`` on."""
+    return (
+        f"the record is thinned: from round {first_round:,} on, it keeps rounds about 2 % apart and the last "
+        "ones; set record.every = 1 to keep all"
+    )
+
+
+class _EpochDownsampler:
+    """A downsampler for the measurements of one attempt at the computation (epoch)."""
+
+    def __init__(self) -> None:
+        self._head: list[Record] = []  # the rows from before downsampling starts
+        # Each time series keeps its first value in every downsampling interval.
+        self._firsts: list[Record] = []
+        self._tail = Record()  # the latest values of each time series
+        self._rounds = self._values = 0
+
+    def add(self, piece: Record) -> None:
+        """Downsample the next piece of measurements, which must be sorted by round."""
+        starts = _run_starts(piece.round)
+        whole = max(FULL_ROUNDS - self._rounds, int(starts.searchsorted(FULL_VALUES - self._values)))
+        self._rounds += len(starts)
+        self._values += len(piece)
+        if whole >= len(starts):
+            self._head.append(piece)
+            return
+        if whole:
+            self._head.append(select_rows(piece, slice(starts[whole])))
+        rows = concatenate_records([self._tail, select_rows(piece, slice(starts[whole], None))])
+        series = rows.agent * len(rows.names) + rows.name
+        # Use the smallest integer type that fits, because NumPy sorts integers of up to 16 bits in linear
+        # time.
+        order = series.astype(np.min_scalar_type(series.max())).argsort(kind="stable")
+        series, interval = series[order], _interval_starts().searchsorted(rows.round, "right")[order]
+        first, last = np.ones((2, len(rows)), bool)
+        first[order[1:]] = (series[1:] != series[:-1]) | (interval[1:] != interval[:-1])
+        first[: len(self._tail)] = False
+        last[order[:-KEPT_FINAL_VALUES]] = series[KEPT_FINAL_VALUES:] != series[:-KEPT_FINAL_VALUES]
+        self._firsts.append(select_rows(rows, first))
+        self._tail = select_rows(rows, last)
+
+    def finish(self) -> list[Record]:
+        """Return the kept rows as sorted pieces."""
+        rest = sort_rows(concatenate_records([*self._firsts, self._tail]))
+        if rest.thinned_from is not None or sum(map(len, self._head)) + len(rest) < self._values:
+            rest = replace(rest, thinned_from=int(rest.round[0]))
+        return [*self._head, rest]
+
+
+def _run_starts(values: Integers) -> Integers:
+    """Return the index at which each run of equal values starts."""
+    return np.flatnonzero(np.append(True, values[1:] != values[:-1]))
+
+
+@cache
+def _interval_starts() -> Integers:
+    starts = [0]
+    while starts[-1] < 2**53:  # 2**53 is the largest valid round number
+        starts.append(starts[-1] + max(1, starts[-1] // 50))
+    return np.array(starts, np.int64)

@@ -1,0 +1,98 @@
+"""The event log of a run: injected faults, process exits and restarts.
+
+``events.jsonl`` is created in the run directory on the first event. Each line is a JSON object:
+
+    {"time", "kind", "text", "agents", "lasts"}
+
+``time`` is in Unix seconds on the runner's clock. ``kind`` is a fault kind (``crash``, ``pause``, ...), or
+``down`` or ``back`` for a process. ``lasts`` is a duration in seconds, or null.
+"""
+
+from __future__ import annotations
+
+import json
+import time
+from typing import TYPE_CHECKING, Any
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+    from pathlib import Path
+
+    from vicinal.topologies.faults import AnyEvent
+
+EVENTS_FILE = "events.jsonl"
+# The maximum number of events written or read. It is enough for 1,000 agent processes that restart 20 times
+# each.
+MAX_EVENTS = 50_000
+
+
+class RunEventLog:
+    """Writer of a run's log of faults and restarts. Each event is written immediately, so that the web page
+    can show it during the run.
+
+    Args:
+        directory: the run directory.
+        warn: called once if the log cannot be written. The run then continues without it.
+    """
+
+    def __init__(self, directory: Path, warn: Callable[[str], None]) -> None:
+        self._path, self._warn, self._left = directory / EVENTS_FILE, warn, MAX_EVENTS
+
+    def log_event(self, kind: str, text: str, agents: Sequence[str] = (), lasts: float | None = None) -> None:
+        """Append one event to the log."""
+        if not self._left:
+            return
+        self._left -= 1
+        event = {"time": time.time(), "kind": kind, "text": text, "agents": list(agents), "lasts": lasts}
+        try:
+            with self._path.open("a", encoding="utf-8") as file:
+                file.write(json.dumps(event) + "\n")
+        except OSError as error:
+            self._left = 0
+            self._warn(f"cannot write the event log: {self._path}: {error.strerror or error}")
+
+    def log_virtual_fault(self, event: AnyEvent) -> None:
+        """Log a fault injected in virtual time. Its wall-clock duration is logged as 0."""
+        self._log_fault(event, f", at {event.at:g} virtual s")
+
+    def log_fault(self, event: AnyEvent) -> None:
+        """Log an injected fault."""
+        self._log_fault(event)
+
+    def _log_fault(self, event: AnyEvent, virtually: str = "") -> None:
+        told = event.model_dump(mode="json")
+        agents: list[str] = told.get("agents") or []
+        lasts = told.get("lasts", told.get("down"))
+        for_ever, lasts = lasts == "forever", None if lasts == "forever" else lasts
+        if links := told.get("links"):
+            where = ", ".join(f"{i} to {j}" for i, j in links[:3]) + (" ..." if len(links) > 3 else "")
+        else:
+            groups = told.get("groups") or []
+            where = " | ".join(map(_abbreviate_agents, groups)) if groups else _abbreviate_agents(agents)
+        text = " ".join(word for word in (event.kind, where) if word)
+        how_long = " permanently" if for_ever else f" for {lasts:g} s" if lasts is not None else ""
+        if virtually and lasts is not None:
+            lasts = 0.0
+        self.log_event(event.kind, text + how_long + virtually, agents, lasts)
+
+
+def _abbreviate_agents(agents: Sequence[str]) -> str:
+    return ", ".join(agents[:4]) + (" ..." if len(agents) > 4 else "")
+
+
+def read_events(directory: Path) -> list[dict[str, Any]]:
+    """Return a run's events in order, skipping incomplete or malformed lines."""
+    try:
+        lines = (directory / EVENTS_FILE).read_text("utf-8", "replace").splitlines()
+    except FileNotFoundError:
+        return []
+    events = []
+    for line in lines[:MAX_EVENTS]:
+        try:
+            event = json.loads(line)
+        except ValueError:
+            continue  # the line is still being written, or the writer was killed
+        match event:
+            case {"time": int() | float(), "kind": str(), "text": str(), "agents": list(), "lasts": _}:
+                events.append(event)
+    return events

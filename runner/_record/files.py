@@ -1,0 +1,90 @@
+"""File helpers: atomic writes, and JSON reading with clear error messages."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import os
+import shutil
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from vicinal.runner.errors import UserError
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+
+@contextlib.contextmanager
+def replace_atomically(path: str | os.PathLike[str]) -> Iterator[Path]:
+    """Yield a temporary path that atomically replaces ``path`` if the block exits without an exception.
+
+    Raises:
+        OSError: if the file cannot be replaced.
+    """
+    path = Path(path)
+    # Use an absolute path: pyarrow treats ``run-12:30/a`` as a URL and expands ``~/a`` to the home folder.
+    temporary = path.absolute().with_name(f".{path.name}.tmp")
+    try:
+        yield temporary
+        os.replace(temporary, path)
+    except BaseException:
+        with contextlib.suppress(OSError):  # do not mask the original exception
+            temporary.unlink()
+        raise
+
+
+def write_file_atomically(path: Path, content: bytes) -> None:
+    """Write a file completely or not at all. An existing file keeps its permissions.
+
+    Raises:
+        OSError: naming ``path``.
+    """
+    try:
+        if path.is_symlink() or (path.exists() and not _is_replaceable(path)):
+            path.write_bytes(content)
+            return
+        with replace_atomically(path) as temporary, temporary.open("wb") as file:
+            if path.exists():
+                shutil.copymode(path, temporary)
+            file.write(content)
+    except OSError as error:
+        raise OSError(error.errno, error.strerror, str(path)) from error
+
+
+def _is_replaceable(path: Path) -> bool:
+    """Return whether a path is a writable regular file in a writable folder, unlike a pipe or a device."""
+    return path.is_file() and os.access(path, os.W_OK) and os.access(path.parent, os.W_OK)
+
+
+def encode_json_fast(data: object, indent: int | None = None) -> bytes | None:
+    """Encode data with pydantic's JSON encoder, which is about ten times faster than the ``json`` module.
+
+    Return None if the data needs the ``json`` module: for unknown types, non-ASCII text, or anything that
+    looks like a non-finite number.
+    """
+    from pydantic_core import to_json
+
+    try:
+        text = to_json(data, indent=indent, inf_nan_mode="constants")
+    except ValueError:
+        return None
+    return text if text.isascii() and b"NaN" not in text and b"Infinity" not in text else None
+
+
+def read_json(path: Path, what: str) -> Any:
+    """Read a JSON file specified by the user.
+
+    Args:
+        path: the file.
+        what: description of the file, for error messages.
+
+    Raises:
+        UserError: if the file cannot be read or is not JSON.
+    """
+    try:
+        return json.loads(path.read_bytes())
+    except OSError as error:
+        raise UserError(f"{what} {path}: {error.strerror}") from None
+    except ValueError as error:
+        raise UserError(f"{what} {path}: not JSON: {error}") from None

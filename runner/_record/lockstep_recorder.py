@@ -1,0 +1,269 @@
+"""Record the measurements of a run without a network (lockstep) directly into column arrays. The rows are
+the same as those that the telemetry of a networked run would produce.
+"""
+
+from __future__ import annotations
+
+import math
+import time
+from array import array
+from collections import deque
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from vicinal.node.protocol.errors import AgentError
+from vicinal.runner._record import downsampling
+from vicinal.runner._record.batch import MAX_COLUMNS, is_measurement_name
+from vicinal.runner._record.columns import Record, concatenate_records, positions_by_name, sort_rows
+from vicinal.runner._record.parquet import ChunkWriter, RecordError
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Mapping
+    from pathlib import Path
+
+    from vicinal.node.protocol import AgentConfig, Say
+    from vicinal.node.protocol.block import BlockMessages, MeasureAgents
+    from vicinal.node.protocol.numbers import Indices, Matrix
+
+Names = tuple[str, ...]
+# Buffered measurements are written after this many seconds, so that the web page can show the progress of a
+# slow run.
+_FLUSH_SECONDS = 5.0
+# Buffered measurements are also written once they reach this many values. Writing takes about 100 bytes of
+# memory per value.
+_FLUSH_VALUES = 500_000
+
+
+@dataclass(slots=True)
+class _AgentRecordingState:
+    """The recording state of one agent: its id, its index, the number of rounds between recordings, and
+    the names and round of its latest measurements.
+    """
+
+    id: str
+    index: int
+    every: int
+    names: Names = ()
+    measured: int | None = None
+
+
+class _MeasurementBuffer:
+    """A buffer with one entry per agent and round, in which all entries have the same measurement names."""
+
+    def __init__(self) -> None:
+        self.agents, self.rounds, self.times, self.values = array("q"), array("q"), array("d"), array("d")
+
+    def to_record(self, run: str, agents: tuple[str, ...], names: Names) -> Record:
+        """Return the measurements as a record. ``agents`` holds the id for each agent index."""
+        order = sorted(range(len(names)), key=names.__getitem__)
+        indices = np.asarray(self.agents)
+        present = np.bincount(indices) > 0
+        return Record(
+            run,
+            tuple(agents[k] for k in np.flatnonzero(present).tolist()),
+            tuple(sorted(names)),
+            agent=(present.cumsum() - 1)[indices].repeat(len(names)),
+            epoch=np.zeros(len(self.values), np.int64),
+            round=np.asarray(self.rounds).repeat(len(names)),
+            time=np.asarray(self.times).repeat(len(names)),
+            name=np.tile(np.arange(len(names)), len(indices)),
+            value=np.asarray(self.values).reshape(-1, len(names)).take(order, axis=1).ravel(),
+        )
+
+
+class LockstepRecorder:
+    """Buffers the measurements of a lockstep run and writes them to the run directory in chunks.
+
+    Args:
+        parts: agent -> its configuration.
+        directory: the run directory, or None to record nothing.
+        thin: whether the record will be thinned. If so, a vectorised implementation does not compute
+            measurements for the rounds that thinning would drop.
+        warn: called if the record cannot be written. The run then continues unrecorded.
+    Attributes:
+        merged: the whole record, if ``close`` wrote it as one file instead of in chunks.
+    """
+
+    def __init__(
+        self,
+        parts: Mapping[str, AgentConfig],
+        directory: Path | None,
+        thin: bool,
+        warn: Callable[[str], None],
+    ) -> None:
+        self._ids = tuple(sorted(i for i, part in parts.items() if part.record_every))
+        self._agents = [_AgentRecordingState(i, k, parts[i].record_every) for k, i in enumerate(self._ids)]
+        self._indices = array("q", range(len(self._ids)))
+        self._same_period = len({agent.every for agent in self._agents}) == 1
+        self._thin, self._warn = thin, warn
+        self.merged: Record | None = None
+        self._writer: ChunkWriter | None = None
+        self._buffers: dict[Names, _MeasurementBuffer] = {}
+        self._buffered, self._flushed_at = 0, time.monotonic()
+        # The indices of the recorded agents in the arrays of a vectorised implementation, which runs all
+        # agents at once.
+        self._positions: Indices | None = None
+        # The measurement names that all agents shared in the previous round. This is empty unless a
+        # vectorised implementation supplied that round's measurements as arrays.
+        self._shared: Names = ()
+        # _rounds and _values count the rounds and values recorded from a vectorised implementation, which
+        # runs all agents at once. In a long run, rounds before _skip_until are not recorded, because
+        # downsampling would drop them anyway.
+        self._rounds = self._values = self._skip_until = 0
+        # This holds the most recent rounds that downsampling has skipped. If the run ends now, they are its
+        # final rounds, which must always be recorded.
+        self._skipped: deque[tuple[int, MeasureAgents]] = deque(maxlen=downsampling.KEPT_FINAL_VALUES)
+        self._thinned_from: int | None = None
+        if directory is not None and self._ids:
+            try:
+                self._writer = ChunkWriter(directory, parts[self._ids[0]].run)
+            except RecordError as error:
+                self._stop_recording(error)
+
+    def record_round(self, round_: int, spoken: BlockMessages) -> None:
+        """Record the previous round's measurements, which are attached to this round's messages.
+
+        Raises:
+            AgentError: if an agent records an invalid name or too many values.
+        """
+        if self._writer is None:
+            return
+        round_ = max(round_ - 1, 0)
+        if spoken._measure is dict:
+            self._finish_array_rounds(round_)
+            return
+        measure = spoken._measure if self._same_period and round_ else None
+        if measure is not None and round_ < self._skip_until:
+            if len(self._skipped) == downsampling.KEPT_FINAL_VALUES and self._thinned_from is None:
+                self._thinned_from = self._skipped[0][0]
+            self._skipped.append((round_, measure))
+            return
+        if measure is None or not self._record_from_arrays(round_, measure, spoken.says):
+            self._finish_array_rounds(round_)
+            self._record_from_messages(round_, spoken.says)
+        if self._buffered >= _FLUSH_VALUES or time.monotonic() - self._flushed_at >= _FLUSH_SECONDS:
+            self._flush()
+
+    def close(self) -> None:
+        """Write the measurements that are still buffered. This is called even if the run failed."""
+        self._append_skipped()
+        self._flush(last=True)
+
+    def _record_from_messages(self, round_: int, says: Mapping[str, Say]) -> None:
+        """Record one round's measurements from each agent's message. Rounds are selected for recording by
+        the same rule as in ``TelemetryBuffer.add_round``.
+        """
+        now = time.time()
+        for agent in self._agents:
+            record = says[agent.id].record
+            if record is None or not all(map(math.isfinite, record.values())):
+                continue
+            names, previous, agent.measured = tuple(record), agent.measured, round_
+            if names != agent.names:
+                agent.names = names
+            elif (late := round_ % agent.every) and (previous is None or late >= round_ - previous):
+                continue
+            if names:
+                buffer = self._buffers.get(names) or self._add_buffer(names, agent.id)
+                buffer.agents.append(agent.index)
+                buffer.rounds.append(round_)
+                buffer.times.append(now)
+                buffer.values.extend(record.values())
+                self._buffered += len(names)
+
+    def _record_from_arrays(self, round_: int, measure: MeasureAgents, says: Mapping[str, Say]) -> bool:
+        """Record one round from the arrays of a vectorised implementation, and return True. If any value
+        is not finite, record nothing and return False.
+        """
+        if self._positions is None:
+            self._positions = np.fromiter(map(positions_by_name(list(says)).__getitem__, self._ids), np.intp)
+        names, values = self._compute_measurements(measure)
+        if not np.isfinite(values).all():
+            return False
+        every = self._agents[0].every
+        if names != self._shared:
+            self._finish_array_rounds(round_)
+            self._shared = names
+            if every > 1:
+                # Whether this round is recorded for an agent depends on that agent's previous measurement. So
+                # handle the agents one by one instead of as an array.
+                self._record_from_messages(round_, says)
+                return True
+        if round_ % every == 0:
+            self._append(round_, names, values)
+            if self._thin and every == 1 and downsampling.needs_downsampling(self._rounds, self._values):
+                self._skip_until = downsampling.next_interval_start(round_)
+            self._rounds += 1
+            self._values += values.size
+        return True
+
+    def _finish_array_rounds(self, round_: int) -> None:
+        """Finish recording a sequence of rounds in which a vectorised implementation supplied the same
+        measurement names for all agents.
+        ``round_`` is the first round after the sequence.
+        """
+        if self._shared:
+            self._append_skipped()
+            if self._agents[0].every > 1:
+                for agent in self._agents:
+                    agent.names, agent.measured = self._shared, round_ - 1
+            self._shared, self._skip_until = (), 0
+
+    def _compute_measurements(self, measure: MeasureAgents) -> tuple[Names, Matrix]:
+        """Compute a vectorised implementation's measurements. Return their names, and a matrix of their
+        values with one row per recorded agent.
+        """
+        columns = measure()
+        return tuple(columns), np.array([c[self._positions] for c in columns.values()], np.float64).T
+
+    def _append_skipped(self) -> None:
+        while self._skipped:
+            round_, measure = self._skipped.popleft()
+            names, values = self._compute_measurements(measure)
+            if np.isfinite(values).all():
+                self._append(round_, names, values)
+
+    def _append(self, round_: int, names: Names, values: Matrix) -> None:
+        buffer = self._buffers.get(names) or self._add_buffer(names, self._ids[0])
+        buffer.agents += self._indices
+        buffer.rounds += array("q", [round_]) * len(values)
+        buffer.times += array("d", [time.time()]) * len(values)
+        buffer.values.frombytes(values.tobytes())
+        self._buffered += values.size
+
+    def _add_buffer(self, names: Names, agent: str) -> _MeasurementBuffer:
+        if len(names) > MAX_COLUMNS:
+            expected = f"at most {MAX_COLUMNS}, or record.every = 0"
+            raise AgentError(f"agent {agent}: {len(names)} measurements per round; expected {expected}")
+        for name in names:
+            if not is_measurement_name(name):
+                expected = "a letter followed by at most 63 letters, digits, '_', '.' or '-'"
+                raise AgentError(f"agent {agent} records a measurement named {name!r}; expected {expected}")
+        return self._buffers.setdefault(names, _MeasurementBuffer())
+
+    def _flush(self, *, last: bool = False) -> None:
+        buffers, self._buffers = self._buffers, {}
+        self._buffered, self._flushed_at = 0, time.monotonic()
+        if buffers and self._writer is not None:
+            run = self._writer.run
+            # Remove each buffer as it is converted, to release its memory before the rows are sorted.
+            record = concatenate_records(
+                [buffers.pop(names).to_record(run, self._ids, names) for names in list(buffers)]
+            )
+            record = replace(record, thinned_from=self._thinned_from)
+            try:
+                if last and self._thin and not self._writer.parts:
+                    record = sort_rows(record)
+                    record = downsampling.downsample([record])
+                    self._writer._write_merged(record)
+                    self.merged = record
+                else:
+                    self._writer._write_record(record)
+            except RecordError as error:
+                self._stop_recording(error)
+
+    def _stop_recording(self, error: RecordError) -> None:
+        self._writer = None
+        self._warn(f"the record is incomplete: {error}; the run goes on unrecorded")

@@ -1,0 +1,219 @@
+"""Write and read a run's record: the Parquet table of the measurements that agents report in each round.
+
+During a run, measurements go to self-contained chunks named ``telemetry/part-NNNNN.parquet``.
+``merge_chunks`` combines them into ``telemetry.parquet``, and ``read_record`` accepts both forms. The table
+is in long format, with one row per agent, round and measurement. Merged records of the same scenario and seed
+are identical except for the columns ``run`` and ``time``.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from vicinal.runner._record import downsampling
+from vicinal.runner._record.arrow import SCHEMA, RecordError, atomic_record_file, write_pieces
+from vicinal.runner._record.columns import Integers, Record, Vector, record_from_batches
+from vicinal.runner._record.sorted_scan import SortedScan, count_rows, read_all_rows
+
+if TYPE_CHECKING:
+    import os
+
+    import pyarrow as pa
+
+    from vicinal.runner._record.batch import TelemetryBatch
+
+__all__ = [
+    "CHUNK_ROWS",
+    "MERGE_ROWS",
+    "SCHEMA",
+    "ChunkWriter",
+    "Integers",
+    "Record",
+    "RecordError",
+    "Vector",
+    "merge_chunks",
+    "read_record",
+    "read_record_files",
+    "write_table",
+]
+
+# The number of measured values (table rows) to buffer before writing a Parquet file. That many take about 2
+# MB in memory and 10 ms to write.
+CHUNK_ROWS = 50_000
+# The approximate number of rows that are sorted in memory at a time, at about 200 bytes per row.
+MERGE_ROWS = 300_000
+# If a run has more rows of measurements than this, only a sample is loaded for evaluation, figures and the
+# web page.
+_SAMPLE_ABOVE = 1_000_000
+
+# A dictionary-encoded string column: the distinct strings, and each row's index into them.
+DictionaryColumn = tuple[Sequence[str], Integers]
+
+
+class ChunkWriter:
+    """Writer that buffers batches of measurements and saves them as numbered Parquet files (chunks) in
+    ``<directory>/telemetry``.
+
+    Call ``append`` and ``take`` from one thread. ``write`` may run in another, one call at a time.
+
+    Args:
+        directory: the run directory, which must exist.
+        run: the run id, stored in every row.
+        limit: number of buffered rows at which ``append`` flushes. None leaves flushing to the caller.
+
+    Raises:
+        RecordError: if the telemetry folder cannot be created.
+    """
+
+    def __init__(self, directory: str | os.PathLike[str], run: str, limit: int | None = CHUNK_ROWS) -> None:
+        self.run = run
+        self.limit = limit
+        self.rows = 0  # buffered rows
+        self.parts = 0  # chunks written by this writer
+        self._batches: list[TelemetryBatch] = []
+        self._folder = Path(directory) / "telemetry"
+        try:
+            self._folder.mkdir(exist_ok=True)
+            # A restarted recorder must not overwrite the earlier Parquet files, so continue their numbering.
+            numbers = [int(p.stem[5:]) for p in self._folder.glob("part-*.parquet") if p.stem[5:].isdigit()]
+        except OSError as error:
+            raise RecordError(f"cannot record in {self._folder}: {error.strerror or error}") from error
+        self._next = max(numbers, default=-1) + 1
+
+    def append(self, batch: TelemetryBatch) -> None:
+        """Buffer a batch of measurements. Write the buffer to disk once it holds at least ``limit`` rows.
+
+        Raises:
+            RecordError: if the flush fails.
+        """
+        if batch.value_count:
+            self._batches.append(batch)
+            self.rows += batch.value_count
+            if self.limit is not None and self.rows >= self.limit:
+                self.flush()
+
+    def take(self) -> list[TelemetryBatch]:
+        """Return the buffered batches for ``write`` and clear the buffer."""
+        batches, self._batches, self.rows = self._batches, [], 0
+        return batches
+
+    def write(self, batches: Sequence[TelemetryBatch]) -> Path | None:
+        """Write batches of measurements atomically to the next numbered Parquet file. Return its path, or
+        None if there are no batches.
+
+        Raises:
+            RecordError: naming the path and the cause (no space, read-only, ...).
+        """
+        return self._write_record(record_from_batches(self.run, batches)) if batches else None
+
+    def _write_record(self, record: Record) -> Path:
+        path = self._folder / f"part-{self._next:05d}.parquet"
+        write_pieces([record], path)
+        self._next += 1
+        self.parts += 1
+        return path
+
+    def _write_merged(self, record: Record) -> None:
+        """Write all of a run's sorted measurements directly to ``telemetry.parquet``, so that no files
+        need to be merged later.
+        """
+        write_pieces([record], self._folder.with_suffix(".parquet"), undivided=True)
+        if not any(self._folder.iterdir()):
+            self._folder.rmdir()
+
+    def flush(self) -> Path | None:
+        """Write all buffered measurements to one new Parquet file."""
+        return self.write(self.take())
+
+
+def read_record(run_dir: str | os.PathLike[str]) -> Record:
+    """Read the measurements of a finished or unfinished run, from ``telemetry.parquet`` and any chunk files
+    that have not been merged into it.
+
+    Returns an empty record if there is none. Files that are not Parquet are skipped and named in
+    ``Record.unreadable``.
+    """
+    return read_record_files(list_record_files(Path(run_dir)))
+
+
+def read_record_files(files: Sequence[Path]) -> Record:
+    """Read measurements from the given Parquet files only, such as those that a running recorder has written
+    since the last poll.
+
+    Invalid files are skipped as in ``read_record``. Without files, the record is empty.
+    """
+    unreadable: list[str] = []
+    record = read_all_rows(list(map(Path, files)), unreadable)
+    return replace(record, unreadable=tuple(unreadable))
+
+
+def read_downsampled_record(run_dir: Path) -> Record:
+    """Read a run's measurements like ``read_record``, but downsample them if there are many. The files do not
+    change.
+    """
+    files = list_record_files(run_dir)
+    if count_rows(files) <= _SAMPLE_ABOVE:
+        return read_record_files(files)
+    scan = SortedScan(files, MERGE_ROWS)
+    try:
+        sample = downsampling.downsample(scan)
+    except FileNotFoundError:  # the run has just ended, and its chunks have been merged
+        return read_downsampled_record(run_dir)
+    pieces = None if sample.thinned_from is None else scan.__iter__
+    return replace(sample, unreadable=tuple(scan.unreadable), _read_pieces=pieces)
+
+
+def merge_chunks(run_dir: str | os.PathLike[str], *, thin: bool = False) -> Path | None:
+    """Merge a finished run's numbered Parquet files (chunks) into one file, ``telemetry.parquet``. Rows are
+    sorted by epoch (attempt at the computation), round, agent and measurement name.
+
+    For duplicate rows, the later one is kept. An interrupted merge leaves a readable record and can be
+    repeated.
+
+    Args:
+        run_dir: the run directory.
+        thin: whether to keep only some of the later rounds of a long run, as ``record.thin`` does.
+
+    Returns:
+        The merged file, or None if there are no rows.
+
+    Raises:
+        RecordError: if the file cannot be written. The chunks are then left unchanged.
+    """
+    directory = Path(run_dir)
+    target = directory / "telemetry.parquet"
+    parts = [path for path in list_record_files(directory) if path != target]
+    if not parts:
+        return target if target.exists() else None
+    scan = SortedScan(list_record_files(directory), MERGE_ROWS)
+    if not write_pieces([downsampling.downsample(scan)] if thin else scan, target):
+        return None
+    for path in parts:
+        if str(path) not in scan.unreadable:
+            path.unlink()
+    if not any((directory / "telemetry").iterdir()):
+        (directory / "telemetry").rmdir()
+    return target
+
+
+def list_record_files(directory: Path) -> list[Path]:
+    """List a run's Parquet files of measurements from oldest to newest: the merged file, then the numbered
+    chunks.
+    """
+    merged = directory / "telemetry.parquet"
+    return [*([merged] if merged.exists() else []), *sorted((directory / "telemetry").glob("part-*.parquet"))]
+
+
+def write_table(table: pa.Table, path: Path) -> None:
+    """Write a pyarrow table to a Parquet file atomically.
+
+    Raises:
+        RecordError: if it cannot be written.
+    """
+    import pyarrow.parquet as pq
+
+    with atomic_record_file(path) as temporary:
+        pq.write_table(table, temporary, compression="zstd")

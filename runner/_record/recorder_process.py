@@ -1,0 +1,190 @@
+"""The runner's handle on the recorder process. A recorder failure never stops the run."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import json
+import sys
+from typing import TYPE_CHECKING, Any
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Mapping, Sequence
+
+    from vicinal.runner._record.acknowledgements import TelemetryAcknowledgement
+
+# Seconds to wait for the recorder to subscribe. Its start-up normally takes 0.5 s, mostly for imports, and
+# twenty times as long on an overloaded machine.
+READY_TIMEOUT = 60.0
+STOP_TIMEOUT = 15.0
+# Give up on the recorder after this many restarts, since more are unlikely to help.
+MAX_RESTARTS = 20
+_LINE_LIMIT = 1 << 20
+
+
+class RecorderProcess:
+    """Supervisor that starts, restarts and stops the recorder process.
+
+    Args:
+        config: the recorder's configuration; see ``vicinal.runner._record.recorder``.
+        warn: called with a message if the record will be incomplete.
+        restart: whether to restart a recorder killed by a signal. It resumes after the acknowledged rows.
+        recorded: called with acknowledgements of stored rows.
+        again: called each time the recorder subscribes. It has missed anything published before then.
+        over: called when recording ends, because it is complete or the recorder has failed.
+
+    Attributes:
+        recording: whether more acknowledgements may arrive.
+    """
+
+    def __init__(
+        self,
+        config: Mapping[str, object],
+        warn: Callable[[str], None],
+        *,
+        restart: bool = False,
+        recorded: Callable[[Sequence[TelemetryAcknowledgement]], None] = lambda marks: None,
+        again: Callable[[], None] = lambda: None,
+        over: Callable[[], None] = lambda: None,
+    ) -> None:
+        self.recording = True
+        self._late = False
+        self._config, self._warn, self._restarts = config, warn, MAX_RESTARTS if restart else 0
+        self._recorded, self._again, self._over = recorded, again, over
+        self._process: asyncio.subprocess.Process | None = None
+        self._life: asyncio.Task[None] | None = None
+        self._ready, self._stopping = asyncio.Event(), False
+        self._closed: dict[str, Any] | None = None
+        self._failed = False
+        self._marks: dict[tuple[str, int, int], int] = {}
+
+    @property
+    def starting(self) -> bool:
+        """Whether the recorder has neither subscribed nor failed yet."""
+        return not self._ready.is_set()
+
+    async def start(self) -> None:
+        """Start the recorder and wait until it subscribes, fails or exceeds ``READY_TIMEOUT``.
+
+        After a timeout the run continues. If the recorder subscribes later, agents retransmit the missed
+        rows.
+        """
+        await self._spawn()
+        self._life = asyncio.create_task(self._supervise(), name="recorder")
+        try:
+            async with asyncio.timeout(READY_TIMEOUT):
+                await self._ready.wait()
+        except TimeoutError:
+            self._late = True
+            self._warn(
+                f"the recorder is not ready after {READY_TIMEOUT:g} s; the run continues without it for now"
+            )
+
+    async def stop(self) -> None:
+        """Flush and stop the recorder. This is safe to call twice and safe to cancel."""
+        if self._process is None or self._life is None:
+            return
+        self._stopping = True
+        if self._late and not self._ready.is_set():
+            self._warn("the recorder never became ready; the run is not recorded")
+            self._stop_immediately()
+        elif not self._ready.is_set():
+            # Kill the recorder at once. The run was cancelled during start-up, so there is no data to flush.
+            self._stop_immediately()
+        else:
+            self._send_stop_command()
+        try:
+            async with asyncio.timeout(STOP_TIMEOUT):
+                await asyncio.shield(self._life)
+        except TimeoutError:
+            self._stop_immediately()
+            await self._life
+            self._warn("the recorder did not end; the record may be incomplete")
+        except asyncio.CancelledError:
+            self._stop_immediately()  # leave no process behind if the shutdown is cancelled
+            raise
+        self._process = None
+        if self._closed is None:
+            return
+        if missing := self._closed.get("missing"):
+            names = ", ".join(missing[:8]) + (" ..." if len(missing) > 8 else "")
+            self._warn(f"the record is incomplete: the last batch of {names} did not arrive")
+        if lost := self._closed.get("lost"):
+            names = ", ".join(list(lost)[:8]) + (" ..." if len(lost) > 8 else "")
+            self._warn(
+                f"the record is incomplete: {sum(lost.values())} rows of {names} are missing; buffers "
+                "overflowed while the recorder could not be reached"
+            )
+
+    async def _spawn(self) -> None:
+        self._process = await asyncio.create_subprocess_exec(
+            sys.executable,
+            "-P",
+            "-m",
+            "vicinal.runner._record.recorder",
+            stdin=asyncio.subprocess.PIPE,
+            stdout=asyncio.subprocess.PIPE,
+            start_new_session=True,
+            limit=_LINE_LIMIT,
+        )
+        assert self._process.stdin is not None
+        # A broken pipe means that the recorder has exited. The supervising task (`_live`) reports that.
+        with contextlib.suppress(ConnectionError):
+            self._process.stdin.write(json.dumps(self._config).encode() + b"\n")
+
+    def _stop_immediately(self) -> None:
+        assert self._process is not None
+        self._failed = True  # The kill is deliberate, so set the flag that prevents a warning and a restart.
+        with contextlib.suppress(ProcessLookupError):
+            self._process.kill()
+
+    def _send_stop_command(self) -> None:
+        assert self._process is not None
+        assert self._process.stdin is not None
+        with contextlib.suppress(ConnectionError):
+            self._process.stdin.write(b'{"event": "stop"}\n')
+            self._process.stdin.close()
+
+    async def _supervise(self) -> None:
+        """Handle the recorder's events, restarting it after a kill, until recording ends."""
+        while True:
+            code = await self._handle_events()
+            if self._closed is not None or self._failed:
+                break
+            if code >= 0 or not self._restarts:
+                self._warn(
+                    f"the recorder ended with code {code}; the run continues, its record is incomplete"
+                )
+                break
+            self._restarts -= 1
+            self._warn(f"the recorder was killed by signal {-code} and is restarting")
+            marks = [(*stream, rows) for stream, rows in self._marks.items()]
+            self._config = {**self._config, "marks": marks, "patient": True}
+            await self._spawn()
+            if self._stopping:
+                self._send_stop_command()
+        self.recording = False
+        self._over()
+        self._ready.set()
+
+    async def _handle_events(self) -> int:
+        """Handle the events of one recorder process and return its exit code."""
+        assert self._process is not None
+        assert self._process.stdout is not None
+        while line := await self._process.stdout.readline():
+            if not line.endswith(b"\n"):
+                break  # the recorder was killed in the middle of a line
+            event = json.loads(line)
+            match event.get("event"):
+                case "ready":
+                    self._ready.set()
+                    self._again()
+                case "recorded":
+                    self._marks |= {(agent, epoch, origin): n for agent, epoch, origin, n in event["marks"]}
+                    self._recorded(event["marks"])
+                case "failed":
+                    self._failed = True
+                    self._warn(f"the recorder failed: {event['error']}; the run continues unrecorded")
+                case "closed":
+                    self._closed = event
+        return await self._process.wait()

@@ -1,0 +1,21 @@
+"""Find the runs in a folder of run directories."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+
+def list_run_directories(folder: Path) -> list[Path]:
+    """Return the run directories in a folder, newest first."""
+    dated = [(meta.stat().st_mtime, meta.parent) for meta in folder.glob("*/meta.json")]
+    return [run for _, run in sorted(dated, reverse=True)]
+
+
+def resolve_newest_run(path: Path) -> Path:
+    """Return the newest run if ``path`` is a folder of runs, otherwise ``path`` itself."""
+    if (path / "meta.json").exists() or not path.is_dir():
+        return path
+    return next(iter(list_run_directories(path)), path)

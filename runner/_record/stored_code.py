@@ -1,0 +1,91 @@
+"""Load the scenario of a stored run, if possible without importing the user's Python files saved with it. If
+they must be imported, tell the user first.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from typing import TYPE_CHECKING
+
+from vicinal.interface.errors import Invalid, ScenarioError
+from vicinal.runner import _load_scenario as given
+from vicinal.runner._record import stored_view
+from vicinal.runner._record.code_consent import confirm_stored_code
+from vicinal.runner._record.directory import read_json_object, read_meta
+from vicinal.runner.errors import UserError
+from vicinal.topologies import scenario
+from vicinal.topologies._user_code import loading
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+    from vicinal.topologies import LoadedScenario
+
+
+def load_for_display(directory: Path) -> LoadedScenario:
+    """Load a stored run's scenario for display. The user's saved Python code is imported only if the
+    mechanism needs it and the run has no ``view.json`` with precomputed display data.
+
+    Raises:
+        UserError: if the files are damaged, or code is needed and refused.
+    """
+    path = directory / "resolved.json"
+    if (directory / stored_view.VIEW_FILE).is_file():
+        view = read_json_object(directory / stored_view.VIEW_FILE)
+    else:
+        loaded, names = _load_without_imports(path)
+        if loaded is None:
+            return load_with_code(directory)
+        if not names:
+            return loaded
+        view = stored_view.initial_view(loaded)
+    try:
+        return stored_view.restore_scenario_for_display(path, *scenario.read_scenario_file(path), view)
+    except (ScenarioError, Invalid, LookupError, TypeError, ValueError, AttributeError) as error:
+        cause = " ".join(f"{type(error).__name__}: {error}".split())[:300]
+        raise UserError(
+            f"{directory}: {stored_view.VIEW_FILE} or {path.name} cannot be read ({cause})"
+        ) from None
+
+
+def load_with_code(directory: Path) -> LoadedScenario:
+    """Load a stored run's scenario and import the user's Python files saved with it. Before the import,
+    verify the files' hashes and print their names.
+
+    Raises:
+        UserError: if a file differs from the one that was run, or the code is refused.
+    """
+    path = directory / "resolved.json"
+    loaded, names = _load_without_imports(path)
+    if loaded is not None and not names:
+        return loaded
+    verify_archived_files(directory)
+    confirm_stored_code(directory, names)
+    try:
+        return given.load_user_scenario(path)
+    except UserError as error:
+        raise UserError(f"{error}\n`vicinal check --no-code` runs the checks that need no code") from None
+
+
+def verify_archived_files(directory: Path) -> None:
+    """Raise ``UserError`` if an archived file is missing or differs from its hash in ``meta.json``."""
+    digests = read_meta(directory).get("code", {})
+    if not isinstance(digests, dict):
+        raise UserError(f"{directory / 'meta.json'}: code = {digests!r:.40}; expected hashes by file name")
+    for name, digest in digests.items():
+        file = directory / name
+        if not file.is_file() or hashlib.sha256(file.read_bytes()).hexdigest() != digest:
+            raise UserError(f"{file}: missing or changed; expected the file that was run, as in meta.json")
+
+
+def _load_without_imports(path: Path) -> tuple[LoadedScenario | None, list[str]]:
+    """Load a scenario without importing user code, and return (scenario, names of the skipped imports). The
+    scenario is None if it cannot be loaded without them.
+    """
+    with loading.skip_user_imports() as names:
+        try:
+            return given.load_user_scenario(path), names
+        except (loading.CodeRequired, UserError, ValueError):
+            if not names:
+                raise
+            return None, names

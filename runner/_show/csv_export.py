@@ -1,0 +1,50 @@
+"""CSV export that escapes text which a spreadsheet would otherwise evaluate as a formula."""
+
+from __future__ import annotations
+
+import csv
+import io
+from pathlib import Path
+from typing import TYPE_CHECKING, Literal
+
+from vicinal.runner._record.files import write_file_atomically
+from vicinal.runner._show.data_frame import final_value_columns, outcome_columns
+from vicinal.runner.errors import UserError
+
+if TYPE_CHECKING:
+    import os
+    from collections.abc import Mapping, Sequence
+
+    from vicinal.runner._judge.result import Result
+
+
+def result_to_csv(result: Result, path: str | os.PathLike[str] | None, of: Literal["agent", "link"]) -> str:
+    """Return a run's outcome as CSV, and write it to ``path`` if given. This implements ``Result.to_csv``."""
+    if of not in ("agent", "link"):
+        raise UserError(f"to_csv(of={of!r}): expected 'agent' or 'link'")
+    columns = outcome_columns(result) if of == "agent" else final_value_columns(result, of)
+    if not columns[of]:
+        raise UserError(f"{result.scenario}: {result.mechanism} has no results per {of} to export")
+    return write_csv(columns, path)
+
+
+def write_csv(columns: Mapping[str, Sequence[object]], path: str | os.PathLike[str] | None) -> str:
+    """Return the columns as CSV text, and write it to ``path`` if one is given."""
+    text = io.StringIO()
+    writer = csv.writer(text)
+    writer.writerow(map(escape_formula, columns))
+    writer.writerows(map(escape_formula, row) for row in zip(*columns.values(), strict=True))
+    content = text.getvalue()
+    if path is not None:
+        try:
+            # Start non-ASCII files with a byte order mark, which Excel needs to recognise UTF-8.
+            write_file_atomically(Path(path), content.encode("ascii" if content.isascii() else "utf-8-sig"))
+        except OSError as error:
+            raise UserError(f"{path}: cannot be written: {error.strerror or error}") from None
+    return content
+
+
+def escape_formula(cell: object) -> object:
+    if isinstance(cell, str) and cell.lstrip().startswith(("=", "+", "-", "@")):
+        return f"'{cell}"
+    return cell

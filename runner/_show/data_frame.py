@@ -1,0 +1,103 @@
+"""Conversion of a result to a pandas, polars or Arrow table."""
+
+from __future__ import annotations
+
+import importlib
+from typing import TYPE_CHECKING, Any, Literal
+
+from vicinal.interface.suggestions import did_you_mean
+from vicinal.runner._judge.outcome_table import UNMATCHED
+from vicinal.runner._show.outcome_text import get_outcome_table
+from vicinal.runner.errors import UserError
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from vicinal.runner._judge.result import Result
+
+FrameLibrary = Literal["pandas", "polars", "pyarrow"]
+FRAME_LIBRARIES: tuple[FrameLibrary, ...] = ("pandas", "polars", "pyarrow")  # pyarrow is always installed
+
+
+def result_to_frame(result: Result, library: FrameLibrary | None, of: Literal["agent", "link"]) -> Any:
+    """Return a run's final values as a data frame. This implements ``Result.to_frame``."""
+    if library is not None and library not in FRAME_LIBRARIES:
+        near = did_you_mean(str(library), FRAME_LIBRARIES)
+        raise UserError(f"to_frame({library!r}): expected one of {', '.join(FRAME_LIBRARIES)}{near}")
+    for name in FRAME_LIBRARIES if library is None else (library,):
+        try:
+            module = importlib.import_module(name)
+        except ImportError:
+            continue
+        columns = final_value_columns(result, of)
+        return module.table(columns) if name == "pyarrow" else module.DataFrame(columns)
+    raise UserError(f"to_frame({library!r}): {library} is not installed; pip install {library}")
+
+
+def final_value_columns(result: Result, of: Literal["agent", "link"] = "agent") -> dict[str, list[object]]:
+    """Return a run's final values as column name -> list, with one item per agent or link. Agents are in the
+    graph's node order, and missing values are None.
+    """
+    columns: dict[str, dict[str, Any]] = {}
+    for quantity in result.quantities:
+        if quantity.of != of:
+            continue
+        for name, amounts in (
+            (quantity.name, quantity.values),
+            (f"{quantity.name}_target", quantity.targets),
+        ):
+            several = max(map(len, amounts.values()), default=0) > 1
+            for row, numbers in amounts.items():
+                for k, number in enumerate(numbers):
+                    columns.setdefault(f"{name}.{k}" if several else name, {})[row] = number
+    if of == "agent":
+        for name, cells in _flatten_outcome(result).items():
+            columns.setdefault(name, cells)
+    return _align_columns(result, columns, of)
+
+
+def outcome_columns(result: Result) -> dict[str, list[object]]:
+    """Return the agents' outcomes, such as allocations and payments, as column name -> one value per agent.
+
+    Unlike ``final_value_columns``, this omits the other quantities and their targets.
+    """
+    return _align_columns(result, _flatten_outcome(result), "agent")
+
+
+def _flatten_outcome(result: Result) -> dict[str, dict[str, object]]:
+    table = get_outcome_table(result)
+    columns: dict[str, dict[str, Any]] = (
+        {"name": {i: table.labels.get(i, i) for i in table.rows}} if table.labels and not result.nodes else {}
+    )
+    partners = {c["name"] for c in result.presentation.get("layout", ()) if c.get("of_agents")}
+    nodes = {table.labels.get(i, i): node for i, node in result.nodes.items()}
+    for column in table.named:
+        if column.kind == "choice" and column.name in partners and nodes:
+            # Identify each agent's partner in a matching by its graph node, as the column `agent` does, so
+            # that the two columns can be joined. All values in a column must have the same type, so
+            # "(unmatched)" becomes None unless the nodes are strings.
+            alone = UNMATCHED if all(isinstance(node, str) for node in nodes.values()) else None
+            columns[column.name] = {i: nodes.get(name, alone) for i, name in column.entries[""].items()}
+            continue
+        # An outcome, such as a lottery, has one column per option. Options with numeric names are ambiguous:
+        # the column ``chance.1`` normally means the option at index 1, not the option named "1". Put brackets
+        # around such names if they differ from the indices.
+        clash = column.kind != "actions" and any(
+            entry.isdigit() and entry != str(k) for k, entry in enumerate(column.entries)
+        )
+        for entry, cells in column.entries.items():
+            suffix = f"[{entry}]" if clash else f".{entry}" if entry else ""
+            columns[column.name + suffix] = {i: cells.get(i) for i in table.rows}
+    return columns
+
+
+def _align_columns(
+    result: Result, columns: Mapping[str, Mapping[str, object]], of: str
+) -> dict[str, list[object]]:
+    there = {row for column in columns.values() for row in column}
+    nodes = result.nodes if of == "agent" else {}
+    rows = [*(row for row in nodes if row in there), *sorted(there - nodes.keys())]
+    return {
+        of: [nodes.get(row, row) for row in rows],
+        **{name: [column.get(row) for row in rows] for name, column in columns.items()},
+    }

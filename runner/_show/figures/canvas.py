@@ -1,0 +1,333 @@
+"""Shared plotting helpers: palette, line styles, figure files and labels at the ends of curves."""
+
+from __future__ import annotations
+
+import contextlib
+import importlib
+import math
+import textwrap
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from vicinal.interface.errors import format_name_list
+from vicinal.interface.suggestions import did_you_mean
+from vicinal.runner._record.files import replace_atomically
+from vicinal.runner.errors import UserError
+
+if TYPE_CHECKING:
+    import os
+    from collections.abc import Iterator, Mapping, Sequence
+    from types import ModuleType
+
+    from matplotlib.axes import Axes
+    from matplotlib.figure import Figure
+    from matplotlib.patheffects import AbstractPathEffect
+    from numpy.typing import NDArray
+    from rich.console import Console
+
+# The Okabe-Ito palette is distinguishable under all common forms of colour blindness. Lines also differ in
+# dash pattern, so that figures work in greyscale.
+BLUE, ORANGE, GREEN, PURPLE = "#0072B2", "#D55E00", "#009E73", "#CC79A7"
+PALETTE = (BLUE, ORANGE, GREEN, "#000000", PURPLE, "#56B4E9", "#E69F00")
+DASHES: tuple[Any, ...] = (
+    "solid",
+    (0, (5, 2)),
+    (0, (1.2, 1.4)),
+    (0, (6, 1.6, 1.2, 1.6)),
+    (0, (9, 2)),
+    (0, (3, 1.2, 1.2, 1.2, 1.2, 1.2)),
+    (0, (2.5, 2.5)),
+)
+MARKERS = "os^Dv>P"
+GREY, FAINT = "#666666", "#e6e6e6"
+# This colour map gets evenly lighter, so the order of the lines is still visible in greyscale.
+SHADE_COLOUR_MAP = "cividis"
+WIDTH = 8.6  # default figure width in inches
+FONT_SIZE = 9.5  # points
+STYLE: Mapping[str, Any] = {
+    "font.size": FONT_SIZE,
+    "axes.spines.top": False,
+    "axes.spines.right": False,
+    "axes.linewidth": 0.7,
+    "axes.titlelocation": "left",
+    "axes.titlesize": FONT_SIZE + 1,
+    "xtick.direction": "out",
+    "ytick.direction": "out",
+    "svg.hashsalt": "vicinal",  # makes SVG output reproducible
+    "pdf.fonttype": 42,  # TrueType; publishers reject matplotlib's default Type 3 fonts
+}
+FORMATS = ("png", "svg", "pdf")
+NAMED_WIDTHS: Mapping[str, float] = {
+    "column": 3.5,
+    "page": 7.16,
+}  # Column and page widths of IEEE papers, in inches. Other publishers use similar ones.
+_WIDTH_RANGE = (2.0, 40.0)  # the allowed range of figure widths, in inches
+_FONT_SIZE_RANGE = (4.0, 40.0)  # the allowed range of font sizes, in points
+_DPI = 160
+_NARROW_INCHES = 4.0  # Plots narrower than this, in inches, get shorter labels.
+_SHORT_LABEL_CHARS = 16  # characters per label line on narrow axes
+_UNDATED: Mapping[str, Any] = {"svg": {"Date": None}, "pdf": {"CreationDate": None}}
+# The mathtext font that matches each text font.
+_MATH_FONTS: Mapping[str, str] = {"serif": "stix", "times": "stix", "times new roman": "stix", "cmr10": "cm"}
+
+
+class PlotUnavailable(Exception):
+    """Raised when a plot cannot be drawn. The message gives the cause and the remedy."""
+
+
+@dataclass(frozen=True, slots=True)
+class CurveLabel:
+    """A curve's label, placed next to its end point (x, y)."""
+
+    x: float
+    y: float
+    text: str
+    colour: Any
+
+
+@dataclass(frozen=True, slots=True)
+class FigureStyle:
+    """The size and typography of a figure.
+
+    Attributes:
+        width: figure width in inches.
+        font: font family, or None for matplotlib's default.
+        size: font size in points.
+        headline: whether to draw a title above the figure.
+    """
+
+    width: float = WIDTH
+    font: str | None = None
+    size: float = FONT_SIZE
+    headline: bool = True
+
+    @property
+    def height_factor(self) -> float:
+        """The factor by which panel heights are scaled. It grows with the square root of the figure's width,
+        so narrow figures get shorter panels.
+        """
+        return math.sqrt(self.width / WIDTH)
+
+    @property
+    def dpi(self) -> int:
+        """The resolution in dots per inch. Narrow figures get a higher resolution, so that they are as
+        many pixels wide as a default figure.
+        """
+        return round(_DPI * max(1.0, WIDTH / self.width))
+
+    @property
+    def rc_params(self) -> dict[str, object]:
+        """The matplotlib rcParams for this style."""
+        found = {**STYLE, "font.size": self.size, "axes.titlesize": self.size + 1}
+        if self.font is not None:
+            found["font.family"] = self.font
+            found["mathtext.fontset"] = _MATH_FONTS.get(self.font.casefold(), "dejavusans")
+        return found
+
+
+def make_figure_style(
+    width: float | str | None = None,
+    font: str | None = None,
+    size: float | None = None,
+    *,
+    headline: bool = True,
+    option: str = "",
+) -> FigureStyle:
+    """Validate the user's options and return a figure style.
+
+    Args:
+        width: width in inches, or a key of ``NAMED_WIDTHS``.
+        font: font family.
+        size: font size in points.
+        headline: whether to draw a title.
+        option: prefix for option names in error messages, such as ``--``.
+
+    Raises:
+        UserError: if the width or font size is invalid, or the font is not installed.
+        PlotUnavailable: if matplotlib is not installed.
+    """
+    inches = WIDTH if width is None else NAMED_WIDTHS.get(str(width))
+    if inches is None:
+        try:
+            inches = float(width or 0)
+        except ValueError:
+            inches = 0.0
+    if not _WIDTH_RANGE[0] <= inches <= _WIDTH_RANGE[1]:
+        near = did_you_mean(str(width), NAMED_WIDTHS)
+        expected = f"inches, {_WIDTH_RANGE[0]:g} to {_WIDTH_RANGE[1]:g}, or {' or '.join(NAMED_WIDTHS)}{near}"
+        raise UserError(f"{option}width {width}: expected {expected}")
+    if size is not None and not _FONT_SIZE_RANGE[0] <= size <= _FONT_SIZE_RANGE[1]:
+        expected = f"points, {_FONT_SIZE_RANGE[0]:g} to {_FONT_SIZE_RANGE[1]:g}"
+        raise UserError(f"{option}font{'-' if option else '_'}size {size:g}: expected {expected}")
+    if font is not None:
+        require_matplotlib()
+        fonts = importlib.import_module("matplotlib.font_manager")
+        try:
+            fonts.findfont(font, fallback_to_default=False)
+        except ValueError:
+            known = sorted({"serif", "sans-serif", "monospace", *fonts.get_font_names()})
+            near = did_you_mean(font, known)
+            raise UserError(
+                f"{option}font {font}: not installed; expected one of {format_name_list(known)}{near}"
+            ) from None
+    return FigureStyle(inches, font, FONT_SIZE if size is None else size, headline)
+
+
+def warn_unless_matplotlib(errors: Console) -> bool:
+    """Return whether matplotlib is installed, and warn if not. Call this before starting long work."""
+    try:
+        require_matplotlib()
+    except PlotUnavailable as error:
+        errors.print(f"warning: {error}", markup=False, highlight=False, soft_wrap=True)
+        return False
+    return True
+
+
+def require_matplotlib() -> ModuleType:
+    """Import and return matplotlib.
+
+    Raises:
+        PlotUnavailable: with installation instructions, if matplotlib is missing.
+    """
+    try:
+        return importlib.import_module("matplotlib")
+    except ImportError as error:
+        raise PlotUnavailable("no plot: matplotlib is missing; pip install 'vicinal[plot]'") from error
+
+
+@contextlib.contextmanager
+def figure_saved_on_exit(
+    path: str | os.PathLike[str],
+    inches: tuple[float, float],
+    style: Mapping[str, object] = STYLE,
+    dpi: int = _DPI,
+) -> Iterator[Figure]:
+    """Yield a new figure, and save it atomically if the ``with`` block exits without an exception.
+
+    Args:
+        path: output file; the suffix selects the format.
+        inches: width and height.
+        style: matplotlib rcParams.
+        dpi: resolution for PNG output.
+
+    Raises:
+        PlotUnavailable: if matplotlib is not installed.
+        OSError: if the file cannot be written.
+    """
+    matplotlib = require_matplotlib()
+    with matplotlib.rc_context(dict(style)):
+        figure = create_empty_figure(inches)
+        yield figure
+        save_figure(figure, path, dpi)
+
+
+def create_empty_figure(inches: tuple[float, float]) -> Figure:
+    """Create an empty figure without pyplot, which has global state and doubles the import time."""
+    figure: Figure = importlib.import_module("matplotlib.figure").Figure(figsize=inches, layout="constrained")
+    importlib.import_module("matplotlib.backends.backend_agg").FigureCanvasAgg(figure)
+    return figure
+
+
+def save_figure(figure: Figure, path: str | os.PathLike[str], dpi: int = _DPI) -> None:
+    """Save a figure atomically, without a timestamp so that the file is reproducible.
+
+    Raises:
+        OSError: if it cannot be written.
+    """
+    kind = Path(path).suffix[1:].lower() or "png"
+    with replace_atomically(path) as temporary:
+        figure.savefig(temporary, format=kind, dpi=dpi, metadata=_UNDATED.get(kind))
+
+
+def format_scientific(value: float) -> str:
+    """Format a number in scientific notation as mathtext."""
+    if value == 0:
+        return "0"
+    digits, exponent = f"{value:.1e}".split("e")
+    factor = "" if digits == "1.0" else rf"{digits} \times "
+    return rf"${factor}10^{{{int(exponent)}}}$"
+
+
+def white_text_outline() -> AbstractPathEffect:
+    """Return a white outline effect that keeps text legible over curves."""
+    effects = importlib.import_module("matplotlib.patheffects")
+    outline: AbstractPathEffect = effects.withStroke(linewidth=2.2, foreground="white")
+    return outline
+
+
+def dark_to_light_colours(count: int) -> NDArray[np.float64]:
+    """Return ``count`` RGBA colours from dark to light, omitting those too light to see on white."""
+    colour_map = importlib.import_module("matplotlib").colormaps[SHADE_COLOUR_MAP]
+    return np.asarray(colour_map(np.linspace(0.0, 0.78, max(count, 1))))
+
+
+def is_narrow(axes: Axes) -> bool:
+    """Return whether the axes are too narrow for annotations, as in a single-column figure."""
+    return axes_size_inches(axes)[0] < _NARROW_INCHES
+
+
+def axes_size_inches(axes: Axes) -> tuple[float, float]:
+    """Return the width and height of the axes in inches, before the layout is adjusted for labels."""
+    size = axes.get_window_extent()
+    return float(size.width / axes.figure.dpi), float(size.height / axes.figure.dpi)
+
+
+def _shorten_label(text: str) -> str:
+    """Shorten a label for a narrow plot. Wrap the label's first line, and keep the text after that line
+    only if it is short.
+    """
+    name, _, more = text.partition("\n")
+    return textwrap.fill(name.rstrip(","), _SHORT_LABEL_CHARS) + (
+        f"\n{more}" if 0 < len(more) <= _SHORT_LABEL_CHARS else ""
+    )
+
+
+def label_y_axis(axes: Axes, text: str, inches: float) -> None:
+    """Label the y axis, moving the unit to a second line if the label does not fit."""
+    size = importlib.import_module("matplotlib").rcParams["font.size"]
+    long = 0.55 * size / 72 * len(text) > inches  # a character is about half as wide as it is high
+    axes.set_ylabel(text.replace(" (", "\n(") if long else text)
+
+
+def label_curve_ends(axes: Axes, labels: Sequence[CurveLabel], inches: float) -> None:
+    """Place each label to the right of its curve, avoiding overlaps.
+
+    Args:
+        axes: the axes, with their final limits.
+        labels: the labels, in any order.
+        inches: height of the axes.
+    """
+    axes.get_ylim()  # triggers pending autoscaling
+    if is_narrow(axes):
+        labels = [replace(label, text=_shorten_label(label.text)) for label in labels]
+    labels = sorted(labels, key=lambda label: label.y)
+    points = axes.transData.transform([(label.x, label.y) for label in labels] or np.empty((0, 2)))
+    heights = axes.transAxes.inverted().transform(points)[:, 1]
+    line = 1.3 * importlib.import_module("matplotlib").rcParams["font.size"] / 72  # inches
+    half = np.array([line / inches / 2 * (1 + label.text.count("\n")) for label in labels])
+    for _ in range(200):  # push overlapping labels apart; this usually converges in a few iterations
+        heights = np.clip(heights, half - 0.04, 1.04 - half)
+        overlap = np.maximum(half[1:] + half[:-1] - np.diff(heights), 0.0) / 2
+        heights[1:] += overlap
+        heights[:-1] -= overlap
+    for height, label in zip(heights, labels, strict=True):
+        axes.annotate(
+            label.text,
+            (label.x, label.y),
+            xytext=(1.04, height),
+            textcoords="axes fraction",
+            color=label.colour,
+            va="center",
+            linespacing=1.15,
+            arrowprops={
+                "arrowstyle": "-",
+                "color": label.colour,
+                "linewidth": 0.7,
+                "relpos": (0.0, 0.5),
+                "shrinkA": 1,
+                "shrinkB": 2,
+            },
+        )

@@ -1,0 +1,304 @@
+"""Convergence plots: the error of a run against rounds or against the number of messages."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from vicinal.runner._show.figures import series
+from vicinal.runner._show.figures.canvas import (
+    BLUE,
+    DASHES,
+    GREEN,
+    GREY,
+    ORANGE,
+    PURPLE,
+    CurveLabel,
+    format_scientific,
+    label_curve_ends,
+    label_y_axis,
+    white_text_outline,
+)
+from vicinal.runner._show.figures.error_measures import (
+    ErrorSeries,
+    max_abs_per_row,
+    max_error_per_round,
+    observed_convergence_rate,
+    relative_budget_imbalance,
+)
+from vicinal.runner._show.figures.lines import draw_styled_run_line
+from vicinal.runner.errors import UserError
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Sequence
+
+    from matplotlib.axes import Axes
+    from numpy.typing import NDArray
+
+    from vicinal.interface.legend import Quantity
+    from vicinal.runner._judge.result import Result
+    from vicinal.runner._show.figures.plotted_run import PlottedRun
+
+# Errors are plotted on a logarithmic axis only if the ratio of the largest to the smallest exceeds this
+# value. Otherwise the axis is linear and starts at 0.
+_LOG_AXIS_RATIO = 100.0
+
+
+@dataclass(frozen=True, slots=True)
+class ErrorCurve:
+    """An error curve with its label and line style."""
+
+    errors: ErrorSeries
+    text: str
+    colour: str
+    width: float = 1.3
+    dashes: Any = "solid"
+
+
+def error_per_round(run: PlottedRun) -> ErrorSeries:
+    """Return the run's error in each recorded round; the curve is empty if nothing was recorded. The error is
+    measured on the quantity that the mechanism lists first, such as the allocation.
+
+    If the quantity is itself a distance, its value is the error. If agents must agree on it (``together``),
+    the error is the largest difference within a connected component. Otherwise it is the largest deviation
+    from the targets, divided by the largest target if the quantity is ``relative``.
+    """
+    return (
+        _quantity_errors(run, run.quantities[0])
+        if run.quantities
+        else ErrorSeries(np.empty(0, np.int64), np.empty(0))
+    )
+
+
+def _quantity_errors(run: PlottedRun, quantity: Quantity) -> ErrorSeries:
+    if quantity.read is not None or quantity.log:
+        found = series.series_of_quantity(run, quantity)
+        if not found:
+            return ErrorSeries(np.empty(0, np.int64), np.empty(0))
+        off = found[0].values if quantity.log else found[0].values - found[0].targets
+        scale = 1.0 if quantity.log else float(np.nanmax(np.abs(found[0].targets), initial=0.0)) or 1.0
+        return ErrorSeries(found[0].rounds, max_abs_per_row(off) / scale)
+    if quantity.together:
+        rounds, values, agents = run.record.goods(quantity.name)
+        return ErrorSeries(rounds, _disagreement_per_round(run.result, values[:, :, 0], agents))
+    return max_error_per_round(run.record, quantity.name, quantity.targets, relative=quantity.relative)
+
+
+def _disagreement_per_round(
+    result: Result, estimates: NDArray[np.float64], agents: Sequence[str]
+) -> NDArray[np.float64]:
+    """Return, for each round, the largest difference between the estimates of two agents in the same
+    connected component.
+    """
+    parts = [part.agents for part in result.components] or [tuple(agents)]
+    spreads = np.full((len(estimates), len(parts)), np.nan)
+    for k, part in enumerate(parts):
+        own = estimates[:, [n for n, agent in enumerate(agents) if agent in part]]
+        known = ~np.isnan(own)
+        high = np.where(known, own, -np.inf).max(axis=1, initial=-np.inf)
+        low = np.where(known, own, np.inf).min(axis=1, initial=np.inf)
+        spreads[:, k] = np.where(known.any(axis=1), high - low, np.nan)
+    return max_abs_per_row(spreads)
+
+
+def draw_convergence(axes: Axes, run: PlottedRun, inches: float) -> None:
+    """Draw the error curves of one run and a line at its tolerance."""
+    labels: list[CurveLabel] = []
+    curves = list(_error_curves(run))
+    # Let only the first non-zero error curve decide whether the y axis is logarithmic. The other curves may
+    # be just rounding noise.
+    _choose_y_scale(axes, [curve.errors for curve in curves if (curve.errors.values > 0).any()][:1])
+    for curve in curves:
+        x, y = _plottable_points(axes, curve.errors)
+        if not x.size:
+            continue
+        axes.plot(x, y, color=curve.colour, linewidth=curve.width, linestyle=curve.dashes)
+        labels.append(CurveLabel(float(x[-1]), float(y[-1]), curve.text, curve.colour))
+    labels += _draw_predicted_error(axes, run)
+    _draw_tolerance(axes, run, run.first_round_after_setup)
+    label_y_axis(
+        axes,
+        "distance from the optimum (relative)" if run.quantities[0].relative else _error_axis_label(run),
+        inches,
+    )
+    _draw_grid(axes)
+    label_curve_ends(axes, labels, inches)
+
+
+def draw_convergence_comparison(axes: Axes, runs: Sequence[PlottedRun], inches: float) -> None:
+    """Draw one curve per run, showing the largest error over its agents in each round."""
+    every = [error_per_round(run) for run in runs]
+    _choose_y_scale(axes, every)
+    for k, errors in enumerate(every):
+        draw_styled_run_line(axes, k, *_plottable_points(axes, errors))
+    _draw_common_tolerance(axes, runs)
+    label_y_axis(axes, _error_axis_label(runs[0]), inches)
+    _draw_grid(axes)
+
+
+def draw_error_against_messages(axes: Axes, runs: Sequence[PlottedRun], inches: float) -> None:
+    """Plot the largest error against the cumulative number of messages received by all agents.
+
+    The count is exact in synchronous mode, where each link carries one message per round. In asynchronous
+    mode, messages are assumed to be spread evenly over the ticks. Only the last epoch is drawn.
+    """
+    every = [error_per_round(run) for run in runs]
+    _choose_y_scale(axes, every)
+    for k, (run, errors) in enumerate(zip(runs, every, strict=True)):
+        rounds, y = _plottable_points(axes, errors)
+        x = (rounds + 1) * _messages_per_round(run)
+        draw_styled_run_line(axes, k, x, y)
+    _draw_common_tolerance(axes, runs)
+    axes.set_xlim(left=0)
+    axes.xaxis.set_major_formatter(lambda value, _: f"{value:,.0f}")
+    axes.set_xlabel("total messages received")
+    label_y_axis(axes, _error_axis_label(runs[0]), inches)
+    _draw_grid(axes)
+    if len(runs) == 1 and x.size:
+        result = runs[0].result
+        sent = f"{result.messages:,} messages,\n{_format_bytes(result.bytes)} in total,"
+        text = f"{sent}\n{result.retransmissions:,} retransmissions"
+        label_curve_ends(axes, [CurveLabel(float(x[-1]), float(y[-1]), text, BLUE)], inches)
+
+
+def _choose_y_scale(axes: Axes, every: Sequence[ErrorSeries]) -> None:
+    """Use a logarithmic y axis if some error curve spans a wide range and has non-integer values."""
+    known = [errors.values[errors.values > 0] for errors in every]
+    if any(y.size and y.max() > _LOG_AXIS_RATIO * y.min() and (y % 1.0).any() for y in known):
+        axes.set_yscale("log")
+
+
+def _plottable_points(axes: Axes, errors: ErrorSeries) -> tuple[NDArray[np.int64], NDArray[np.float64]]:
+    """Return the rounds and values that can be plotted: positive ones on a log axis, else finite ones."""
+    known = errors.values > 0 if axes.get_yscale() == "log" else np.isfinite(errors.values)
+    return errors.rounds[known], errors.values[known]
+
+
+def _messages_per_round(run: PlottedRun) -> float:
+    if run.result.synchrony == "free":
+        return run.result.messages / run.result.rounds
+    there = {agent for part in run.result.components for agent in part.agents} or set(run.loaded.agents)
+    graph = run.loaded.graph
+    # Count a one-way link in both directions, because control messages also travel in the reverse direction.
+    links = {pair for a, b in graph.edges for pair in ((a, b), (b, a))}
+    return float(sum(a in there and b in there for a, b in links))
+
+
+def require_comparable_errors(runs: Sequence[PlottedRun]) -> None:
+    """Check that the errors of these runs can share an axis.
+
+    Raises:
+        UserError: if the runs measure different kinds of error, or a run recorded none.
+    """
+    for run in runs:
+        if not np.isfinite(error_per_round(run).values).any():
+            raise UserError(
+                f"{run.label}: no convergence data was recorded; this plot needs "
+                "record.every > 0 and a mechanism that records its progress towards a target"
+            )
+    kinds = {_error_axis_label(run): run.label for run in runs}
+    if len(kinds) > 1:
+        (one, first), (other, second) = list(kinds.items())[:2]
+        raise UserError(
+            f"{first} and {second}: {one} and {other} cannot share an axis; plot these runs separately"
+        )
+
+
+def _error_curves(run: PlottedRun) -> Iterator[ErrorCurve]:
+    """Yield the error curves of one run, thickest first so that overlapping curves stay visible."""
+    colours, first = iter((ORANGE, PURPLE, ORANGE, GREEN)), run.quantities[0]
+    rate = None
+    if run.result.synchrony != "free" and first.relative and first.targets:
+        rate = observed_convergence_rate(run.record, first.targets, first.name)
+    text = _error_axis_label(run).removesuffix(" (relative)")
+    yield ErrorCurve(
+        error_per_round(run),
+        text + (f"\nobserved × {rate:.4f} per round" if rate is not None else ""),
+        BLUE,
+        3.2,
+    )
+    for quantity in run.quantities[1:]:
+        if quantity.money:
+            # Plot the budget imbalance only if the taxes of all agents were recorded, in more than one round.
+            if (
+                not run.partial_recording_suffix
+                and (balance := relative_budget_imbalance(run.record)).rounds.size > 1
+            ):
+                yield ErrorCurve(balance, "|sum of taxes| / sum |taxes|", GREEN, 1.3, DASHES[1])
+        # Plot the largest error over all agents only if all were recorded. Otherwise the true maximum could
+        # be missing from the data.
+        elif quantity.log and not (run.partial_recording_suffix and quantity.distance):
+            text = quantity.distance or f"largest {quantity.name}\n({quantity.unit})"
+            yield ErrorCurve(_quantity_errors(run, quantity), text, PURPLE, 1.3, DASHES[3])
+        elif quantity.targets and quantity.distance:
+            yield ErrorCurve(_quantity_errors(run, quantity), quantity.distance, next(colours, ORANGE))
+
+
+def _draw_predicted_error(axes: Axes, run: PlottedRun) -> list[CurveLabel]:
+    """Draw the error predicted by the theoretical convergence rate, and return the line's label.
+
+    The line starts at the first positive error. The rate is the result's second eigenvalue if it has one, and
+    its contraction bound otherwise.
+
+    The bound applies per round, so nothing is drawn in asynchronous mode.
+    """
+    key = "second_eigenvalue" if "second_eigenvalue" in run.result.numbers else "contraction_bound"
+    bound = run.result.numbers.get(key)
+    errors = error_per_round(run)
+    if run.result.synchrony == "free" or not (bound and 0 < bound < 1 and (errors.values > 0).any()):
+        return []
+    first = int(np.argmax(errors.values > 0))
+    x0, y0 = int(errors.rounds[first]), float(errors.values[first])
+    x1 = max(int(errors.rounds[-1]), x0 + 1)
+    y1 = y0 * bound ** (x1 - x0)
+    axes.plot([x0, x1], [y0, y1], color=GREY, linewidth=1.1, linestyle=DASHES[2])
+    return [CurveLabel(x1, y1, key.replace("_", " ") + f"\n× {bound:.6g} per round", GREY)]
+
+
+def _draw_tolerance(axes: Axes, run: PlottedRun, x: float) -> None:
+    tolerance = run.result.numbers.get("tolerance")
+    if not tolerance:
+        # Some runs have no error tolerance to draw. Their result must either be exact or only lie within a
+        # given range.
+        return
+    promised = run.result.numbers.get("guaranteed", True)
+    word = "tolerance" if promised else "tolerance (not guaranteed)"
+    axes.axhline(tolerance, color="black", linewidth=1.0, linestyle=(0, (5, 3)))
+    text = f"{word} {format_scientific(tolerance)}"
+    axes.annotate(
+        text,
+        (x, tolerance),
+        xytext=(4, 3),
+        textcoords="offset points",
+        path_effects=[white_text_outline()],
+        zorder=5,
+    )
+
+
+def _draw_common_tolerance(axes: Axes, runs: Sequence[PlottedRun]) -> None:
+    """Draw a line at the runs' error tolerance. Draw nothing if their tolerances differ."""
+    if len({run.result.numbers.get("tolerance") for run in runs}) == 1:
+        _draw_tolerance(axes, runs[0], 0)
+
+
+def _error_axis_label(run: PlottedRun) -> str:
+    """Return the axis label for the error that ``error_per_round`` computes."""
+    if not run.quantities:
+        return "nothing"
+    return run.quantities[0].distance or f"largest {run.quantities[0].name} error"
+
+
+def _draw_grid(axes: Axes) -> None:
+    if axes.get_yscale() != "log":
+        axes.set_ylim(bottom=0.0)
+    axes.grid(axis="y", color="#e6e6e6", linewidth=0.6)
+    axes.set_axisbelow(True)
+
+
+def _format_bytes(count: int) -> str:
+    for unit, size in (("GB", 1e9), ("MB", 1e6), ("kB", 1e3)):
+        if count >= size:
+            return f"{count / size:.3g} {unit}"
+    return f"{count} bytes"

@@ -1,0 +1,114 @@
+"""Compute the error per round and the observed convergence rate from a run's recorded measurements."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+import numpy as np
+from numpy.typing import NDArray
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+    from vicinal.runner._record.parquet import Record
+
+Vector = NDArray[np.float64]
+
+# The convergence rate is fitted to the middle of the error curve, because rounding distorts small errors and
+# the initial transient distorts large ones. These limits are fractions of the range of log(error).
+_FIT_FROM, _FIT_TO = 0.15, 0.75
+_FIT_POINTS = 8
+
+
+@dataclass(frozen=True, slots=True)
+class ErrorSeries:
+    """The distance from the optimum in each recorded round.
+
+    Attributes:
+        rounds: round numbers, shape (rounds,), ascending.
+        values: non-negative distances, shape (rounds,); NaN where there is no data.
+    """
+
+    rounds: NDArray[np.int64]
+    values: Vector
+
+
+def max_error_per_round(
+    record: Record, name: str, optimal: Mapping[str, Sequence[float]], *, relative: bool = True
+) -> ErrorSeries:
+    """Return, for each recorded round, the largest distance of any agent's measurement from its optimal
+    value, over all goods.
+
+    Only agents with a row in that round count.
+
+    Args:
+        record: a record with the measurement ``name``, or ``name.0``, ``name.1``, ...
+        name: the measurement, such as ``allocation`` or ``price``.
+        optimal: agent -> target, shape (goods,). Agents without a target of that shape are ignored.
+        relative: divide by max |optimum|.
+    """
+    rounds, values, agents = record.goods(name)
+    known = [n for n, agent in enumerate(agents) if len(optimal.get(agent, ())) == values.shape[2]]
+    if not known:
+        return ErrorSeries(rounds, np.full(rounds.size, np.nan))
+    target = np.array([optimal[agents[n]] for n in known], float)
+    scale = (float(np.abs(target).max()) or 1.0) if relative else 1.0
+    return ErrorSeries(rounds, max_abs_per_row(values[:, known] - target) / scale)
+
+
+def relative_allocation_errors(record: Record, optimal: Mapping[str, Sequence[float]]) -> ErrorSeries:
+    """Return, for each round, the largest error of any agent's allocation, divided by the largest absolute
+    allocation in the optimum.
+    """
+    return max_error_per_round(record, "allocation", optimal)
+
+
+def observed_convergence_rate(
+    record: Record, optimal_allocation: Mapping[str, Sequence[float]], name: str = "allocation"
+) -> float | None:
+    """Estimate the factor by which the allocation error shrank per round.
+
+    The estimate is a least-squares fit of log(error) against the round. It uses the consecutive rounds after
+    the peak in which log(error) falls from 75 % to 15 % of its range. Earlier rounds mix several rates, and
+    later ones may be limited by rounding.
+
+    Returns:
+        The rate, or None if there are fewer than eight such rounds or the error fell less than tenfold.
+    """
+    errors = max_error_per_round(record, name, optimal_allocation)
+    known = errors.values > 0  # false for NaN
+    rounds, logs = errors.rounds[known].astype(float), np.log(errors.values[known])
+    if logs.size < _FIT_POINTS:
+        return None
+    rounds, logs = rounds[logs.argmax() :], logs[logs.argmax() :]
+    low, span = logs.min(), np.ptp(logs)
+    if span < np.log(10.0):
+        return None
+    begin = int(np.argmax(logs <= low + _FIT_TO * span))
+    end = int(np.argmax(logs <= low + _FIT_FROM * span))
+    if end - begin < _FIT_POINTS:
+        return None
+    slope = np.polyfit(rounds[begin:end] - rounds[begin], logs[begin:end], 1)[0]
+    return float(np.exp(slope))
+
+
+def max_abs_per_row(deviation: Vector) -> Vector:
+    """Return the largest absolute value over all axes except the first, or NaN if all entries are NaN."""
+    axes = tuple(range(1, deviation.ndim))
+    known = ~np.isnan(deviation)
+    largest = np.where(known, np.abs(deviation), 0.0).max(axis=axes, initial=0.0)
+    return np.where(known.any(axis=axes), largest, np.nan)
+
+
+def relative_budget_imbalance(record: Record) -> ErrorSeries:
+    """Return the budget imbalance in each round: the absolute value of the agents' total tax, divided by the
+    sum of their absolute taxes.
+
+    A round in which some agent's tax is missing gives NaN. Agents that never recorded a tax left before this
+    epoch and are ignored.
+    """
+    rounds, taxes, _ = record.series("tax")
+    taxes = taxes[:, ~np.isnan(taxes).all(axis=0)]
+    with np.errstate(invalid="ignore"):
+        return ErrorSeries(rounds, np.abs(taxes.sum(axis=1)) / np.abs(taxes).sum(axis=1))

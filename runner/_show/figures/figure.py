@@ -1,0 +1,470 @@
+"""Assembly of figures from vertically stacked panels, for one run or several."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from vicinal.interface.suggestions import did_you_mean
+from vicinal.runner._show.figures import convergence, graph, lines, outcome_panels
+from vicinal.runner._show.figures.canvas import (
+    GREY,
+    FigureStyle,
+    PlotUnavailable,
+    axes_size_inches,
+    create_empty_figure,
+    format_scientific,
+    is_narrow,
+    require_matplotlib,
+    save_figure,
+)
+from vicinal.runner._show.figures.period_charts import draw_period_chart, list_period_charts
+from vicinal.runner._show.figures.series import series_by_key
+from vicinal.runner._show.outcome_text import counts_decisions
+from vicinal.runner.errors import UserError
+
+if TYPE_CHECKING:
+    import os
+    from collections.abc import Callable, Sequence
+
+    from matplotlib.axes import Axes
+    from matplotlib.figure import Figure
+
+    from vicinal.runner._show.figures.plotted_run import PlottedRun
+    from vicinal.runner._show.figures.series import QuantitySeries
+
+# The figure panels that a user can request for any run. A run also offers panels for its own quantities, such
+# as allocations, named by ``Quantity.key``.
+STANDARD_PANELS = ("convergence", "messages", "graph")
+MAX_RUNS = 28  # The maximum number of runs in one figure, limited by the distinguishable line styles.
+MAX_GRAPHS = 4
+MAX_PANELS = 40
+MAX_GOODS = 3  # With more goods than this, the default figure omits the per-good panels.
+# The maximum number of line plots in a run's default figure, if that figure has no convergence plot.
+_OVERVIEW_PANELS = 8
+_TALL, _FLAT = 4.1, 2.3  # The heights of tall and flat panels, in inches.
+# _SIDE is the side length of a graph drawing, in inches. _BESIDE_BAR is the fraction of the figure's width
+# that the colour bar leaves free.
+_SIDE, _BESIDE_BAR = 5.4, 0.86
+_TITLE_HEIGHT = 0.5  # height of the title in inches
+DEFAULT_STYLE = FigureStyle()
+
+
+@dataclass(frozen=True, slots=True)
+class FigurePanel:
+    """One panel of a figure.
+
+    Attributes:
+        title: the panel's title, or empty if the figure's title is enough.
+        inches: the panel's height.
+        rounds: whether the x axis shows rounds.
+        draw: callback that takes the axes and their height in inches.
+        curves: whether the height may be scaled. False for graph drawings.
+    """
+
+    title: str
+    inches: float
+    rounds: bool
+    draw: Callable[[Axes, float], None]
+    curves: bool = True
+
+
+def overview_panel_names(run: PlottedRun) -> tuple[str, ...]:
+    """Return the names of the panels to draw by default for a single run.
+
+    A run that recorded no progress towards a target gets its recorded quantities and its final values.
+    """
+    if charts := list_period_charts(run):
+        progress = ["convergence"] if _shows_convergence(run) else []
+        return (*dict.fromkeys(chart.key for chart in charts), *progress)
+    if not _shows_convergence(run):
+        keys = _default_curve_keys(run)
+        return (
+            (*keys, "graph") if not keys or graph.final_values(run, graph.DEFAULT_NODE_QUANTITY)[1] else keys
+        )
+    first = run.quantities[0]
+    several = max((len(x) for x in (*first.targets.values(), *first.values.values())), default=1) > MAX_GOODS
+    # If the correct values of a per-link quantity are known, the convergence panel already plots its error.
+    # Only the other per-link quantities need a panel of their own.
+    links = [q.key for q in run.quantities if q.of == "link" and q.values and not q.targets]
+    return ("convergence", *(() if several else (first.key,)), *links[:1])
+
+
+def default_panel_names(runs: Sequence[PlottedRun]) -> list[str]:
+    """Return the names of the panels to draw when the user names none."""
+    outcome = (
+        ["outcome"]
+        if any(map(_needs_outcome_panel, runs)) and outcome_panels.list_outcome_panels(runs, ())
+        else []
+    )
+    if len(runs) == 1:
+        keys = overview_panel_names(runs[0])
+        if outcome and "allocations" in keys and len(series_by_key(runs[0], "allocations")) > MAX_GOODS:
+            keys = tuple(key for key in keys if key != "allocations")
+        return [*outcome, *keys]
+    if outcome:
+        measures = {run.quantities[0].distance if _shows_convergence(run) else None for run in runs}
+        return [*outcome, "convergence"] if len(measures) == 1 and None not in measures else outcome
+    if any(_shows_convergence(run) for run in runs):
+        return ["convergence"]
+    first, *others = map(_default_curve_keys, runs)
+    return [key for key in first if all(key in keys for keys in others)] or ["graph"]
+
+
+def _needs_outcome_panel(run: PlottedRun) -> bool:
+    """Return whether the default figure needs a panel of the final allocation. The panel is needed if the run
+    allocates something and no other panel shows each agent's share.
+    """
+    table = run.result.outcome_table if run.ended else None
+    if table is None or "allocation" not in table.columns or list_period_charts(run):
+        return False
+    return bool(table.suppliers) or not _shows_convergence(run) or run.quantities[0].name != "allocation"
+
+
+def _shows_convergence(run: PlottedRun) -> bool:
+    """Return whether the run's error is known in at least two rounds."""
+    return len(run.record) > 0 and int(np.isfinite(convergence.error_per_round(run).values).sum()) > 1
+
+
+def _default_curve_keys(run: PlottedRun) -> tuple[str, ...]:
+    """Choose the quantities to plot as curves in the default figure, and return their keys.
+
+    A quantity must have been recorded in at least two rounds, and must still fit into the figure.
+    """
+    keys, room = [], _OVERVIEW_PANELS if len(run.record) else 0
+    for key in dict.fromkeys(
+        quantity.key for quantity in run.quantities if quantity.key not in STANDARD_PANELS
+    ):
+        series = series_by_key(run, key) if room else []
+        if 0 < len(series) <= room and series[0].rounds.size > 1:
+            keys.append(key)
+            room -= len(series)
+    return tuple(keys)
+
+
+def draw_and_save_figure(
+    runs: Sequence[PlottedRun],
+    what: Sequence[str],
+    path: str | os.PathLike[str],
+    *,
+    agents: Sequence[str] = (),
+    nodes: str = graph.DEFAULT_NODE_QUANTITY,
+    look: FigureStyle = DEFAULT_STYLE,
+) -> None:
+    """Draw a figure and save it atomically. The suffix of ``path`` selects the format.
+
+    Args:
+        runs: one run, or several to compare.
+        what: names from ``STANDARD_PANELS`` or keys of quantities. Each gives one panel, or one per good.
+        agents: the agents to plot; empty means all.
+        nodes: key of the quantity shown on the nodes of a graph.
+        look: size and fonts.
+
+    Raises:
+        UserError: if a name is unknown or the runs have no data for it.
+        PlotUnavailable: if matplotlib is not installed.
+        OSError: if the file cannot be written.
+    """
+    with require_matplotlib().rc_context(look.rc_params):
+        save_figure(build_figure(runs, what, agents=agents, nodes=nodes, look=look), path, look.dpi)
+
+
+def build_figure(
+    runs: Sequence[PlottedRun],
+    what: Sequence[str],
+    *,
+    agents: Sequence[str] = (),
+    nodes: str = graph.DEFAULT_NODE_QUANTITY,
+    look: FigureStyle = DEFAULT_STYLE,
+) -> Figure:
+    """Return the matplotlib figure without saving it. See ``draw`` for the arguments."""
+    panels = _all_panels(runs, what, agents, nodes, look.width)
+    if len(panels) > MAX_PANELS:
+        raise UserError(f"{len(panels)} panels; expected at most {MAX_PANELS}: leave out some of --what")
+    if len(panels) == 1 and panels[0].rounds:
+        panels = [replace(panels[0], inches=max(panels[0].inches, _TALL))]
+    # Scale only the panels with curves; a graph drawing must keep its aspect ratio.
+    heights = [panel.inches * (look.height_factor if panel.curves else 1.0) for panel in panels]
+    with require_matplotlib().rc_context(look.rc_params):
+        figure = create_empty_figure(
+            (look.width, (_TITLE_HEIGHT if look.headline else 0.1) + sum(heights) + 0.35 * len(panels))
+        )
+        every = list(figure.subplots(len(panels), 1, height_ratios=heights, squeeze=False)[:, 0])
+        _draw_panels(every, panels, heights, runs, titles=len(panels) > 1 or look.headline)
+        if len(runs) > 1:
+            _add_legend(
+                figure, every, [run.label for run in runs], loc="outside upper left", ncols=min(3, len(runs))
+            )
+        elif look.headline:
+            figure.suptitle(_headline(runs[0]), x=0.01, ha="left")
+    return figure
+
+
+def draw_panel_on_axes(
+    axes: Axes,
+    runs: Sequence[PlottedRun],
+    what: str,
+    *,
+    agents: Sequence[str] = (),
+    nodes: str = graph.DEFAULT_NODE_QUANTITY,
+) -> None:
+    """Draw one panel on the caller's axes, keeping their style and size.
+
+    Raises:
+        UserError: as in ``draw``, or if the quantity needs several panels (one per good).
+    """
+    width, height = axes_size_inches(axes)
+    panels = _all_panels(runs, [what], agents, nodes, min(width, height / _BESIDE_BAR))
+    if len(panels) > 1:
+        raise UserError(f"{what}: {len(panels)} panels, one for each good, do not fit on one Axes; omit ax")
+    _draw_panels([axes], panels, [height], runs, titles=False)
+    if len(runs) > 1:
+        _add_legend(axes, [axes], [run.label for run in runs])
+
+
+def _all_panels(
+    runs: Sequence[PlottedRun], what: Sequence[str], agents: Sequence[str], nodes: str, width: float
+) -> list[FigurePanel]:
+    if len(runs) > MAX_RUNS:
+        raise UserError(f"{len(runs)} runs; expected at most {MAX_RUNS}: more lines cannot be told apart")
+    return [panel for name in what for panel in _panels_for_name(runs, name, agents, nodes, width)]
+
+
+def _draw_panels(
+    every: Sequence[Axes],
+    panels: Sequence[FigurePanel],
+    heights: Sequence[float],
+    runs: Sequence[PlottedRun],
+    *,
+    titles: bool,
+) -> None:
+    for axes, panel, inches in zip(every, panels, heights, strict=True):
+        panel.draw(axes, inches)
+        if panel.title and titles:
+            axes.set_title(panel.title, parse_math=False)
+    _share_round_axis([axes for axes, panel in zip(every, panels, strict=True) if panel.rounds], runs)
+
+
+def _add_legend(where: Any, every: Sequence[Any], names: Sequence[str], **place: Any) -> None:
+    """Add a legend with the run names verbatim.
+
+    By default matplotlib hides labels that start with ``_`` and parses ``$`` as mathtext.
+    """
+    handles: list[Any] = next((found for axes in every if (found := axes.get_legend_handles_labels()[0])), [])
+    if not handles:
+        return
+    shown = where.legend(
+        handles, [f"{k}" for k, _ in enumerate(handles)], handlelength=3.4, frameon=False, **place
+    )
+    for text, name in zip(shown.get_texts(), names, strict=True):
+        text.set(parse_math=False, text=name)
+
+
+def save_overview_figure(run: PlottedRun, path: str | os.PathLike[str]) -> None:
+    """Save the default figure of a run.
+
+    Raises:
+        PlotUnavailable: if matplotlib is missing or the run has nothing to draw.
+        OSError: if the file cannot be written.
+    """
+    try:
+        draw_and_save_figure([run], default_panel_names([run]), path)
+    except UserError as error:
+        raise PlotUnavailable(f"no plot: {error}") from None
+
+
+def require_drawable_panel(name: str, runs: Sequence[PlottedRun] = ()) -> None:
+    """Check that the panel called ``name`` can be drawn for at least one of the runs.
+
+    Raises:
+        UserError: if it is not, suggesting the closest name.
+    """
+    every = dict.fromkeys(
+        [*STANDARD_PANELS, *(quantity.key for run in runs for quantity in run.quantities), "outcome"]
+    )
+    charts = [chart for run in runs for chart in list_period_charts(run)]
+    every |= dict.fromkeys(chart.key for chart in charts)
+    selectors = dict.fromkeys(chart.selector for chart in charts)
+    if name not in every | selectors:
+        choices = every | dict.fromkeys(f"{chart.key}:NAME" for chart in charts if chart.subject)
+        hint = did_you_mean(name, every | selectors)
+        raise UserError(f"--what {name}: expected one of {', '.join(choices)}{hint}")
+
+
+def _panels_for_name(
+    runs: Sequence[PlottedRun], name: str, agents: Sequence[str], nodes: str, width: float
+) -> list[FigurePanel]:
+    one = runs[0] if len(runs) == 1 else None
+    require_drawable_panel(name, runs)
+    if bars := _outcome_panels(runs, name, agents):
+        return bars
+    if name in ("convergence", "messages"):
+        convergence.require_comparable_errors(runs)
+        if name == "messages":
+            title = "Convergence over messages"
+            return [
+                FigurePanel(
+                    title,
+                    _TALL,
+                    False,
+                    lambda axes, inches: convergence.draw_error_against_messages(axes, runs, inches),
+                )
+            ]
+        if one is not None:
+            title = (
+                f"Convergence{one.partial_recording_suffix}"
+                if one.partial_recording_suffix or list_period_charts(one)
+                else ""
+            )
+            return [
+                FigurePanel(
+                    title, _TALL, True, lambda axes, inches: convergence.draw_convergence(axes, one, inches)
+                )
+            ]
+        return [
+            FigurePanel(
+                "Convergence",
+                _TALL,
+                True,
+                lambda axes, inches: convergence.draw_convergence_comparison(axes, runs, inches),
+            )
+        ]
+    if name == "graph":
+        if len(runs) > MAX_GRAPHS:
+            raise UserError(f"graph: {len(runs)} runs; expected at most {MAX_GRAPHS} beside one another")
+        placed = graph.lay_out_graphs(runs, nodes)
+        across, high = placed.size
+        side = min(_SIDE, width * _BESIDE_BAR / across)
+        arrows = any(run.loaded.directed for run in runs)
+        title = "Communication graph" + ("  (i → j: i listens to j)" if arrows else "")
+        if any(run.result.presentation.get("suppliers") for run in runs):
+            title += "  (squares: suppliers)"
+        return [
+            FigurePanel(
+                title, side * high, False, lambda axes, inches: graph.draw_graphs(axes, placed, side), False
+            )
+        ]
+    if charts := [
+        (run, chart) for run in runs for chart in list_period_charts(run) if chart.selector == name
+    ]:
+        if agents:
+            raise UserError(f"--what {name} shows all agents; omit --agents")
+        return [
+            FigurePanel(
+                chart.title if one else f"{run.label}: {chart.title}",
+                _FLAT,
+                False,
+                partial(draw_period_chart, chart),
+            )
+            for run, chart in charts
+        ]
+    found = [_series(run, name, agents) for run in runs]
+    if len({len(series) for series in found}) > 1:
+        raise UserError(f"{name}: the runs differ in the number of goods; expected the same in all")
+    return [_panel(runs, list(each)) for each in zip(*found, strict=True)]
+
+
+def _outcome_panels(runs: Sequence[PlottedRun], name: str, agents: Sequence[str]) -> list[FigurePanel]:
+    """Return figure panels that show the agents' final values instead of curves.
+
+    They apply if ``name`` is "outcome", or names a quantity that was recorded in too few rounds for a curve.
+    Otherwise return [].
+    """
+    column = next((q.name for q in runs[0].quantities if q.key == name and q.of == "agent"), None)
+    if column is None:
+        wanted = name == "outcome"
+    else:
+        wanted = any(
+            len(run.record) and all(s.rounds.size < 2 for s in series_by_key(run, name)) for run in runs
+        )
+    drawings = outcome_panels.list_outcome_panels(runs, agents, column) if wanted else []
+    return [FigurePanel(title, inches, False, draw) for title, inches, draw in drawings]
+
+
+def _panel(runs: Sequence[PlottedRun], each: list[QuantitySeries]) -> FigurePanel:
+    first = each[0]
+    if len(runs) == 1:
+        title = first.title + (runs[0].partial_recording_suffix if first.of == "agent" else "")
+        title += f"  (▸ {first.target})" if lines.shows_targets(first) else ""
+        return FigurePanel(title, _FLAT, True, lambda axes, inches: lines.draw_series(axes, first, inches))
+    if first.log or first.of == "link":
+        title = f"{first.title}: maximum"
+    else:
+        title = f"{first.title}: median and range over agents"
+    return FigurePanel(
+        title, _FLAT, True, lambda axes, inches: lines.draw_series_comparison(axes, each, inches)
+    )
+
+
+def _series(run: PlottedRun, name: str, agents: Sequence[str]) -> list[QuantitySeries]:
+    found = series_by_key(run, name)
+    if not found:
+        has = [quantity.key for quantity in run.quantities if series_by_key(run, quantity.key)]
+        why = f"expected one of {', '.join(has)}, graph" if has else "nothing was recorded; expected graph"
+        raise UserError(f"{run.label}: no {name} to draw; {why}")
+    return [series.restrict_to_agents(agents, run.label) for series in found] if agents else found
+
+
+def _headline(run: PlottedRun) -> str:
+    result = run.result
+    name = Path(result.scenario).stem if result.scenario.endswith(".toml") else result.scenario
+    said = f"{name}: {result.agents:,} agents, {result.mechanism}, "
+    if not run.ended:
+        return f"{said}no result; recorded until {run.x_axis_unit} {result.rounds - 1}"
+    unit = "decision" if counts_decisions(result) else run.x_axis_unit
+    said += f"{result.play_rounds} {unit}{'' if result.play_rounds == 1 else 's'}"
+    if unit == run.x_axis_unit and result.play_rounds != result.rounds:
+        said += " after setup"
+    if (off := result.numbers.get("allocation_error", result.numbers.get("error"))) is not None:
+        said += f", final error {format_scientific(off)}"
+    return said
+
+
+def _share_round_axis(every: Sequence[Axes], runs: Sequence[PlottedRun]) -> None:
+    """Give all panels the same x axis of rounds. For a single run, also shade the setup phase."""
+    if not every:
+        return
+    units = sorted({run.x_axis_unit for run in runs})
+    end = max(run.result.rounds - 1 for run in runs)
+    for axes in every:
+        axes.set_xlim(0, max(end, 1))
+        axes.xaxis.set_major_formatter(
+            lambda value, _: f"{value:,.0f}" if value == int(value) else f"{value:g}"
+        )
+        axes.tick_params(labelbottom=axes is every[-1])
+        if len(runs) == 1:
+            axes.axvspan(0, runs[0].first_round_after_setup, color="#f2f2f2", zorder=0)
+            axes.axvline(runs[0].first_round_after_setup, color="black", linewidth=0.7)
+            axes.axvline(end, color="black", linewidth=0.7, clip_on=False)
+    unit = units[0] if len(units) == 1 else "round (tick in asynchronous mode)"
+    every[-1].set_xlabel(unit + (", including setup" if len(runs) > 1 else ""))
+    if len(runs) == 1 and not is_narrow(every[0]):
+        _annotate_phases(every[0], runs[0], end)
+
+
+def _annotate_phases(axes: Axes, run: PlottedRun, end: int) -> None:
+    """Annotate the end of the setup phase and the round in which the agents stopped."""
+    play, free = run.first_round_after_setup, run.result.synchrony == "free"
+    stop = f"all stop in round {run.result.stopped_in_round}" + (" of the stopping rule" if free else "")
+    if not run.ended:
+        stop = "the record ends"
+    place = axes.get_xaxis_transform()
+    if axes.get_title(loc="left"):
+        axes.set_title(axes.get_title(loc="left"), pad=17)
+    labels = [(end, stop, "right")]
+    # Label the end of setup only if that label will not overlap the label of the last round.
+    if 0 < play <= 0.7 * end:
+        labels.append(
+            (play, f"setup ends in {run.x_axis_unit} {play}", "left" if play <= 0.45 * end else "right")
+        )
+    for x, text, side in labels:
+        axes.annotate(
+            text, (x, 1), xycoords=place, xytext=(0, 4), textcoords="offset points", ha=side, color=GREY
+        )
+    if play > 0.08 * end:
+        text = "setup"
+        axes.text(play / 2, 0.97, text, transform=place, rotation=90, ha="center", va="top", color=GREY)

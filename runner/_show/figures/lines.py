@@ -1,0 +1,191 @@
+"""Line plots of a quantity against rounds: one line per agent, quantile bands, or one line per run."""
+
+from __future__ import annotations
+
+import warnings
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from vicinal.runner._show.figures.canvas import (
+    DASHES,
+    GREY,
+    MARKERS,
+    PALETTE,
+    CurveLabel,
+    dark_to_light_colours,
+    label_curve_ends,
+    label_y_axis,
+)
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from matplotlib.axes import Axes
+    from numpy.typing import ArrayLike, NDArray
+
+    from vicinal.runner._show.figures.series import QuantitySeries
+
+MAX_LABELLED_LINES = len(PALETTE)  # up to this many lines are labelled individually
+MAX_INDIVIDUAL_LINES = 60  # Above this many lines, quantile bands are drawn instead.
+# The quantiles drawn for more than MANY agents, with their labels.
+BAND_QUANTILES = (
+    (1.0, "largest"),
+    (0.9, "90th percentile"),
+    (0.5, "median"),
+    (0.1, "10th percentile"),
+    (0.0, "smallest"),
+)
+_DARK, _PALE = "#08306b", "#9ecae1"
+_SHARED_LABEL_TOLERANCE = (
+    1e-3  # Lines share a label if their ends differ by less than this fraction of the largest value.
+)
+# Use a symmetric logarithmic axis if the curves peak above this multiple of their final values.
+_OVERSHOOT = 10
+
+
+def draw_series(axes: Axes, series: QuantitySeries, inches: float) -> None:
+    """Plot one quantity of one run against rounds, with labels at the ends of the lines."""
+    _choose_y_scale(axes, [series])
+    rounds, values = series.rounds, series.values
+    if series.log:
+        values = np.where(values > 0, values, np.nan)  # a log axis needs positive values
+    if not np.isfinite(values).any():
+        axes.set_yscale("linear")
+        axes.text(0.5, 0.5, "0 throughout", transform=axes.transAxes, ha="center", color=GREY)
+        return
+    count = len(series.names)
+    labels = (
+        _draw_quantile_bands(axes, rounds, values)
+        if count > MAX_INDIVIDUAL_LINES
+        else _draw_individual_lines(axes, series, values)
+    )
+    if (
+        count > MAX_LABELLED_LINES
+        and not series.log
+        and np.ptp([label.y for label in labels]) < _SHARED_LABEL_TOLERANCE * np.nanmax(np.abs(values))
+    ):
+        labels = [CurveLabel(labels[0].x, labels[0].y, f"all {count} overlap", _DARK)]
+    _draw_target_markers(axes, series)
+    label_y_axis(axes, series.axis, inches)
+    label_curve_ends(axes, labels, inches)
+
+
+def draw_series_comparison(axes: Axes, every: Sequence[QuantitySeries], inches: float) -> None:
+    """Plot one quantity for several runs, showing each run's median and range over its agents. For error
+    measures and per-link quantities, show only each run's maximum.
+    """
+    _choose_y_scale(axes, every)
+    largest = every[0].log or every[0].of == "link"
+    for k, series in enumerate(every):
+        values = np.where(series.values > 0, series.values, np.nan) if series.log else series.values
+        low, middle, high = _quantiles(values, (0.0, 0.5, 1.0))
+        line = high if largest else middle
+        draw_styled_run_line(axes, k, series.rounds, line)
+        if not largest:
+            axes.fill_between(
+                series.rounds, low, high, color=PALETTE[k % MAX_LABELLED_LINES], alpha=0.13, linewidth=0
+            )
+    label_y_axis(axes, every[0].axis, inches)
+
+
+def draw_styled_run_line(axes: Axes, k: int, x: ArrayLike, y: NDArray[np.float64]) -> None:
+    """Draw the line of the k-th run with its own colour, dash pattern and marker."""
+    axes.plot(
+        x,
+        y,
+        label=f"run {k}",  # the legend replaces this with the run's name
+        color=PALETTE[k % MAX_LABELLED_LINES],
+        linestyle=DASHES[(k + k // MAX_LABELLED_LINES) % len(DASHES)],
+        linewidth=1.5,
+        marker=MARKERS[k % len(MARKERS)],
+        markevery=(0.03 * (k % 4), 0.12),  # space markers evenly, with an offset per run
+        markersize=4,
+    )
+
+
+def _draw_individual_lines(
+    axes: Axes, series: QuantitySeries, values: NDArray[np.float64]
+) -> list[CurveLabel]:
+    rounds, count = series.rounds, len(series.names)
+    ends = [_line_end(rounds, values[:, k]) for k in range(count)]
+    order = sorted(range(count), key=lambda k: (np.nan_to_num(ends[k][1]), k))
+    tints = dark_to_light_colours(count)
+    labels: list[CurveLabel] = []
+    for rank, k in enumerate(order):
+        few = count <= MAX_LABELLED_LINES
+        colour = PALETTE[k] if few else tints[rank]
+        axes.plot(
+            rounds,
+            values[:, k],
+            color=colour,
+            linestyle=DASHES[k] if few else "solid",
+            linewidth=1.4 if few else 0.8,
+            alpha=1.0 if few else 0.85,
+        )
+        if few or rank in (0, count - 1):
+            labels.append(CurveLabel(*ends[k], series.names[k], colour if few else "#333333"))
+    # Drop the labels of lines that have no plotted point, such as an all-zero line on a logarithmic axis.
+    labels = [label for label in labels if np.isfinite(label.y)]
+    if count > MAX_LABELLED_LINES and len(labels) == 2:
+        first, last = labels[0], labels[-1]
+        labels = [
+            CurveLabel(first.x, first.y, f"{first.text}\n(lowest of {count})", first.colour),
+            CurveLabel(last.x, last.y, f"{last.text}\n(highest of {count})", last.colour),
+        ]
+    return labels
+
+
+def _line_end(rounds: NDArray[np.int64], line: NDArray[np.float64]) -> tuple[float, float]:
+    known = np.flatnonzero(~np.isnan(line))
+    at = known[-1] if known.size else 0
+    return float(rounds[at]), float(line[at])
+
+
+def _draw_quantile_bands(
+    axes: Axes, rounds: NDArray[np.int64], values: NDArray[np.float64]
+) -> list[CurveLabel]:
+    """Draw the median, the 10th to 90th percentile band and the full range. Return their labels."""
+    top, upper, middle, lower, bottom = _quantiles(values, [share for share, _ in BAND_QUANTILES])
+    axes.fill_between(rounds, bottom, top, color=_PALE, alpha=0.45, linewidth=0)
+    axes.fill_between(rounds, lower, upper, color=_PALE, linewidth=0)
+    axes.plot(rounds, middle, color=_DARK, linewidth=1.6)
+    for line, dashes in ((top, DASHES[2]), (bottom, DASHES[2]), (upper, DASHES[1]), (lower, DASHES[1])):
+        axes.plot(rounds, line, color=_DARK, linewidth=0.7, linestyle=dashes)
+    ends = (top, upper, middle, lower, bottom)
+    return [
+        CurveLabel(*_line_end(rounds, line), text, _DARK)
+        for line, (_, text) in zip(ends, BAND_QUANTILES, strict=True)
+    ]
+
+
+def _quantiles(values: NDArray[np.float64], shares: Sequence[float]) -> NDArray[np.float64]:
+    with warnings.catch_warnings():
+        warnings.simplefilter("ignore", RuntimeWarning)  # a round without data is all NaN
+        return np.nanquantile(values, shares, axis=1)
+
+
+def _choose_y_scale(axes: Axes, every: Sequence[QuantitySeries]) -> None:
+    if every[0].log:
+        axes.set_yscale("log")
+        return
+    ends = [abs(y) for s in every for y in s.values[-1] if np.isfinite(y)]
+    size = max(ends, default=0.0) or 1.0
+    if max(float(np.nanmax(np.abs(s.values), initial=0.0)) for s in every) > _OVERSHOOT * size:
+        axes.set_yscale("symlog", linthresh=size)
+
+
+def shows_targets(series: QuantitySeries) -> bool:
+    """Return whether the plot should mark the values that its lines should converge to.
+
+    At least one such value must be known, and at most ``MAX_INDIVIDUAL_LINES`` may be distinct.
+    """
+    return 0 < np.unique(series.targets[np.isfinite(series.targets)]).size <= MAX_INDIVIDUAL_LINES
+
+
+def _draw_target_markers(axes: Axes, series: QuantitySeries) -> None:
+    """Draw markers at the values that the lines should converge to. They are placed at the last round."""
+    if shows_targets(series):
+        wanted = np.unique(series.targets[np.isfinite(series.targets)])
+        x = np.full(wanted.size, series.rounds[-1])
+        axes.plot(x, wanted, ">", color="black", markersize=4, clip_on=False, zorder=4)

@@ -1,0 +1,164 @@
+"""Figure panels that show a run's outcome. Allocations and votes are drawn as bars, and lotteries and actions
+as grids.
+"""
+
+from __future__ import annotations
+
+import importlib
+import math
+from functools import partial
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from vicinal.interface.suggestions import did_you_mean
+from vicinal.runner._show.figures.canvas import ORANGE, PALETTE, axes_size_inches
+from vicinal.runner._show.outcome_text import get_outcome_table
+from vicinal.runner.errors import UserError
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator, Mapping, Sequence
+
+    from matplotlib.axes import Axes
+    from matplotlib.axis import Axis
+
+    from vicinal.interface.outcome import NamedColumn, OutcomeTable
+    from vicinal.runner._show.figures.plotted_run import PlottedRun
+
+    # A figure panel: its title, its height in inches, and the function that draws it.
+    Drawing = tuple[str, float, Callable[[Any, float], None]]
+
+_BAR_HEIGHT = 2.3  # inches
+# A vector with more entries than this is drawn as one grid, instead of one panel per entry.
+_MAX_VECTOR_PANELS = 4
+_LABELS_PER_INCH = 5
+_LONGEST_LABEL = 24
+
+
+def list_outcome_panels(
+    runs: Sequence[PlottedRun], agents: Sequence[str], only: str | None = None
+) -> list[Drawing]:
+    """Return the figure panels that show the main outcome, such as the allocation, and the payments. If
+    ``only`` names a column of the outcome table, return the panels for that column instead.
+
+    Raises:
+        UserError: if an agent is unknown.
+    """
+    if not all(run.ended for run in runs):
+        return []
+    tables = [get_outcome_table(run.result) for run in runs]
+    labels = {i: table.labels.get(i, i) for table in tables for i in table.rows}
+    for agent in agents:
+        if agent not in labels:
+            raise UserError(f"agent {agent}: has no outcome{did_you_mean(agent, labels)}")
+    labels = {i: labels[i] for i in agents or labels}
+    drawings: list[Drawing] = []
+    bars: dict[str, list[Mapping[str, Any]]] = {}
+    for k, (run, table) in enumerate(zip(runs, tables, strict=True)):
+        for column in _select_columns(table, only):
+            if column.kind == "amounts" and len(column.entries) > 1 and column.unanimous and not runs[1:]:
+                names, row = {name: name for name in column.entries}, column.row(next(iter(table.rows)))
+                title = f"{column.name.capitalize()}, the same for all agents"
+                drawings.append((title, _BAR_HEIGHT, partial(_draw_bars, names, [row], frozenset())))
+                continue
+            if column.kind in ("lottery", "actions") or len(column.entries) > _MAX_VECTOR_PANELS:
+                title, inches, draw = _vector_panels(table, column, labels)
+                drawings.append((f"{run.label}: {title}" if runs[1:] else title, inches, draw))
+                continue
+            for entry, cells in column.entries.items():
+                name = (
+                    "Payment (negative: received)" if column.kind == "payment" else column.name.capitalize()
+                )
+                bars.setdefault(f"{name}: {entry}" if entry else name, [{} for _ in runs])[k] = cells
+    suppliers = frozenset(i for table in tables for i in table.suppliers)
+    for title, values in bars.items():
+        draw = partial(_draw_bars, labels, values, suppliers)
+        drawings.append((title + ("; hatched: suppliers" if suppliers else ""), _BAR_HEIGHT, draw))
+    return drawings
+
+
+def _select_columns(table: OutcomeTable, only: str | None) -> Iterator[NamedColumn]:
+    drawable = [column for column in table.named if column.numeric or column.kind == "actions"]
+    for k, column in enumerate(drawable):
+        if column.name == only or (only is None and (k == 0 or column.kind == "payment")):
+            yield column
+
+
+def _vector_panels(table: OutcomeTable, column: NamedColumn, labels: Mapping[str, str]) -> Drawing:
+    choice = next((c for c in table.named if c.kind in ("choice", "winner")), None)
+    drawn = choice.entries[""] if choice else {}
+    if choice and choice.kind == "winner" and column.unanimous:
+        voter = next(iter(drawn))
+        draw = partial(_draw_bars, {name: name for name in column.entries}, [column.row(voter)], frozenset())
+        return f"Chance of each alternative; drawn winner: {drawn[voter]}", _BAR_HEIGHT, draw
+    title = f"Chance of each {choice.name}; framed: drawn" if choice else column.name.capitalize()
+    return title, min(7.0, 1.0 + 0.25 * len(labels)), partial(_draw_grid, labels, column, drawn)
+
+
+def _draw_bars(
+    labels: Mapping[str, str],
+    runs: Sequence[Mapping[str, object]],
+    hatched: frozenset[str],
+    axes: Axes,
+    inches: float,
+) -> None:
+    # Draw each run's bars as one PolyCollection, because ``axes.bar`` is slow with thousands of agents.
+    polygons = importlib.import_module("matplotlib.collections").PolyCollection
+    width = 0.8 / len(runs)
+    for k, values in enumerate(runs):
+        bars: dict[bool, list[Any]] = {False: [], True: []}
+        for at, key in enumerate(labels):
+            left, top = at - 0.4 + k * width, values.get(key) or 0.0
+            bars[key in hatched].append([(left, 0), (left, top), (left + width, top), (left + width, 0)])
+        style = {"facecolor": PALETTE[k % len(PALETTE)], "edgecolor": "white", "linewidth": 0}
+        axes.add_collection(polygons(bars[False], label=f"run {k}", **style))
+        if bars[True]:
+            axes.add_collection(polygons(bars[True], hatch="////", **style))
+    axes.autoscale_view()
+    axes.axhline(0, color="black", linewidth=0.7)
+    axes.set_xlim(-0.6, len(labels) - 0.4)
+    axes.xaxis.grid(visible=False)
+    axes.set_axisbelow(True)
+    _label_ticks(axes.xaxis, list(labels.values()), axes_size_inches(axes)[0])
+
+
+def _draw_grid(
+    labels: Mapping[str, str], column: NamedColumn, drawn: Mapping[str, str], axes: Axes, inches: float
+) -> None:
+    entries = list(column.entries)
+    cells: list[list[Any]] = [[column.entries[entry].get(i) for entry in entries] for i in labels]
+    style: dict[str, Any] = {"cmap": "Blues", **({"vmin": 0, "vmax": 1} if column.kind == "lottery" else {})}
+    actions = []
+    if column.kind == "actions":
+        actions = sorted({cell for entry in column.entries.values() for cell in entry.values()})
+        cells = [[None if cell is None else actions.index(cell) for cell in row] for row in cells]
+        shades = importlib.import_module("matplotlib").colormaps["cividis"].resampled(len(actions))
+        style = {"cmap": shades, "vmin": -0.5, "vmax": len(actions) - 0.5}
+        axes.set_xlabel("stage")
+    values = np.array(cells, float)
+    image = axes.imshow(values, aspect="auto", interpolation="nearest", **style)
+    axes.grid(visible=False)
+    width = axes_size_inches(axes)[0]
+    if column.kind == "lottery" and len(entries) <= 2.5 * width and len(labels) <= _LABELS_PER_INCH * inches:
+        for y, x in np.argwhere(values >= 0.005):
+            ink = "white" if values[y, x] > 0.6 else "black"
+            axes.text(x, y, f"{values[y, x]:.0%}", ha="center", va="center", color=ink)
+    else:
+        bar = axes.figure.colorbar(image, cax=axes.inset_axes((1.015, 0, 0.02, 1)))
+        if actions:
+            bar.set_ticks(range(len(actions)), labels=actions, parse_math=False)
+    rectangle = importlib.import_module("matplotlib.patches").Rectangle
+    for row, agent in enumerate(labels):
+        if drawn.get(agent) in entries:
+            corner = (entries.index(drawn[agent]) - 0.5, row - 0.5)
+            axes.add_patch(rectangle(corner, 1, 1, fill=False, edgecolor=ORANGE, linewidth=1.6))
+    _label_ticks(axes.xaxis, entries, width)
+    _label_ticks(axes.yaxis, list(labels.values()), inches)
+
+
+def _label_ticks(axis: Axis, names: Sequence[str], inches: float) -> None:
+    """Label as many positions as fit along the axis."""
+    step = max(1, math.ceil(len(names) / (_LABELS_PER_INCH * inches)))
+    shown = [name if len(name) <= _LONGEST_LABEL else f"{name[:_LONGEST_LABEL]}…" for name in names[::step]]
+    crowded = axis is axis.axes.xaxis and len(shown) * (1 + max(map(len, shown))) > 13 * inches
+    axis.set_ticks(range(0, len(names), step), shown, rotation=90 if crowded else 0, parse_math=False)

@@ -1,0 +1,176 @@
+"""Load a run's result, recorded measurements and scenario for plotting."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, fields, replace
+from functools import cached_property
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from vicinal.interface.legend import Quantity
+from vicinal.runner._judge import result as results
+from vicinal.runner._judge.components import Component
+from vicinal.runner._judge.result import Result
+from vicinal.runner._record import parquet as record
+from vicinal.runner._record.directory import read_json_object, read_meta
+from vicinal.runner._record.stored_code import load_for_display
+from vicinal.runner.errors import UserError
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+    from pathlib import Path
+
+    from vicinal.topologies import LoadedScenario
+
+
+class ForwardFilledRecord(record.Record):
+    """The measurements of an asynchronous run, in which slow or stopped agents keep their last recorded
+    value.
+    """
+
+    def series(
+        self, name: str, epoch: int | None = None
+    ) -> tuple[record.Integers, record.Vector, tuple[str, ...]]:
+        """Return a measurement by round and agent, filling each gap with the agent's previous value. NaN
+        remains only before an agent's first value.
+        """
+        rounds, values, agents = super().series(name, epoch)
+        # For each round and agent, find the index of the latest round so far in which the agent has a value.
+        last = np.maximum.accumulate(np.where(np.isnan(values), -1, np.arange(rounds.size)[:, None]), axis=0)
+        held = np.take_along_axis(values, np.maximum(last, 0), axis=0)
+        return rounds, np.where(last >= 0, held, np.nan), agents
+
+
+@dataclass(frozen=True)
+class PlottedRun:
+    """The data needed to plot a run.
+
+    Attributes:
+        label: the run's name in legends.
+        result: the run's result.
+        record: the measurements, possibly empty. They are forward-filled for asynchronous runs, and end at
+            the round that produced the outcome (``Mechanism.trim_record_to_outcome``).
+        loaded: the scenario and its graph.
+        ended: whether the run finished. If not, ``result`` is a placeholder.
+    """
+
+    label: str
+    result: Result
+    record: record.Record
+    loaded: LoadedScenario
+    ended: bool = True
+
+    def __post_init__(self) -> None:
+        if self.ended:
+            counted = self.result.family.trim_record_to_outcome(self.record, self.result.as_dict())
+            object.__setattr__(self, "record", counted)
+        if self.result.synchrony == "free" and not isinstance(self.record, ForwardFilledRecord):
+            own = {field.name: getattr(self.record, field.name) for field in fields(record.Record)}
+            object.__setattr__(self, "record", ForwardFilledRecord(**own))
+
+    @cached_property
+    def quantities(self) -> list[Quantity]:
+        """The quantities that can be plotted. The first one is used to measure convergence."""
+        return self.result.quantities if self.ended else _recorded_quantities(self.loaded, self.record)
+
+    @property
+    def largest_component(self) -> Component | None:
+        """The largest connected component that has a result."""
+        return next((part for part in self.result.components if part.stranded is None), None)
+
+    @property
+    def x_axis_unit(self) -> str:
+        """The unit of the x axis: "round", or "tick" in asynchronous mode. A tick is one step of an
+        individual agent.
+        """
+        return "tick" if self.result.synchrony == "free" else "round"
+
+    @cached_property
+    def first_round_after_setup(self) -> int:
+        """The first round after the agents' setup phase. It is detected as the first round with a recorded
+        value of a plotted quantity, such as the allocation.
+        """
+        # The quantities of an unfinished run include measurements from the setup phase, which would make
+        # setup appear to end too early. So for an unfinished run, use only the first quantity.
+        known = self.quantities if self.ended else self.quantities[:1]
+        every = [self.record.goods(quantity.name)[0] for quantity in known if not quantity.log]
+        return int(min((int(rounds[0]) for rounds in every if rounds.size), default=self.result.rounds))
+
+    @property
+    def partial_recording_suffix(self) -> str:
+        """A title suffix stating how many agents were recorded, or "" if all were."""
+        kept, agents = len(self.record.agents), self.result.agents
+        return f" ({kept:,} of {agents:,} agents are recorded)" if 0 < kept < agents else ""
+
+
+def open_runs(directories: Sequence[Path]) -> list[PlottedRun]:
+    """Load runs, including unfinished ones, and give them distinct labels.
+
+    The label is the directory name. If that name was generated automatically and no other run has the same
+    scenario, the scenario's name is used instead.
+
+    Raises:
+        UserError: if a directory cannot be loaded, with a one-line reason.
+    """
+    runs = [_open_run(directory) for directory in directories]
+    scenarios = [run.result.scenario for run in runs]
+    named: list[PlottedRun] = []
+    for directory, run in zip(directories, runs, strict=True):
+        label = directory.resolve().name
+        if label == run.result.run and scenarios.count(run.result.scenario) == 1:
+            label = run.result.scenario
+        if any(other.label == label for other in named):
+            label = str(directory)
+        named.append(replace(run, label=label))
+    return named
+
+
+def _open_run(directory: Path) -> PlottedRun:
+    meta = read_meta(directory)
+    kept = record.read_downsampled_record(directory)
+    if kept.unreadable:
+        raise UserError(f"{kept.unreadable[0]}: not a valid Parquet record; the run's directory is damaged")
+    loaded = load_for_display(directory)
+    path = directory / "result.json"
+    if path.is_file():
+        return PlottedRun("", results.result_from_json(path, read_json_object(path), loaded), kept, loaded)
+    if not len(kept):
+        why = "no result.json (the run is in progress or was interrupted)"
+        if (directory / "failed.json").is_file():
+            failed = str(read_json_object(directory / "failed.json").get("error")).partition("\n")[0]
+            why = f"the run failed ({failed})"
+        raise UserError(f"{directory}: {why}, and nothing was recorded that could be plotted")
+    return PlottedRun("", _placeholder_result(meta, kept, loaded), kept, loaded, ended=False)
+
+
+def _placeholder_result(meta: Mapping[str, object], kept: record.Record, loaded: LoadedScenario) -> Result:
+    """Build a placeholder result for a run that has not finished."""
+    rounds = int(kept.round.max()) + 1
+    whole = Component(loaded.agents, (), int(kept.epoch.max()), None, rounds, None)
+    result = Result.of_play(loaded.family.name, whole, {}, {})
+    return replace(
+        result,
+        run=str(meta.get("run")),
+        scenario=str(loaded.spec.name),
+        synchrony=loaded.spec.synchrony.mode,
+        stopped_unsatisfied=whole.size,
+        _family=loaded._placeholder_mechanism,
+    )
+
+
+def _recorded_quantities(loaded: LoadedScenario, kept: record.Record) -> list[Quantity]:
+    """Return a plottable ``Quantity`` for each measurement that an unfinished run has recorded.
+
+    The mechanism's target quantity comes first, if it was recorded and can be computed without a result.
+    """
+    aim = loaded.family.plugin_hooks.target(loaded.game())
+    names = kept.measurements
+    found = [
+        Quantity(name, name, name.replace("_", " ").capitalize(), "as recorded")
+        for name in names
+        if aim is None or name != aim.name
+    ]
+    if aim is not None and aim.name in names:
+        found.insert(0, aim)
+    return [replace(quantity, values=kept.latest_vectors(quantity.name)) for quantity in found]

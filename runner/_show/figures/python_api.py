@@ -1,0 +1,116 @@
+"""The Python plotting API, ``vicinal.plot``."""
+
+from __future__ import annotations
+
+import io
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from vicinal.runner._judge.result import Result
+from vicinal.runner._show.figures import figure, graph
+from vicinal.runner._show.figures.canvas import (
+    PlotUnavailable,
+    make_figure_style,
+    require_matplotlib,
+    save_figure,
+)
+from vicinal.runner._show.figures.plotted_run import open_runs
+from vicinal.runner.errors import UserError
+
+if TYPE_CHECKING:
+    import os
+
+    from matplotlib.figure import Figure
+
+    from vicinal.runner._show.figures.plotted_run import PlottedRun
+
+RunSource = Result | str | Path  # a run, given by its result or its directory
+
+
+def plot(
+    runs: RunSource | Sequence[RunSource] | Mapping[str, RunSource],
+    what: str | Sequence[str] | None = None,
+    *,
+    ax: Any = None,
+    agents: Sequence[str] = (),
+    nodes: str = graph.DEFAULT_NODE_QUANTITY,
+    out: str | os.PathLike[str] | None = None,
+    width: float | str | None = None,
+    font: str | None = None,
+    font_size: float | None = None,
+    headline: bool = True,
+) -> Any:
+    """Plot a run or compare several runs, as ``vicinal plot`` does.
+
+    Args:
+        runs: a result or a run directory, a sequence of them, or a mapping from legend labels to them.
+        what: the panels: ``outcome``, ``convergence``, ``graph``, ``messages`` or a quantity such as
+            ``allocations``. The default is an overview.
+        ax: matplotlib axes on which to draw a single panel. By default a new figure is created.
+        agents: plot only these agents.
+        nodes: the quantity shown on the nodes of a graph.
+        out: file for the new figure (.pdf, .svg or .png).
+        width: width of the new figure in inches, or ``column`` or ``page`` for a two-column paper.
+        font, font_size: font family and size. The default is matplotlib's font at 9.5 points.
+        headline: whether to draw a title.
+
+    Returns:
+        ``ax`` if given, otherwise the new figure, which notebooks display inline.
+
+    Raises:
+        UserError: if a run, quantity or agent does not exist, or matplotlib is missing.
+    """
+    opened = _open_labelled_runs(runs)
+    asked = [what] if isinstance(what, str) else list(what or ())
+    for name in asked:
+        figure.require_drawable_panel(name, opened)
+    try:
+        if ax is not None:
+            if given := [name for name, value in (("out", out), ("width", width), ("font", font)) if value]:
+                raise UserError(f"plot(ax=..., {given[0]}=...): the axes already have a figure; omit one")
+            if len(asked) > 1:
+                raise UserError(f"plot(ax=...): got {', '.join(asked)}; expected a single panel")
+            # The caller's axes can hold only one plot. Avoid the "outcome" panel if possible, because it may
+            # consist of several plots.
+            shown = min(asked or figure.default_panel_names(opened), key=lambda name: name == "outcome")
+            figure.draw_panel_on_axes(ax, opened, shown, agents=agents, nodes=nodes)
+            return ax
+        look = make_figure_style(width, font, font_size, headline=headline)
+        asked = asked or figure.default_panel_names(opened)
+        drawn = figure.build_figure(opened, asked, agents=agents, nodes=nodes, look=look)
+        if out is not None:
+            with require_matplotlib().rc_context(look.rc_params):
+                save_figure(drawn, out, look.dpi)
+    except PlotUnavailable as error:
+        raise UserError(str(error)) from None
+    # Notebooks need this to show a figure made without pyplot.
+    drawn._repr_png_ = partial(figure_to_png, drawn)  # type: ignore[attr-defined]
+    return drawn
+
+
+def figure_to_png(drawn: Figure) -> bytes:
+    written = io.BytesIO()
+    drawn.savefig(written, format="png")
+    return written.getvalue()
+
+
+def _open_labelled_runs(runs: RunSource | Sequence[RunSource] | Mapping[str, RunSource]) -> list[PlottedRun]:
+    """Open the runs. If they are given as a mapping, use its keys as labels."""
+    if isinstance(runs, Mapping):
+        opened = open_runs([_directory(run) for run in runs.values()])
+        return [replace(run, label=str(name)) for run, name in zip(opened, runs, strict=True)]
+    several = [runs] if isinstance(runs, Result | str | Path) else list(runs)
+    if not several:
+        raise UserError("plot([]): no run; expected at least one")
+    return open_runs([_directory(run) for run in several])
+
+
+def _directory(run: RunSource) -> Path:
+    if not isinstance(run, Result):
+        return Path(run)
+    if run.run_dir is None:
+        raise UserError(f"{run!r}: has no run directory to plot; pass a result of `vicinal.run(...)`")
+    return Path(run.run_dir)

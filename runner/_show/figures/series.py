@@ -1,0 +1,126 @@
+"""Time series extracted from a run's recorded measurements, with one plotted line per agent or link."""
+
+from __future__ import annotations
+
+import math
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING
+
+import numpy as np
+from numpy.typing import NDArray
+
+from vicinal.interface.errors import format_name_list
+from vicinal.interface.suggestions import did_you_mean
+from vicinal.runner.errors import UserError
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from vicinal.interface.legend import Quantity
+    from vicinal.runner._show.figures.plotted_run import PlottedRun
+
+Vector = NDArray[np.float64]
+
+
+@dataclass(frozen=True, slots=True)
+class QuantitySeries:
+    """The values of one quantity in each recorded round.
+
+    Attributes:
+        title: the panel title.
+        axis: the y-axis label, including the unit.
+        rounds: round numbers, shape (rounds,), ascending.
+        values: shape (rounds, lines); NaN where there is no data.
+        names: the agent or link of each line.
+        targets: the value each line should converge to, shape (lines,); NaN if unknown.
+        log: whether the quantity is a distance, plotted on a log axis.
+        of: whether each line is an ``agent`` or a ``link``.
+        target: description of the targets.
+    """
+
+    title: str
+    axis: str
+    rounds: NDArray[np.int64]
+    values: Vector
+    names: tuple[str, ...]
+    targets: Vector
+    log: bool = False
+    of: str = "agent"
+    target: str = "the optimum"
+
+    def restrict_to_agents(self, names: Sequence[str], where: str) -> QuantitySeries:
+        """Return the series restricted to these agents. A series of links is returned unchanged.
+
+        Raises:
+            UserError: if one of the agents was not recorded.
+        """
+        if self.of != "agent":
+            return self
+        for name in names:
+            if name not in self.names:
+                raise UserError(
+                    f"agent {name}: not recorded in {where}; expected one of "
+                    f"{format_name_list(self.names)}{did_you_mean(name, self.names)}"
+                )
+        at = [self.names.index(name) for name in names]
+        return replace(self, values=self.values[:, at], names=tuple(names), targets=self.targets[at])
+
+
+def series_of_quantity(run: PlottedRun, quantity: Quantity) -> list[QuantitySeries]:
+    """Return the recorded time series of a quantity, or [] if it was not recorded. A vector quantity gives
+    one series per entry, such as one per good.
+    """
+    if quantity.read is None:
+        rounds, values, names = run.record.goods(quantity.name)
+    else:
+        found = quantity.read(run.record, run.loaded.game(), run.largest_component)
+        if found is None:
+            return []
+        rounds, lines, names = found
+        values = lines[:, :, None]
+    if not rounds.size:
+        return []
+    count = values.shape[2]
+    nothing = [math.nan] * count
+    # A protocol may record a vector of a different length than its final result. The expected final values
+    # (targets) then have the wrong length for the recorded vector, so ignore those targets.
+    matching = {name: target for name, target in quantity.targets.items() if len(target) == count}
+    targets = np.array([matching.get(name, nothing) for name in names], float).reshape(-1, count)
+    entries = run.result.presentation.get("names", {}).get(quantity.each, ())
+    if len(entries) != count:
+        entries = [f"{quantity.each} {k} of {count}" for k in range(count)]
+    return [
+        _drop_unrecorded(
+            QuantitySeries(
+                f"{quantity.title}, {entries[k]}" if count > 1 else quantity.title,
+                f"{quantity.name.replace('_', ' ')} ({quantity.unit})",
+                rounds,
+                values[:, :, k],
+                names,
+                targets[:, k],
+                quantity.log,
+                quantity.of,
+                quantity.target,
+            )
+        )
+        for k in range(count)
+    ]
+
+
+def series_by_key(run: PlottedRun, key: str) -> list[QuantitySeries]:
+    """Return the time series of the quantity that ``vicinal plot --what KEY`` selects, or [] if the run has
+    no such quantity.
+    """
+    return [
+        series
+        for quantity in run.quantities
+        if quantity.key == key
+        for series in series_of_quantity(run, quantity)
+    ]
+
+
+def _drop_unrecorded(series: QuantitySeries) -> QuantitySeries:
+    """Return the series without the agents or links that have no recorded value."""
+    keep = np.flatnonzero(~np.isnan(series.values).all(axis=0))
+    names = tuple(series.names[k] for k in keep)
+    return replace(series, values=series.values[:, keep], names=names, targets=series.targets[keep])

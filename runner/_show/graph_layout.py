@@ -1,0 +1,145 @@
+"""Static graph layout for figures and the page, for graphs of any size."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import networkx as nx
+import numpy as np
+
+from vicinal.topologies._graphs.layout import circular_layout, stress_layout
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from numpy.typing import NDArray
+
+    NodePositions = NDArray[np.float64]
+    Pairs = NDArray[np.int64]
+
+# Graphs with up to this many nodes are laid out from the distances between all pairs (stress majorisation).
+# That takes quadratic time, about 0.3 s at this size. Larger graphs use only their edges and the distances to
+# a few sampled nodes, called pivots.
+MAX_EXACT_NODES = 120
+PIVOTS, SWEEPS = 60, 80
+# The centre of a layout counts as crowded if the nodes' median distance from the centre is below SKEWED times
+# the largest distance. To spread the nodes out, such a layout is averaged with a layout of uniform density.
+# EVENED is the weight of the uniform layout in that average.
+SKEWED, EVENED = 0.4, 0.8
+
+
+def lay_out_graph(graph: nx.DiGraph, agents: Sequence[str]) -> NodePositions:
+    """Return an (x, y) position for each agent, with coordinates from -1 to 1. The layout is deterministic.
+
+    Trees are drawn radially. Rings and disconnected graphs are drawn on a circle. In other graphs, distances
+    in the drawing approximate hop distances.
+
+    Args:
+        graph: a graph that contains the agents. Edge directions are ignored.
+        agents: the agents to place, in output order.
+    """
+    plain = graph.subgraph(agents).to_undirected()
+    n = len(agents)
+    if n == 1:
+        return np.zeros((1, 2))
+    if not nx.is_connected(plain):
+        return circular_layout(n)
+    if plain.number_of_edges() == n - 1:
+        return _centre_and_scale(_radial_tree_layout(plain, agents))
+    if all(degree == 2 for _, degree in plain.degree):
+        return _ring_layout(plain, agents)
+    number = {agent: k for k, agent in enumerate(agents)}
+    if n <= MAX_EXACT_NODES:
+        hops = np.zeros((n, n))
+        for source, reached in nx.all_pairs_shortest_path_length(plain):
+            for target, distance in reached.items():
+                hops[number[source], number[target]] = distance
+        return _centre_and_scale(stress_layout(hops))
+    return _centre_and_scale(_pivot_layout(plain, agents, number))
+
+
+def _ring_layout(ring: nx.Graph, agents: Sequence[str]) -> NodePositions:
+    order = {agent: k for k, agent in enumerate(nx.dfs_preorder_nodes(ring, agents[0]))}
+    return circular_layout(len(agents))[[order[agent] for agent in agents]]
+
+
+def _radial_tree_layout(tree: nx.Graph, agents: Sequence[str]) -> NodePositions:
+    """Lay out a tree with one circle per level, giving each subtree an angle proportional to its leaves."""
+    root = min(nx.center(tree))
+    children = {agent: sorted(found) for agent, found in nx.bfs_successors(tree, root)}
+    levels = nx.single_source_shortest_path_length(tree, root)
+    leaves: dict[str, int] = {}
+    for agent in sorted(levels, key=lambda agent: -levels[agent]):
+        leaves[agent] = sum(leaves[child] for child in children.get(agent, ())) or 1
+    wedge = {root: (0.0, 2 * np.pi)}
+    for agent in sorted(levels, key=lambda agent: levels[agent]):
+        begin, end = wedge[agent]
+        each = (end - begin) / leaves[agent]
+        for child in children.get(agent, ()):
+            width = each * leaves[child]
+            wedge[child] = (begin, begin + width)
+            begin += width
+    angle = np.array([sum(wedge[agent]) / 2 for agent in agents]) - np.pi / 2
+    radius = np.array([levels[agent] for agent in agents], float)
+    return np.column_stack([radius * np.cos(angle), radius * np.sin(angle)])
+
+
+def _pivot_layout(plain: nx.Graph, agents: Sequence[str], number: dict[str, int]) -> NodePositions:
+    """Lay out a large graph so that distances in the drawing approximate hop distances.
+
+    This is a sparse stress layout. Only the edges and the distances to a few well-spread pivot nodes count,
+    each weighted by the inverse square of the hop distance.
+    """
+    n, pivots, hops = len(agents), [0], []
+    nearest = np.full(n, np.inf)
+    while True:
+        reached = nx.single_source_shortest_path_length(plain, agents[pivots[-1]])
+        hops.append(np.array([reached[agent] for agent in agents], float))
+        nearest = np.minimum(nearest, hops[-1])
+        if len(pivots) == PIVOTS:
+            break
+        pivots.append(int(nearest.argmax()))
+    # Hop distances from every node (rows) to a few sampled nodes, the pivots (columns).
+    distances = np.array(hops).T
+    # Compute initial positions by classical multidimensional scaling, using each node's distances to a few
+    # sampled nodes (pivots).
+    squared = distances**2
+    centred = squared - squared.mean(0) - squared.mean(1, keepdims=True) + squared.mean()
+    _, _, axes = np.linalg.svd(centred, full_matrices=False)
+    places = -0.5 * centred @ axes[:2].T
+    spread = np.linalg.norm(places - places.mean(0), axis=1).mean() or 1.0
+    places = places / spread * distances.mean() / 2
+    # Add jitter, because nodes at equal distances from all sampled nodes (pivots) start at the same position
+    # and would never separate.
+    places += 0.05 * np.random.default_rng(0).standard_normal(places.shape)
+
+    edges = np.array([(number[a], number[b]) for a, b in plain.edges], np.int64)
+    far = np.column_stack([np.repeat(np.arange(n), len(pivots)), np.tile(pivots, n)])
+    far = far[far[:, 0] != far[:, 1]]
+    first = np.concatenate([edges[:, 0], edges[:, 1], far[:, 0], far[:, 1]])
+    second = np.concatenate([edges[:, 1], edges[:, 0], far[:, 1], far[:, 0]])
+    near = distances[np.arange(n)[:, None] != np.array(pivots)]
+    wanted = np.concatenate([np.ones(2 * len(edges)), near, near])
+    weight = 1.0 / wanted**2
+    total = np.bincount(first, weight, n)
+    for _ in range(SWEEPS):
+        gap = places[first] - places[second]
+        length = np.maximum(np.linalg.norm(gap, axis=1), 1e-9)
+        aim = places[second] + gap * (wanted / length)[:, None]
+        moved = np.column_stack([np.bincount(first, weight * aim[:, k], n) for k in (0, 1)]) / total[:, None]
+        places = 0.5 * (places + moved)  # damping keeps neighbours from swapping in every iteration
+    return np.asarray(places)
+
+
+def _centre_and_scale(places: NodePositions) -> NodePositions:
+    """Centre the positions on the origin and scale them into [-1, 1]."""
+    places = places - np.median(places, axis=0)
+    radius = np.linalg.norm(places, axis=1)
+    if np.median(radius) < SKEWED * radius.max():
+        # A dense core with a few outliers would leave most of the screen empty. Even out the density, keeping
+        # each node's angle and its rank by distance from the centre.
+        even = np.sqrt(radius.argsort().argsort() / len(radius))
+        wanted = EVENED * even + (1 - EVENED) * radius / radius.max()
+        places = places * (wanted / np.maximum(radius, 1e-9))[:, None]
+    places = places - (places.max(0) + places.min(0)) / 2
+    return np.asarray(places / (np.abs(places).max() or 1.0))

@@ -1,0 +1,58 @@
+"""HTML rendering of a result for notebooks."""
+
+from __future__ import annotations
+
+from html import escape
+from typing import TYPE_CHECKING, Any
+
+from vicinal.runner._show.outcome_text import format_outcome
+from vicinal.runner._show.result_table import MAX_LISTED_AGENTS, result_sections
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+    from vicinal.runner._judge.result import Result
+
+_SIGNS = {None: "", True: "✓", False: "✗"}
+
+
+def result_to_html(result: Result) -> str:
+    """Render a result as escaped HTML. It shows whether the run passed, the outcome for at most
+    ``MAX_LISTED_AGENTS`` agents, and the checks.
+    """
+    verdict = "Passed." if result.has_passed() else f"Checks failed: {result.verdict}"
+    parts = [f"<p><strong>{escape(result.scenario or result.mechanism)}</strong>: {escape(verdict)}</p>"]
+    parts += [f"<p>Notice: {escape(notice)}</p>" for notice in result.notices]
+    outcome = format_outcome(result, MAX_LISTED_AGENTS)
+    parts += [f"<p>{escape(line)}</p>" for line in outcome.common]
+    if outcome.rows:
+        parts.append(_html_table([outcome.header, *outcome.rows]))
+    if outcome.omitted:
+        parts.append(f"<p>and {outcome.omitted:,} more agents; <code>to_frame()</code> has all</p>")
+    rows: list[Iterable[Any]] = []
+    for title, facts in result_sections(result):
+        rows.append((title,))
+        rows += [(_SIGNS[fact.holds], fact.name, fact.value, fact.remark) for fact in facts]
+    parts.append(_html_table(rows))
+    if result.run_dir is not None:
+        parts.append(f"<p>record: <code>{escape(result.run_dir)}</code></p>")
+    return "\n".join(parts)
+
+
+def _html_table(rows: Iterable[Iterable[object]]) -> str:
+    """Render an HTML table. The first row and all single-cell rows become headings."""
+    lines = []
+    for k, row in enumerate(rows):
+        cells = [_escape_cell(cell) for cell in row]
+        if len(cells) == 1:
+            lines.append(f'<tr><th colspan="4" style="text-align: left">{cells[0]}</th></tr>')
+        else:
+            tag = "td" if k else "th"
+            lines.append("<tr>" + "".join(f"<{tag}>{cell}</{tag}>" for cell in cells) + "</tr>")
+    return "<table>\n" + "\n".join(lines) + "\n</table>"
+
+
+def _escape_cell(cell: object) -> str:
+    if cell is None:
+        return ""
+    return escape(f"{cell:.6g}" if isinstance(cell, float) else str(cell))

@@ -1,0 +1,139 @@
+"""Format each agent's outcome as a table of text, for the terminal, the web page and notebooks."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from itertools import groupby
+from typing import TYPE_CHECKING
+
+from vicinal.interface.outcome import NamedColumn
+from vicinal.runner._judge.outcome_table import tabulate_quantities
+
+if TYPE_CHECKING:
+    from vicinal.interface.outcome import OutcomeTable
+    from vicinal.runner._judge.result import Result
+
+_MAX_ENTRIES = 4  # The maximum number of entries of a vector or lottery that an abbreviated table shows.
+
+
+@dataclass(frozen=True)
+class OutcomeText:
+    """The outcome of a run, formatted as table cells with one row per agent.
+
+    Attributes:
+        common: lines for what all agents share, such as the winner of a vote.
+        header: the column titles.
+        numeric: whether each column holds numbers.
+        rows: the cells of the displayed agents.
+        omitted: the number of agents that are not displayed.
+    """
+
+    common: list[str]
+    header: list[str]
+    numeric: list[bool]
+    rows: list[list[str]]
+    omitted: int
+
+
+def get_outcome_table(result: Result) -> OutcomeTable:
+    """Return the table of each agent's outcome. If the mechanism declares no outcome columns, build the table
+    from the agents' final values instead.
+    """
+    return result.outcome_table or tabulate_quantities(result.quantities)
+
+
+def counts_decisions(result: Result) -> bool:
+    """Return whether ``result.play_rounds`` counts decisions instead of rounds of messages. It counts
+    decisions if the outcome is a lottery. The agents build a lottery by deciding repeatedly, and each
+    decision takes several rounds.
+    """
+    return any(column["kind"] == "lottery" for column in result.presentation.get("layout", ()))
+
+
+def format_outcome(result: Result, limit: int | None, *, private: bool = True) -> OutcomeText:
+    """Format the outcome of a run.
+
+    Args:
+        limit: the maximum number of rows. None abbreviates nothing and adds the reference values.
+        private: whether to include columns that are computed from private utilities.
+    """
+    table = get_outcome_table(result)
+    agents = list(table.rows)[:limit]
+    named = [column for column in table.named if private or column.kind != "private"]
+    if limit is None:
+        _insert_target_column(named, result)
+    vote = any(column.kind == "winner" for column in named)
+    most = None if limit is None else _MAX_ENTRIES
+    common = []
+    columns = [("agent", False, [table.labels.get(i, i) for i in agents])]
+    for column in named:
+        title = column.name.replace("_", " ")
+        if vote and column.kind in ("winner", "lottery") and column.unanimous:
+            lead = "winner" if column.kind == "winner" else "drawn with the chances"
+            common.append(f"{lead}: {_format_entries(column, agents[0], most and 2 * most)}")
+        elif column.kind in ("lottery", "actions") or len(column.entries) > 2:
+            columns.append((title, False, [_format_entries(column, i, most) for i in agents]))
+        else:
+            for entry, cells in column.entries.items():
+                texts = [_format_cell(cells.get(i)) for i in agents]
+                columns.append((f"{title} {entry}".strip(), column.numeric, texts))
+    return OutcomeText(
+        [replace_control_characters(line) for line in common],
+        [replace_control_characters(title) for title, _, _ in columns],
+        [numeric for _, numeric, _ in columns],
+        [[replace_control_characters(cells[k]) for _, _, cells in columns] for k in range(len(agents))],
+        len(table.rows) - len(agents),
+    )
+
+
+def _insert_target_column(named: list[NamedColumn], result: Result) -> None:
+    """Insert a column of centrally computed target values, such as the optimal allocation, after the column
+    with the values that the agents reached.
+    """
+    quantity = next((q for q in result.quantities if q.of == "agent" and q.values and q.targets), None)
+    for at, column in enumerate(named):
+        if quantity and all(list(column.row(i).values()) == list(x) for i, x in quantity.values.items()):
+            entries = {
+                entry: {i: x[k] for i, x in quantity.targets.items() if k < len(x)}
+                for k, entry in enumerate(column.entries)
+            }
+            named.insert(at + 1, NamedColumn(quantity.target.removeprefix("the "), "amounts", entries))
+            return
+
+
+def _format_entries(column: NamedColumn, agent: str, most: int | None) -> str:
+    row = column.row(agent)
+    if column.kind == "lottery":
+        likely = sorted((name for name in row if row[name] > 0), key=lambda name: -row[name])
+        parts = [f"{name} {row[name]:.1%}" if row[name] >= 5e-4 else f"{name} <0.1%" for name in likely]
+    elif column.kind == "actions":
+        spans = [(action, list(stages)) for action, stages in groupby(row, key=row.__getitem__)]
+        parts = [
+            f"{action} in stages {stages[0]} to {stages[-1]}"
+            if stages[1:]
+            else f"{action} in stage {stages[0]}"
+            for action, stages in spans
+        ]
+    else:
+        # Shorten a long vector by omitting its zeros, but only if its entries have names to identify them.
+        if most and len(row) > most and "0" not in row:
+            row = {name: cell for name, cell in row.items() if cell != 0} or row
+        parts = [
+            _format_cell(cell)
+            if name == "" or (name == str(k) and "0" in row)
+            else f"{name} {_format_cell(cell)}"
+            for k, (name, cell) in enumerate(row.items())
+        ]
+    shown = parts[:most]
+    return ", ".join(shown) + (f" and {len(parts) - len(shown)} more" if shown != parts else "")
+
+
+def _format_cell(cell: object) -> str:
+    if cell is None:
+        return ""
+    return f"{cell + 0.0:.6g}" if isinstance(cell, float) else str(cell)
+
+
+def replace_control_characters(text: str) -> str:
+    """Replace control characters, since names come from users' files."""
+    return "".join(c if c.isprintable() else " " for c in text)

@@ -1,0 +1,321 @@
+"""Downsample a run's measurements for the web page. Each data point, called a frame, covers a fixed number of
+consecutive rounds.
+
+A run has at most ``MAX_FRAMES`` frames; when they are full, adjacent pairs are merged. A frame holds each
+agent's last measurement in its rounds. For errors and residuals it holds the maximum, so no peak is lost.
+"""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass
+from functools import lru_cache
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+from numpy.typing import NDArray
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+    from vicinal.runner._record.parquet import Record
+
+Vector = NDArray[np.float64]
+Integers = NDArray[np.int64]
+
+# The maximum number of points in time (frames) that the web page plots for a run. It must be even, and is
+# roughly a chart's width in pixels.
+MAX_FRAMES = 720
+# The maximum number of measured values sent to a browser (24 MB of float32). Runs with many agents are
+# downsampled more coarsely to stay within this limit.
+MAX_STORED_VALUES = 6_000_000
+# The maximum number of different measurements, such as price or tax, that the web page can plot. Those in
+# _FIRST are listed first.
+MAX_SERIES = 12
+ERROR, RESIDUAL, THRESHOLD = "error", "residual", "threshold"
+MAX_AGGREGATED_SERIES = (ERROR, RESIDUAL, "gap_part")
+_PREFERRED_SERIES = ("error", "allocation", "estimate", "known", "price", "tax", "residual")
+# Measurements that the page hides: constants that are recorded once, and series with one column per link.
+_HIDDEN_SERIES = re.compile(
+    r"(N|diameter|depth|step|threshold|xi|delta|L|contraction_bound|guaranteed|quote|link_price)(\..*)?\Z"
+)
+
+
+@dataclass(frozen=True, slots=True)
+class ConvergenceTarget:
+    """The centrally computed values that the run should converge to.
+
+    Attributes:
+        of: the measurement compared with them, such as ``allocation``, ``estimate`` or ``known``.
+        values: agent -> its target values.
+        scale: positive number by which distances are divided.
+    """
+
+    of: str
+    values: Mapping[str, Sequence[float]]
+    scale: float = 1.0
+
+
+class FrameBuffer:
+    """The downsampled measurements of one run.
+
+    Args:
+        agents: agent ids, in the order used by all arrays.
+        aim: the target. If given, each agent's distance from it is stored as the series ``error``.
+        began: start of the run in Unix seconds, or None if unknown.
+
+    Attributes:
+        names: the series, in display order.
+        values: name -> float32 array of shape (frames, agents); NaN where there is no data.
+        times: Unix time of the last row in each frame, shape (frames, agents); NaN where there is no data.
+        stride: rounds per frame.
+        used: index after the last frame that has data.
+        generation: changes whenever frames already sent to browsers become invalid.
+        thresholds: agent index -> the residual at which that agent has converged.
+        epoch: the epoch shown, which is the newest one.
+        began: origin of the packed times: the start of the run or, if unknown, the time of the first row.
+    """
+
+    def __init__(
+        self, agents: Sequence[str], aim: ConvergenceTarget | None = None, began: float | None = None
+    ) -> None:
+        self.agents = tuple(agents)
+        aim = aim if aim is not None else ConvergenceTarget("allocation", {})
+        self._of, self._scale = aim.of, aim.scale
+        self._number = {agent: k for k, agent in enumerate(self.agents)}
+        self.capacity = max(2, min(MAX_FRAMES, MAX_STORED_VALUES // (6 * len(self.agents)))) // 2 * 2
+        self._target: dict[int, Vector] = {
+            self._number[agent]: np.asarray(value, float)
+            for agent, value in aim.values.items()
+            if agent in self._number
+        }
+        self.generation, self.epoch = 0, 0
+        self.began = began
+        self.thresholds: dict[int, float] = {}
+        self._clear()
+
+    def _clear(self) -> None:
+        shape = (self.capacity, len(self.agents))
+        self.names: list[str] = []
+        self.values: dict[str, NDArray[np.float32]] = {}
+        self.times = np.full(shape, np.nan)
+        self._round = np.full(shape, -1, np.int64)  # The latest round stored for each frame and agent.
+        self.stride, self.used = 1, 0
+        self.latest = np.full(len(self.agents), -1, np.int64)  # the latest round stored for each agent
+        self._dirty: tuple[int, int] | None = None
+        self.generation += 1
+
+    # -- input -----------------------------------------------------------------------------------------
+
+    def load(self, record: Record) -> None:
+        """Downsample and store a run's recorded measurements, which may cover only part of the run."""
+        if not len(record):
+            return
+        order = np.lexsort((record.round, record.agent, record.epoch))
+        agent, epoch = record.agent[order], record.epoch[order]
+        starts = np.flatnonzero(np.append(True, (np.diff(agent) != 0) | (np.diff(epoch) != 0)))
+        for begin, end in zip(starts, np.append(starts[1:], order.size), strict=True):
+            rows = order[begin:end]
+            number = self._number.get(record.agents[int(record.agent[rows[0]])])
+            if number is None or not self._current(int(record.epoch[rows[0]])):
+                continue
+            self._fit(int(record.round[rows[-1]]))
+            rounds, times, name = record.round[rows], record.time[rows], record.name[rows]
+            columns: dict[str, tuple[Integers, Vector]] = {}
+            for k in np.unique(name):
+                mine = name == k
+                columns[record.names[k]] = (rounds[mine], record.value[rows[mine]])
+            self._store_agent_rows(number, rounds, times, columns)
+
+    def add(
+        self,
+        agent: str,
+        epoch: int,
+        rounds: Integers,
+        times: Vector,
+        columns: Sequence[str],
+        values: Vector,
+    ) -> None:
+        """Add one agent's measurements, given as one row per round in ascending order. Rounds that were
+        already added are ignored.
+
+        Args:
+            agent: the agent's id. Agents that are not displayed are ignored.
+            epoch: the rows' epoch. An older epoch is ignored, and a newer one clears the frames.
+            rounds, times: shape (rounds,).
+            columns: the measurement names.
+            values: shape (rounds, measurements).
+        """
+        number = self._number.get(agent)
+        if number is None or not rounds.size or not self._current(epoch):
+            return
+        self._fit(int(rounds[-1]))
+        self._store_agent_rows(
+            number, rounds, times, {name: (rounds, values[:, k]) for k, name in enumerate(columns)}
+        )
+
+    def append_final_values(self, round_: int, results: Mapping[str, Mapping[str, float]]) -> None:
+        """Make the web page's curves end at the agents' final values. Agents without recorded measurements
+        are skipped.
+
+        A record ends before the last round, and a result may be an average or an earlier iterate.
+        Results that were never recorded become series with this single value.
+
+        Args:
+            round_: the last round of the run.
+            results: agent -> series -> its final value.
+        """
+        if not self.used:
+            return
+        round_ = max(round_, int(self.latest.max()))
+        self._fit(round_)
+        frame, rounds, times = round_ // self.stride, np.array([round_]), np.array([np.nanmax(self.times)])
+        for agent, row in results.items():
+            number = self._number.get(agent)
+            if number is None or self.latest[number] < 0:
+                continue
+            self._store_agent_rows(number, rounds, times, {})
+            columns = {name: (rounds, np.array([value])) for name, value in row.items()}
+            for name in row:
+                if f"{name}.0" not in self.values:
+                    self._known(name)
+            for name, (_, values) in (self._error(number, columns) | columns).items():
+                # With a single good, the measurement may be stored as "NAME" or as "NAME.0". Update whichever
+                # exists.
+                for series in self.values.keys() & {name, f"{name}.0"}:
+                    self.values[series][frame, number] = values[0]
+
+    def _current(self, epoch: int) -> bool:
+        if epoch > self.epoch:
+            self.epoch = epoch
+            self._clear()
+        return epoch == self.epoch
+
+    def _fit(self, round_: int) -> None:
+        while round_ >= self.capacity * self.stride:
+            self._halve_resolution()
+
+    def _store_agent_rows(
+        self, agent: int, rounds: Integers, times: Vector, columns: Mapping[str, tuple[Integers, Vector]]
+    ) -> None:
+        """Downsample and store one agent's measurements.
+
+        ``columns`` maps each measurement's name to the rounds in which it was recorded, in ascending order,
+        and its values.
+        """
+        at = rounds // self.stride
+        new = rounds > self._round[at, agent]
+        if not new.any():
+            return
+        newest = self._round[:, agent].copy()
+        if self.began is None:
+            self.began = float(np.floor(times[0]))
+        if self._of in columns or f"{self._of}.0" in columns:
+            columns = {**self._error(agent, columns), **columns}
+        facts = columns["N"][0] if "N" in columns else None
+        for name, (own, values) in columns.items():
+            if name == THRESHOLD:
+                self.thresholds[agent] = float(values[-1])
+            if facts is not None and np.array_equal(own, facts):
+                # Do not plot constants. The number of agents is known to be a constant, so treat a
+                # measurement as a constant if it was recorded in exactly the same rounds as that number.
+                continue
+            if _HIDDEN_SERIES.match(name) or not self._known(name):
+                continue
+            place = own // self.stride
+            fresh = own > newest[place]
+            place, series = place[fresh], self.values[name]
+            if name in MAX_AGGREGATED_SERIES:
+                column = series[:, agent]
+                np.fmax.at(column, place, values[fresh].astype(np.float32))
+            else:
+                # Downsampling may map several rounds to one data point. This assignment keeps the last
+                # round's value.
+                series[place, agent] = values[fresh]
+        at, rounds = at[new], rounds[new]
+        self._round[at, agent] = rounds
+        self.times[at, agent] = times[new]
+        self.latest[agent] = max(self.latest[agent], int(rounds[-1]))
+        begin, end = int(at.min()), int(at.max()) + 1
+        self.used = max(self.used, end)
+        self._dirty = (
+            (begin, end) if self._dirty is None else (min(begin, self._dirty[0]), max(end, self._dirty[1]))
+        )
+
+    def _error(
+        self, agent: int, columns: Mapping[str, tuple[Integers, Vector]]
+    ) -> dict[str, tuple[Integers, Vector]]:
+        target = self._target.get(agent)
+        if target is None:
+            return {}
+        parts = [self._of] if self._of in columns else [f"{self._of}.{k}" for k in range(target.size)]
+        if len(parts) != target.size or any(part not in columns for part in parts):
+            return {}
+        found = [columns[part] for part in parts]
+        if any(rounds.size != found[0][0].size for rounds, _ in found):
+            return {}
+        off = np.abs(np.column_stack([values for _, values in found]) - target).max(axis=1)
+        return {ERROR: (found[0][0], off / self._scale)}
+
+    def _known(self, name: str) -> bool:
+        if name in self.values:
+            return True
+        if len(self.names) >= MAX_SERIES:
+            # The page already plots the maximum number of series. Each entry of a vector measurement is one
+            # series, so make room by dropping the last entry of the longest vector. This keeps one vector
+            # from displacing all other series.
+            last = max(self.names, key=lambda other: _rank(other)[2])
+            if _rank(last)[2] <= _rank(name)[2]:
+                return False
+            del self.values[last]
+        self.values[name] = np.full((self.capacity, len(self.agents)), np.nan, np.float32)
+        self.names = sorted(self.values, key=_rank)
+        self.generation += 1
+        return True
+
+    def _halve_resolution(self) -> None:
+        """Halve the time resolution of the stored measurements by merging adjacent data points (frames)."""
+        half = self.capacity // 2
+
+        def joined(array: NDArray[Any], *, largest: bool = False) -> NDArray[Any]:
+            even, odd = array[::2], array[1::2]
+            whole = np.full_like(array, np.nan)
+            whole[:half] = np.fmax(even, odd) if largest else np.where(np.isnan(odd), even, odd)
+            return whole
+
+        for name, series in self.values.items():
+            self.values[name] = joined(series, largest=name in MAX_AGGREGATED_SERIES)
+        self.times = joined(self.times)
+        rounds = np.full_like(self._round, -1)
+        rounds[:half] = np.maximum(self._round[::2], self._round[1::2])
+        self._round = rounds
+        self.stride *= 2
+        self.used = -(-self.used // 2)
+        self._dirty = None
+        self.generation += 1
+
+    # -- output ----------------------------------------------------------------------------------------
+
+    def take_changed_range(self) -> tuple[int, int] | None:
+        """Return the range [begin, end) of downsampled data points (frames) that changed since the last call,
+        or None if none changed.
+        """
+        changed, self._dirty = self._dirty, None
+        return changed
+
+    def encode_range(self, begin: int, end: int) -> bytes:
+        """Encode a range of downsampled data points (frames) for the browser. The format is little-endian
+        float32 with the shape (1 + series, frames, agents).
+
+        The times come first, in seconds since ``began``, followed by the series in the order of ``names``.
+        """
+        parts = [(self.times[begin:end] - (self.began or 0.0)).astype("<f4")]
+        parts += [self.values[name][begin:end].astype("<f4") for name in self.names]
+        return b"".join(part.tobytes() for part in parts)
+
+
+@lru_cache(maxsize=4096)
+def _rank(name: str) -> tuple[int, str, int]:
+    head, _, good = name.partition(".")
+    place = _PREFERRED_SERIES.index(head) if head in _PREFERRED_SERIES else len(_PREFERRED_SERIES)
+    return place, head, int(good) if good.isdigit() else 0

@@ -1,0 +1,157 @@
+"""The list view of a folder of runs. Individual runs are opened on demand."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from vicinal.runner._record import directory
+from vicinal.runner._record.run_folder import list_run_directories
+from vicinal.runner._show.page import scene
+from vicinal.runner._show.page.event_stream import UpdateBroadcaster
+from vicinal.runner._show.page.run_follower import RunFollower
+from vicinal.runner.errors import UserError
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+    from pathlib import Path
+
+# Maximum number of open runs. The least recently used one is closed first.
+MAX_OPEN_RUNS = 12
+# The fields of each run's result that the list of runs shows.
+_LISTED_FIELDS = (
+    "agents",
+    "rounds",
+    "messages",
+    "seconds",
+    "mode",
+    "mechanism",
+    "welfare",
+    "allocation_error",
+    "error",
+)
+
+
+class RunGallery:
+    """The runs in a folder, which the web page lists and opens on demand.
+
+    Args:
+        folder: the folder. Runs may be added to it while it is being served.
+    """
+
+    def __init__(self, folder: Path) -> None:
+        self.folder = folder
+        self._rows: dict[Path, tuple[float, dict[str, Any]]] = {}
+        self._open: dict[str, tuple[UpdateBroadcaster, list[asyncio.Task[None]]]] = {}
+        self._lock = asyncio.Lock()
+
+    def summary_rows(self) -> list[dict[str, object]]:
+        """Return one summary row per run, newest first."""
+        return [self._row(run) for run in list_run_directories(self.folder)]
+
+    def _row(self, run: Path) -> dict[str, object]:
+        at = run.stat().st_mtime
+        known = self._rows.get(run)
+        if known is not None and known[0] == at:
+            return known[1]
+        row = {"name": run.name, **_summarise_run(run)}
+        if row["state"] != "live":
+            self._rows[run] = at, row
+        return row
+
+    async def open_by_name(self, name: str) -> UpdateBroadcaster | None:
+        """Open the run with this directory name, and keep reading its updates if it is in progress. Return
+        None if it does not exist.
+
+        Raises:
+            UserError: if the run cannot be shown, with a one-line reason.
+        """
+        async with self._lock:
+            if name not in self._open:
+                run = next((run for run in list_run_directories(self.folder) if run.name == name), None)
+                if run is None:
+                    return None
+                follower = await asyncio.to_thread(_open_follower, run)
+                pusher = UpdateBroadcaster(follower)
+                tasks = [asyncio.create_task(_push_until_run_ends(follower, pusher))] if follower.live else []
+                self._open[name] = pusher, tasks
+                while len(self._open) > MAX_OPEN_RUNS:
+                    oldest, its_tasks = self._open.pop(next(iter(self._open)))
+                    oldest.close()
+                    await _cancel_tasks(its_tasks)
+            found = self._open[name] = self._open.pop(name)  # mark as most recently used
+            return found[0]
+
+    async def close(self) -> None:
+        """Close all open runs and stop following them."""
+        for pusher, tasks in self._open.values():
+            pusher.close()
+            await _cancel_tasks(tasks)
+        self._open.clear()
+
+
+def _open_follower(run: Path) -> RunFollower:
+    follower = RunFollower(scene.read_scene(run))
+    follower.open()
+    return follower
+
+
+async def _push_until_run_ends(follower: RunFollower, pusher: UpdateBroadcaster) -> None:
+    """Push updates to browsers until the run ends, then push its final state."""
+    pushing = asyncio.create_task(pusher.push_periodically(), name="page-push")
+    try:
+        await follower.follow()
+    except UserError as error:  # one broken run must not stop the server
+        follower.fail(str(error))
+    finally:
+        pusher.queue_changes()
+        await _cancel_tasks([pushing])
+
+
+async def _cancel_tasks(tasks: Sequence[asyncio.Task[None]]) -> None:
+    for task in tasks:
+        task.cancel()
+    await asyncio.gather(*tasks, return_exceptions=True)
+
+
+def convergence_curve(follower: RunFollower) -> dict[str, object]:
+    """Return a run's convergence curve: the largest error over its agents, by round. If the optimum is
+    unknown, use the largest of the residuals that the agents recorded instead.
+    """
+    frames = follower.frames
+    name = next((name for name in ("error", "residual") if name in frames.values), None)
+    if name is None:
+        return {"of": None, "rounds": [], "values": []}
+    values = frames.values[name][: frames.used]
+    known = np.flatnonzero(~np.isnan(values).all(axis=1))
+    return {
+        "of": name,
+        "rounds": [int((k + 1) * frames.stride - 1) for k in known],
+        "values": [float(x) for x in np.nanmax(np.abs(values[known]), axis=1)] if known.size else [],
+    }
+
+
+def _summarise_run(run: Path) -> dict[str, object]:
+    """Summarise a run from its JSON files, without reading its per-round measurements."""
+    try:
+        meta = directory.read_meta(run)
+        outcome = scene.read_stored_outcome(run)
+        facts = {key: meta.get(key) for key in ("scenario", "started", "seed")}
+        if outcome is None:
+            return {**facts, "state": "live" if scene.read_live_info(run) is not None else "cut", "text": ""}
+        if "failed" in outcome:
+            return {**facts, "state": "failed", "text": str(outcome["failed"]).partition("\n")[0]}
+        if "kept_promise" not in outcome:  # older versions did not store whether the run passed
+            outcome = _summarise_verdict(run, outcome)
+    except UserError as error:
+        return {"scenario": "", "state": "unreadable", "text": str(error)}
+    facts |= {key: outcome[key] for key in _LISTED_FIELDS if key in outcome}
+    kept = bool(outcome["kept_promise"])
+    return {**facts, "state": "kept" if kept else "broken", "text": "" if kept else str(outcome["verdict"])}
+
+
+def _summarise_verdict(run: Path, outcome: dict[str, object]) -> dict[str, object]:
+    found = scene.result_from_outcome(scene.read_scene(run), outcome)
+    return found.as_dict() if found is not None else outcome

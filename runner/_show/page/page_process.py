@@ -1,0 +1,112 @@
+"""The subprocess that serves a run's web page for ``vicinal run --page``.
+
+A virtual-time run keeps its own process too busy to answer browsers. The parent opens the socket, so the URL
+is known and a port conflict is reported before the run starts. The subprocess exits when its standard input
+closes, so it never outlives the parent.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import importlib.util
+import signal
+import socket
+import subprocess
+import sys
+from pathlib import Path
+from typing import TYPE_CHECKING, Self
+
+from vicinal.runner._show.page import scene
+from vicinal.runner._show.page.run_follower import RunFollower
+from vicinal.runner._show.page.server import (
+    MISSING_PACKAGES_MESSAGE,
+    open_listening_socket,
+    serve_until_cancelled,
+    socket_url,
+)
+from vicinal.runner.errors import UserError
+
+if TYPE_CHECKING:
+    from types import TracebackType
+
+# Seconds between two checks of whether the run has started.
+POLL_SECONDS = 0.05
+
+
+class PageProcess:
+    """Context manager that serves the page of a run from a subprocess.
+
+    Args:
+        run_dir: the run directory, which does not exist yet.
+        port: the port to listen on; 0 selects a free one.
+
+    Raises:
+        UserError: if the server packages are missing or the port is unavailable.
+    """
+
+    def __init__(self, run_dir: Path, port: int) -> None:
+        if importlib.util.find_spec("uvicorn") is None or importlib.util.find_spec("starlette") is None:
+            raise UserError(MISSING_PACKAGES_MESSAGE)
+        self._run_dir, self._socket = run_dir, open_listening_socket("127.0.0.1", port)
+        self.url = socket_url(self._socket)
+
+    def __enter__(self) -> Self:
+        with self._socket as sock:
+            command = [sys.executable, "-P", "-m", __name__, str(sock.fileno()), str(self._run_dir)]
+            self._process = subprocess.Popen(command, stdin=subprocess.PIPE, pass_fds=[sock.fileno()])
+        return self
+
+    def serve_until_interrupt(self) -> None:
+        """Print the URL and keep serving until Ctrl-C."""
+        # Print inside this block, because the user may press Ctrl-C as soon as the URL appears.
+        with contextlib.suppress(KeyboardInterrupt):
+            sys.stderr.write(f"page: {self.url} is served until Ctrl-C\n")
+            self._process.wait()
+
+    def __exit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+    ) -> None:
+        assert self._process.stdin is not None
+        self._process.stdin.close()
+        self._process.wait()
+
+
+async def _serve_when_run_starts(sock: socket.socket, run_dir: Path) -> None:
+    """Wait for the run to start, then serve its web page until standard input closes."""
+    over = asyncio.Event()
+    asyncio.get_running_loop().add_reader(sys.stdin.fileno(), over.set)
+    serving = asyncio.create_task(_wait_for_run_start(sock, run_dir), name="page")
+    waiting = asyncio.create_task(over.wait(), name="page-over")
+    await asyncio.wait([serving, waiting], return_when=asyncio.FIRST_COMPLETED)
+    for task in (serving, waiting):
+        task.cancel()
+    await asyncio.wait([serving, waiting])
+    if not serving.cancelled():
+        serving.result()
+
+
+async def _wait_for_run_start(sock: socket.socket, run_dir: Path) -> None:
+    while True:
+        if any((run_dir / name).exists() for name in ("live.json", "result.json", "failed.json")):
+            break
+        await asyncio.sleep(POLL_SECONDS)
+    follower = RunFollower(await asyncio.to_thread(scene.read_scene, run_dir))
+    await asyncio.to_thread(follower.open)
+    await serve_until_cancelled(follower, sock, lambda url: None)
+
+
+def main(descriptor: str, run_dir: str) -> int:
+    """Run the server subprocess. It ignores Ctrl-C, because the parent decides when it stops."""
+    signal.signal(signal.SIGINT, signal.SIG_IGN)
+    try:
+        with socket.socket(fileno=int(descriptor)) as sock:
+            asyncio.run(_serve_when_run_starts(sock, Path(run_dir)))
+    except UserError as error:
+        sys.stderr.write(f"vicinal: page: {error}\n")
+        return 2
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main(*sys.argv[1:]))

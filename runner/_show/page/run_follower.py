@@ -1,0 +1,385 @@
+"""Track a run for the web page by reading its directory and, while it is live, its MQTT messages.
+
+Telemetry from the broker arrives within a quarter of a second but may have gaps. The files are complete but a
+second old. Both feed the same frames, which ignore duplicate rows. When the run ends, the whole record is
+read again.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import math
+import time
+from collections import Counter
+from dataclasses import asdict
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from vicinal.broker import topics
+from vicinal.broker.codec import Malformed
+from vicinal.broker.transport import Address, BrokerError
+from vicinal.node._driver import status
+from vicinal.node._process.connection import ReconnectingConnection
+from vicinal.runner._record import events as journal
+from vicinal.runner._record import parquet as record
+from vicinal.runner._record.batch import decode_batch
+from vicinal.runner._show.page import result_summary
+from vicinal.runner._show.page import scene as scenes
+from vicinal.runner._show.page.frames import FrameBuffer
+from vicinal.runner.errors import UserError
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+    from vicinal.runner._judge.result import Result
+    from vicinal.runner._show.page.scene import RunScene
+
+# Seconds between polls of the directory. The recorder writes once per second.
+POLL_SECONDS = 0.5
+# Seconds between reads of a run's measurement files while the page is connected to the broker. The broker
+# delivers the same data, so reads can be rare, which leaves more CPU time for the run.
+READ_EVERY = 5.0
+# Two page servers for one run can disconnect each other forever, because the embedded Mosquitto uses their
+# shared user name as the client id. So stop reconnecting after MOST_LOSSES consecutive connections that each
+# last less than LASTING seconds.
+MAX_CONNECTION_LOSSES, STABLE_CONNECTION_SECONDS = 5, 5.0
+# One-character codes for the agent states sent to the browser.
+UNKNOWN, JOINING, UP, DONE, GONE, DOWN = "-", "j", "u", "d", "g", "x"
+_STATES = {"join": JOINING, "up": UP, "done": DONE, "gone": GONE, "down": DOWN}
+
+
+class RunFollower:
+    """The current state of a run, as shown on the page.
+
+    Args:
+        scene: the run's static data.
+
+    Attributes:
+        frames: the downsampled measurements.
+        states: the latest state of each agent, by index.
+        events: faults and restarts in chronological order.
+        live: whether the run is in progress.
+        outcome: the result as JSON data, or ``{"failed": text}``. None if the run has written neither.
+        result: the result as an object, if there is one.
+        links: link loads and prices (``result_summary.link_loads_and_prices``), available once the run has
+            ended.
+        version: incremented on every change except changes to the frames.
+        rejected: counts of dropped messages by kind.
+        connected: whether the broker connection is up.
+    """
+
+    def __init__(self, scene: RunScene) -> None:
+        self.scene = scene
+        self.outcome: dict[str, Any] | None = None
+        self.result: Result | None = None
+        self.links: list[dict[str, Any]] = []
+        self._said: dict[str, Any] = {}
+        self.frames = self._create_frame_buffer()
+        self.states = [UNKNOWN] * len(scene.agents)
+        self.events: list[dict[str, Any]] = []
+        self.live, self.version, self.connected = False, 0, False
+        self.rejected: Counter[str] = Counter()
+        self._number = {agent: k for k, agent in enumerate(scene.agents)}
+        self._known: set[Path] = set()
+        self._read_at = -math.inf
+        self._run = str(scene.meta["run"])
+        self._listening: asyncio.Task[None] | None = None
+        self._since, self._losses = 0.0, 0
+
+    # -- finished runs ---------------------------------------------------------------------------------
+
+    def open(self) -> None:
+        """Load the current contents of the run directory.
+
+        Raises:
+            UserError: if the record is of another version, or a run that has ended recorded nothing.
+        """
+        # Check whether the run is alive before reading its result. In the other order, a run that ends in
+        # between would seem to have crashed.
+        live = scenes.read_live_info(self.scene.run_dir)
+        self._store_outcome(scenes.read_stored_outcome(self.scene.run_dir))
+        self.live = self.outcome is None and live is not None
+        self.frames = self._create_frame_buffer()
+        self._read_all()
+        if not self.live:
+            self._mark_ended()
+
+    def _store_outcome(self, outcome: dict[str, Any] | None) -> None:
+        """Store ``outcome``, the JSON data of the run's result or failure. Derive from it the pass/fail
+        summary that the web page shows.
+        """
+        self.outcome, self.result = outcome, scenes.result_from_outcome(self.scene, outcome)
+        self._said = (
+            result_summary.summarise_result(self.result, self.scene.legend) if self.result is not None else {}
+        )
+        if self.result is not None and (
+            charts := self.result.family.list_period_charts(self.scene.loaded.game(), self.result)
+        ):
+            self._said["charts"] = [asdict(chart) for chart in charts]
+
+    def _create_frame_buffer(self) -> FrameBuffer:
+        """Create an empty buffer for this run's downsampled measurements."""
+        aim = self.scene.aim if self.scene.aim is not None else scenes.convergence_target_of(self.result)
+        return FrameBuffer(self.scene.agents, aim, scenes.run_start_time(self.scene.meta))
+
+    def _read_all(self) -> None:
+        run_dir = self.scene.run_dir
+        self._known = set((run_dir / "telemetry").glob("part-*.parquet"))
+        found = record.read_downsampled_record(run_dir)
+        if found.unreadable and not self.live:
+            raise UserError(
+                f"{found.unreadable[0]}: not a record of this version; expected Parquet with the columns "
+                f"{', '.join(record.SCHEMA)}"
+            )
+        if not len(found) and not self.live and not self._expects_no_measurements:
+            raise UserError(f"{run_dir}: no rounds were recorded; run the scenario with record.every > 0")
+        if found.run not in (None, self._run):
+            raise UserError(f"{run_dir}: the record belongs to run {found.run}; expected {self._run}")
+        self._load_record(self.frames, found)
+        self.events = self._indexed_events()
+
+    def fail(self, why: str) -> None:
+        """Stop following the run and show it as failed."""
+        self.outcome = {"failed": why}
+        self._mark_ended()
+
+    def _mark_ended(self) -> None:
+        """Mark the run as no longer live. If it produced a result, also mark all agents as having exited."""
+        self.live, self.connected = False, False
+        finished = self.outcome is not None and "failed" not in self.outcome
+        if finished:
+            self.states = [GONE] * len(self.states)
+        self.version += 1
+
+    # -- live runs -------------------------------------------------------------------------------------
+
+    async def follow(self) -> None:
+        """Poll the run until it ends. Call ``open`` first."""
+        try:
+            while self.live:
+                await asyncio.sleep(POLL_SECONDS)
+                await self._poll_directory()
+        finally:
+            await self._stop_listening()
+
+    async def _poll_directory(self) -> None:
+        """Load new data from the run directory. Connect to the broker once ``live.json`` gives its
+        address.
+        """
+        run_dir = self.scene.run_dir
+        # Check liveness first. In the other order, a run that ends between the two calls would appear to have
+        # died without a result.
+        live = scenes.read_live_info(run_dir)
+        outcome = scenes.read_stored_outcome(run_dir)
+        if outcome is not None or live is None:
+            await self._stop_listening()
+            await asyncio.to_thread(self._end, outcome)
+            return
+        if self._listening is None and "observer" in live:
+            self._listening = asyncio.create_task(self._receive_from_broker(live), name="page-broker")
+        new = set((run_dir / "telemetry").glob("part-*.parquet")) - self._known
+        if new and (not self.connected or time.monotonic() - self._read_at >= READ_EVERY):
+            self._read_at = time.monotonic()
+            self._known |= new
+            self.frames.load(await asyncio.to_thread(record.read_record_files, sorted(new)))
+        events = self._indexed_events()
+        if len(events) != len(self.events):
+            self.events = events
+            self.version += 1
+
+    def _end(self, outcome: dict[str, object] | None) -> None:
+        self._store_outcome(outcome)
+        complete = record.read_downsampled_record(self.scene.run_dir)
+        if len(complete):
+            frames = self._create_frame_buffer()
+            self._load_record(frames, complete)
+            # Increase the data's version number (generation), so that browsers reload all measurements.
+            frames.generation += self.frames.generation
+            self.frames = frames
+        self.events = self._indexed_events()
+        self._mark_ended()
+
+    def _load_record(self, frames: FrameBuffer, found: record.Record) -> None:
+        """Load a run's recorded measurements into ``frames``, the downsampled data that the web page plots.
+
+        For a finished run, omit the rounds after the one that produced the outcome.
+        """
+        pieces = found._scan()
+        if self.result is not None and self.outcome is not None:
+            family, outcome = self.scene.loaded.family, self.outcome
+            pieces = (
+                family.trim_record_to_outcome(piece, family.upgrade_stored_result(outcome))
+                for piece in pieces
+            )
+            found = family.trim_record_to_outcome(found, family.upgrade_stored_result(self.outcome))
+            self.links = result_summary.link_loads_and_prices(self.result, found, self.scene.loaded.game())
+            if not len(found):
+                self._load_final_values(frames, self.result)
+        # Read the full measurements from disk only if the run has finished. During a run, use those already
+        # loaded, because the Parquet files may be merged at any moment.
+        for piece in [found] if self.outcome is None else pieces:
+            frames.load(piece)
+        if self.result is not None:
+            frames.append_final_values(self.result.rounds - 1, _final_values(self.result))
+
+    @property
+    def _expects_no_measurements(self) -> bool:
+        """Whether this run has finished and is not expected to have any per-round measurements.
+
+        This holds if the run has a result, and recording is off or the mechanism need not record anything.
+        """
+        loaded = self.scene.loaded
+        nothing = not loaded.spec.record.every or loaded.family.may_skip_measurements(loaded.contract())
+        return self.result is not None and nothing
+
+    def _load_final_values(self, frames: FrameBuffer, result: Result) -> None:
+        """Store the agents' final values as the only data point to plot. This is used for runs that
+        recorded no measurements.
+        """
+        rounds = np.array([max(result.rounds - 1, 0)], np.int64)
+        times = np.array([(scenes.run_start_time(self.scene.meta) or 0.0) + result.seconds])
+        for agent, row in _final_values(result).items():
+            frames.add(agent, 0, rounds, times, tuple(row), np.array([list(row.values())]))
+
+    def _indexed_events(self) -> list[dict[str, object]]:
+        """Return the run's logged faults and restarts, with each agent id replaced by its index in the list
+        of displayed agents.
+        """
+        events = []
+        for event in journal.read_events(self.scene.run_dir):
+            numbers = [self._number[agent] for agent in event["agents"] if agent in self._number]
+            events.append({**event, "agents": numbers})
+        return events
+
+    async def _receive_from_broker(self, live: dict[str, Any]) -> None:
+        """Receive telemetry and statuses from the broker. Polling of the directory continues regardless."""
+        observer = live["observer"]
+        address = Address.at(live["broker"], observer["user"], observer["password"])
+        client_id = f"{observer['client_id']}-{time.time_ns():x}"  # unique for each page
+        connection = ReconnectingConnection(live["client"], address, client_id, self.receive)
+        try:
+            await connection.keep(
+                [topics.all_telemetry(self._run), topics.all_status(self._run)],
+                lambda: self._heard(True),
+                patient=True,
+                on_loss=lambda reason: self._heard(False),
+            )
+        except BrokerError:
+            self._heard(False)  # the page shows the lost connection and uses the run's files instead
+        finally:
+            await connection.close()
+
+    def _heard(self, connected: bool) -> None:
+        now = time.monotonic()
+        if connected:
+            self._since = now
+        else:
+            self._losses = self._losses + 1 if now - self._since < STABLE_CONNECTION_SECONDS else 1
+        if self._losses >= MAX_CONNECTION_LOSSES and self._listening is not None:
+            self._listening.cancel()  # rely on the run's files from now on
+        self.connected = connected
+        self.version += 1
+
+    async def _stop_listening(self) -> None:
+        if self._listening is not None:
+            self._listening.cancel()
+            await asyncio.wait({self._listening})
+            listening, self._listening = self._listening, None
+            if not listening.cancelled():
+                listening.result()  # re-raise the exception if the task failed
+
+    def receive(self, topic: str, payload: bytes) -> None:
+        """Handle one broker message. Malformed messages are counted by kind and never raise."""
+        try:
+            source = topics.Topic.parse(topic)
+            number = self._number.get(source.src)
+            if source.run != self._run:
+                raise topics.BadTopic(topic)
+            if number is None or not payload:
+                # Ignore agents that the page does not show, and empty messages, which only clear a retained
+                # MQTT status.
+                return
+            if source.channel == topics.TELEMETRY:
+                batch = decode_batch(payload, source.src)
+                if self.states[number] == _STATES[status.JOIN]:
+                    # Agents that run as a group in one process do not publish their individual state changes.
+                    # So treat an agent as running once its telemetry arrives.
+                    self.states[number] = _STATES[status.UP]
+                    self.version += 1
+                self.frames.add(
+                    batch.agent, batch.epoch, batch.rounds, batch.times, batch.columns, batch.values
+                )
+            elif source.channel == topics.STATUS:
+                state = _STATES[status.decode_status(payload).state]
+                if state != self.states[number]:
+                    self.states[number] = state
+                    self.version += 1
+        except topics.BadTopic:
+            self.rejected["topic"] += 1
+        except Malformed as error:
+            self.rejected[error.kind] += 1
+
+    def status_to_json(self) -> dict[str, object]:
+        """Return the run's status, events and pass/fail summary as JSON data, without the per-round
+        measurements. Browsers receive this when they connect and on every change.
+        """
+        return {
+            "version": self.version,
+            "live": self.live,
+            "connected": self.connected,
+            "states": "".join(self.states),
+            "events": self.events,
+            "outcome": _shown_outcome(self.outcome),
+            "verdict": self._said or None,
+            "series": result_summary.series_display_settings(self.result.quantities)
+            if self.result is not None
+            else self.scene.series,
+        }
+
+
+def _final_values(result: Result) -> dict[str, dict[str, float]]:
+    """Return the final values in a run's result, as agent -> measurement name -> value."""
+    columns: dict[str, dict[str, float]] = {}
+    for quantity in result.quantities:
+        for agent, own in quantity.values.items() if quantity.of == "agent" else ():
+            # In a multi-stage game the page shows one stage at a time, so report only the value from the last
+            # stage.
+            if quantity.each == "stage" and own:
+                columns.setdefault(agent, {})[quantity.name] = own[-1]
+                continue
+            several = [f"{quantity.name}.{k}" for k in range(len(own))]
+            names = [quantity.name] if len(own) == 1 else several
+            columns.setdefault(agent, {}).update(zip(names, own, strict=True))
+    return columns
+
+
+# The fields of the result that are sent to the browser. They describe the whole run; per-agent values are
+# sent with the measurements.
+_SHOWN_RESULT_FIELDS = (
+    "rounds",
+    "play_rounds",
+    "stopped_in_round",
+    "messages",
+    "bytes",
+    "retransmissions",
+    "restarts",
+    "seconds",
+    "allocation_error",
+    "price_error",
+    "tolerance",
+    "error",
+    "failed",
+    "contraction_bound",
+    "observed_rate",
+    "diameter",
+    "used",
+    "mode",
+    "synchrony",
+)
+
+
+def _shown_outcome(outcome: dict[str, object] | None) -> dict[str, object] | None:
+    return (
+        {key: outcome[key] for key in _SHOWN_RESULT_FIELDS if key in outcome} if outcome is not None else None
+    )

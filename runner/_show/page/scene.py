@@ -1,0 +1,261 @@
+"""The static data of a run, read from its directory: agents, graph and private inputs."""
+
+from __future__ import annotations
+
+import json
+import platform
+from dataclasses import dataclass, field
+from datetime import datetime
+from typing import TYPE_CHECKING, Any
+
+import networkx as nx
+
+from vicinal.broker._system.portability import is_running
+from vicinal.runner._judge import result as results
+from vicinal.runner._record import directory
+from vicinal.runner._record.stored_code import load_for_display
+from vicinal.runner._show.graph_layout import lay_out_graph
+from vicinal.runner._show.page import result_summary
+from vicinal.runner._show.page.frames import ConvergenceTarget
+from vicinal.runner.errors import UserError
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+    from pathlib import Path
+
+    from vicinal.interface.legend import Legend, Quantity
+    from vicinal.node.protocol.numbers import Matrix
+    from vicinal.runner._judge.result import Result
+    from vicinal.topologies import LoadedScenario
+
+# If a run has more agents than this, the web page draws only the agents whose measurements are recorded.
+MAX_DRAWN_AGENTS = 2000
+# The page shows a live run's distance from the optimum only up to this many agents, because computing the
+# optimum may require solving a convex program.
+MAX_TARGET_AGENTS = 2000
+
+
+@dataclass(frozen=True)
+class RunScene:
+    """The static data of a run, loaded once.
+
+    Attributes:
+        run_dir: the run directory.
+        meta: the contents of ``meta.json``.
+        facts: description for the browser: title, numbers of agents and edges, mechanism and so on.
+        agents: ids of the displayed agents, ascending.
+        total: number of agents in the run.
+        edges: index pairs (i, j) into ``agents``, where i receives from j. Undirected edges appear once.
+        places: node positions in [-1, 1], shape (agents, 2).
+        loaded: the scenario.
+        aim: the values that the run should converge to, or None if unknown.
+        private: agent -> its private input and its optimal share.
+        legend: names of goods, roles and links.
+        series: labels of the series that are known before the run ends
+            (``result_summary.series_display_settings``).
+    """
+
+    run_dir: Path
+    meta: dict[str, Any]
+    facts: dict[str, Any]
+    agents: tuple[str, ...]
+    total: int
+    edges: list[list[int]]
+    places: Matrix
+    loaded: LoadedScenario = field(repr=False)
+    aim: ConvergenceTarget | None
+    private: dict[str, dict[str, Any]] | None = field(repr=False)
+    legend: Legend = field(repr=False)
+    series: dict[str, dict[str, Any]] = field(repr=False)
+
+
+def read_scene(run_dir: Path) -> RunScene:
+    """Load the static data for the web page, such as agents and graph, from the directory of a finished or
+    unfinished run.
+
+    Raises:
+        UserError: if it is not a run directory, is incomplete or has an unsupported format.
+    """
+    meta = directory.read_meta(run_dir)
+    directory.read_json_object(run_dir / "resolved.json")
+    try:
+        loaded = load_for_display(run_dir)
+    except UserError as error:
+        cause = str(error).splitlines()[0].removeprefix(f"{run_dir}: ")
+        raise UserError(f"{run_dir}: {cause}") from None
+    if "run" not in meta or loaded.hash != meta.get("hash"):
+        raise UserError(
+            f"{run_dir}: meta.json and resolved.json belong to different runs "
+            f"(hash {str(meta.get('hash'))[:12]} and {loaded.hash[:12]})"
+        )
+    return scene_from_scenario(loaded, run_dir, meta)
+
+
+def scene_from_scenario(loaded: LoadedScenario, run_dir: Path, meta: dict[str, object]) -> RunScene:
+    """Build the static data for the web page, such as agents and graph layout, from a loaded scenario."""
+    everybody = loaded.agents
+    agents = (
+        everybody
+        if len(everybody) <= MAX_DRAWN_AGENTS
+        else tuple(sorted(loaded.recorded)) or everybody[:1000]
+    )
+    number = {agent: k for k, agent in enumerate(agents)}
+    edges = [
+        [number[i], number[j]]
+        for i, j in loaded.graph.edges
+        if i in number and j in number and (loaded.directed or i < j)
+    ]
+    wanted = _targets_before_run(loaded)
+    aim = _to_convergence_target(wanted)
+    # Choose a label for the values that the run should converge to. Use the generic label "the outcome" if
+    # those values cannot be computed in advance.
+    target = wanted.target if wanted is not None else "the outcome"
+    rules, spec = loaded.contract(), loaded.spec
+    legend = loaded.environment.legend(loaded.game())
+    stopping = rules.get("stopping", {})
+    facts = {
+        "run": str(meta["run"]),
+        "scenario": str(spec.name),
+        "title": spec.title,
+        "started": meta.get("started"),
+        "agents": len(everybody),
+        "shown": len(agents),
+        "edges": len(loaded.graph.edges) // (1 if loaded.directed else 2),
+        "directed": loaded.directed,
+        "mechanism": " ".join(filter(None, (rules["mechanism"], rules.get("primitive")))),
+        "sought": target,
+        "synchrony": str(spec.synchrony.mode),
+        # Omit the stopping tolerance if it is relative to the size of the agents' inputs. It can be converted
+        # to an absolute tolerance only once the run has a result.
+        "tolerance": None if stopping.get("relative") else stopping.get("tolerance"),
+        # Plot errors of counts and probabilities on a linear axis. They reach exactly 0, which a logarithmic
+        # axis cannot show.
+        "linear": wanted is not None and wanted.unit in ("agents", "probability"),
+        "seed": spec.seed,
+        "recorded": len(loaded.recorded),
+        "unrecorded": [number[i] for i in agents if i not in loaded.recorded],
+        "faults": spec.faults is not None,
+        "says": loaded.family.says,
+        "labels": {i: loaded.labels[i] for i in agents if i in loaded.labels},
+        "roles": {i: legend.roles[i] for i in agents if i in legend.roles},
+        "givers": [number[i] for i in agents if i in legend.givers],
+        "names": {each: list(names) for each, names in legend.names.items()},
+        "network": _describe_shared_links(legend, number),
+    }
+    private = {agent: dict(loaded.utilities[agent]) for agent in agents}
+    if aim is not None:
+        for agent, own in private.items():
+            if agent in aim.values:
+                own["optimum"] = [float(x) for x in aim.values[agent]]
+    return RunScene(
+        run_dir,
+        meta,
+        facts,
+        agents,
+        len(everybody),
+        edges,
+        lay_out_graph(loaded.graph, agents),
+        loaded,
+        aim,
+        private,
+        legend,
+        result_summary.series_display_settings([wanted] if wanted is not None else []),
+    )
+
+
+def _describe_shared_links(legend: Legend, number: Mapping[str, int]) -> dict[str, object]:
+    """Describe, for the browser, each shared link's capacity and the agents that use it. If the links connect
+    named locations, also lay those out on a map.
+    """
+    ends = sorted({place for link in legend.links for place in link.ends or ()})
+    where: dict[str, int] = {place: k for k, place in enumerate(ends)}
+    joined = nx.DiGraph(link.ends for link in legend.links if link.ends is not None)
+    return {
+        "links": [
+            {
+                "name": link.name,
+                "capacity": link.capacity,
+                "users": [[number[i], a] for i, a in sorted(link.users.items()) if i in number],
+                "ends": [where[place] for place in link.ends] if link.ends is not None else None,
+            }
+            for link in legend.links
+        ],
+        "names": ends,
+        "places": lay_out_graph(joined, ends).round(4).tolist() if ends else [],
+    }
+
+
+def run_start_time(meta: Mapping[str, object]) -> float | None:
+    """Return the run's start time in whole Unix seconds, or None if the metadata lacks it."""
+    try:
+        return datetime.strptime(str(meta.get("started")), "%Y-%m-%dT%H:%M:%S%z").timestamp()
+    except ValueError:
+        return None
+
+
+def read_live_info(run_dir: Path) -> dict[str, Any] | None:
+    """Return the contents of ``live.json`` (see ``directory.announce``), or None if the run is not live."""
+    try:
+        live: dict[str, Any] = json.loads((run_dir / directory.LIVE_FILE).read_bytes())
+    except (FileNotFoundError, ValueError):
+        return None
+    if live.get("host") == platform.node() and not is_running(int(live["pid"])):
+        return None
+    return live
+
+
+def read_stored_outcome(run_dir: Path) -> dict[str, Any] | None:
+    """Return the stored result, ``{"failed": text}`` for a failed run, or None if neither file exists."""
+    for name in ("result.json", "failed.json"):
+        try:
+            found: dict[str, Any] = json.loads((run_dir / name).read_bytes())
+        except (FileNotFoundError, ValueError):
+            continue  # the file is missing or still being written
+        return found if name == "result.json" else {"failed": str(found.get("error"))}
+    return None
+
+
+def _targets_before_run(loaded: LoadedScenario) -> Quantity | None:
+    """Return the values that the run should converge to, or None if they are unavailable before it ends."""
+    if len(loaded.agents) > MAX_TARGET_AGENTS or _membership_can_change(loaded):
+        return None
+    return loaded.family.plugin_hooks.target(loaded.game())
+
+
+def _to_convergence_target(wanted: Quantity | None) -> ConvergenceTarget | None:
+    if wanted is None or not wanted.targets:
+        return None
+    values = {i: [float(x) for x in own] for i, own in wanted.targets.items()}
+    largest = max((abs(x) for own in values.values() for x in own), default=0.0)
+    return ConvergenceTarget(wanted.name, values, (largest if wanted.relative else 1.0) or 1.0)
+
+
+def _membership_can_change(loaded: LoadedScenario) -> bool:
+    """Return whether agents may join or permanently leave during the run."""
+    spec = loaded.spec
+    events = spec.faults.event if spec.faults is not None else ()
+    for_good = any(e.kind in ("leave", "join") or getattr(e, "down", None) == "forever" for e in events)
+    return for_good or spec.recovery.on_down == "continue"
+
+
+def result_from_outcome(scene: RunScene, outcome: Mapping[str, Any] | None) -> Result | None:
+    """Convert the contents of ``result.json`` to a ``Result``. Return None for a failed or unfinished run."""
+    if outcome is None or "failed" in outcome:
+        return None
+    # If the mechanism's code was not imported, the page cannot compute the run's checks and plotted
+    # quantities. It reads them from the run directory instead. They are saved there only when the run ends,
+    # so load the directory again now.
+    loaded = scene.loaded if scene.loaded._placeholder_mechanism is None else load_for_display(scene.run_dir)
+    return results.result_from_json(scene.run_dir / "result.json", dict(outcome), loaded)
+
+
+def convergence_target_of(result: Result | None) -> ConvergenceTarget | None:
+    """Return the values that the agents should have converged to, or None if the result has none.
+
+    They are computed separately for each connected component at the end of the run.
+    """
+    return (
+        _to_convergence_target(next((q for q in result.quantities if q.of == "agent"), None))
+        if result is not None
+        else None
+    )

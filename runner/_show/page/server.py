@@ -1,0 +1,281 @@
+"""A read-only HTTP server that shows runs and ledgers to browsers on this machine.
+
+Only loopback names are accepted in the ``Host`` header, which stops other websites from reading the data
+through DNS rebinding. Cross-origin access is not allowed.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import json
+import re
+import socket
+from importlib import resources
+from typing import TYPE_CHECKING, Any, Protocol, runtime_checkable
+
+from vicinal.broker._system.portability import is_posix
+from vicinal.runner._show.page.event_stream import UpdateBroadcaster, encode_frames, initial_page_data
+from vicinal.runner._show.page.gallery import RunGallery, convergence_curve
+from vicinal.runner.errors import UserError
+
+if TYPE_CHECKING:
+    from collections.abc import Awaitable, Callable, Mapping, MutableMapping
+
+    from starlette.requests import Request
+    from starlette.responses import Response
+    from starlette.types import Message, Receive, Scope, Send
+
+    from vicinal.runner._show.page.run_follower import RunFollower
+
+    ASGI = Callable[[MutableMapping[str, Any], Any, Any], Awaitable[None]]
+
+MISSING_PACKAGES_MESSAGE = "the page needs Starlette and uvicorn: pip install 'vicinal[page]'"
+LOCAL_HOST_NAMES = frozenset({"127.0.0.1", "localhost", "[::1]"})
+_CONTENT_TYPES = {".html": "text/html", ".js": "text/javascript", ".css": "text/css", ".svg": "image/svg+xml"}
+_HEADERS = {
+    "cache-control": "no-store",
+    "content-security-policy": "default-src 'self'; style-src 'self' 'unsafe-inline'; img-src 'self' data:; "
+    "frame-ancestors 'none'; base-uri 'none'; form-action 'none'",
+    "cross-origin-resource-policy": "same-origin",
+    "cross-origin-opener-policy": "same-origin",
+    "referrer-policy": "no-referrer",
+    "x-content-type-options": "nosniff",
+}
+
+
+@runtime_checkable
+class LedgerSource(Protocol):
+    """A reader of a standing network's ledgers, which supplies the data of the ledger page."""
+
+    def read(
+        self, name: str | None, intervals: int, until: int | None, known: str
+    ) -> Mapping[str, object] | None:
+        """Return the page's data, or None if it has not changed since the version ``known``."""
+
+
+def open_listening_socket(host: str, port: int) -> socket.socket:
+    """Return a listening socket.
+
+    Args:
+        host: a local address; 127.0.0.1 except in a container.
+        port: the port; 0 selects a free one.
+
+    Raises:
+        UserError: if the port is in use or binding it is not permitted.
+    """
+    made = socket.socket(socket.AF_INET, socket.SOCK_STREAM)
+    # Allow reuse of a port that still has connections in TIME_WAIT, as uvicorn does. Do not set the option on
+    # Windows, where it would let two servers share one port.
+    if is_posix():
+        made.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+    try:
+        made.bind((host, port))
+        made.listen(64)
+    except OSError as error:
+        made.close()
+        raise UserError(
+            f"port {port} at {host}: {error.strerror or error}; choose a free port, or --port 0 for any"
+        ) from None
+    return made
+
+
+def socket_url(sock: socket.socket) -> str:
+    """Return the URL at which browsers can reach the socket."""
+    address, port = sock.getsockname()[:2]
+    return f"http://{'127.0.0.1' if address == '0.0.0.0' else address}:{port}/"
+
+
+def create_application(home: UpdateBroadcaster | RunGallery | LedgerSource) -> ASGI:
+    """Create the ASGI application.
+
+    Args:
+        home: one run, a folder of them, or the ledgers of a standing network.
+    Raises:
+        UserError: if Starlette is not installed.
+    """
+    try:
+        from starlette.applications import Starlette
+        from starlette.responses import PlainTextResponse, Response, StreamingResponse
+        from starlette.routing import Route
+    except ImportError:
+        raise UserError(MISSING_PACKAGES_MESSAGE) from None
+
+    static = resources.files("vicinal.runner._show.page") / "static"
+
+    def plain(content: object) -> Response:
+        return Response(json.dumps(content, allow_nan=False), media_type="application/json")
+
+    def with_requested_run(
+        answer: Callable[[UpdateBroadcaster], Response],
+    ) -> Callable[[Request], Awaitable[Response]]:
+        """Wrap ``answer`` in a request handler that first looks up the requested run."""
+
+        async def found(request: Request) -> Response:
+            assert not isinstance(home, LedgerSource)
+            try:
+                pusher = (
+                    await home.open_by_name(request.path_params["run"])
+                    if isinstance(home, RunGallery)
+                    else home
+                )
+            except UserError as error:
+                return PlainTextResponse(f"{error}\n", 422)
+            return answer(pusher) if pusher is not None else PlainTextResponse("no such run\n", 404)
+
+        return found
+
+    def private(pusher: UpdateBroadcaster) -> Response:
+        own = pusher.follower.scene.private
+        return plain(own) if own is not None else PlainTextResponse("this run has no private data\n", 404)
+
+    def events(pusher: UpdateBroadcaster) -> Response:
+        return StreamingResponse(pusher.events(), media_type="text/event-stream")
+
+    def frames(pusher: UpdateBroadcaster) -> Response:
+        return Response(encode_frames(pusher.follower), media_type="application/octet-stream")
+
+    async def asset(request: Request) -> Response:
+        name = request.path_params.get("name", "index.html")
+        parts = name.split("/")
+        kind = _CONTENT_TYPES.get(f".{name.rpartition('.')[2]}")
+        file = static.joinpath(*parts)
+        if kind is None or any(part in ("", ".", "..") for part in parts) or not file.is_file():
+            return PlainTextResponse("no such file\n", 404)
+        return Response(file.read_bytes(), media_type=kind)
+
+    async def runs(request: Request) -> Response:
+        assert isinstance(home, RunGallery)
+        rows = await asyncio.to_thread(home.summary_rows)
+        return plain({"folder": str(home.folder), "runs": rows})
+
+    async def overview(request: Request) -> Response:
+        name = "ledger.html" if isinstance(home, LedgerSource) else "runs.html"
+        return Response((static / name).read_bytes(), media_type="text/html")
+
+    async def ledger(request: Request) -> Response:
+        assert isinstance(home, LedgerSource)
+        query = request.query_params
+        numbers = {key: query[key] for key in ("intervals", "until") if key in query}
+        if not all(re.fullmatch("[0-9]{1,15}", text) for text in numbers.values()):
+            return PlainTextResponse("intervals and until must be whole numbers\n", 400)
+        intervals, until = (
+            int(numbers.get("intervals", 1)),
+            int(numbers["until"]) if "until" in numbers else None,
+        )
+        try:
+            found = await asyncio.to_thread(
+                home.read, query.get("member"), intervals, until, query.get("known", "")
+            )
+        except UserError as error:
+            return PlainTextResponse(f"{error}\n", 422)
+        return plain(found)
+
+    if isinstance(home, LedgerSource):
+        routes = [Route("/static/{name:path}", asset), Route("/", overview), Route("/ledger", ledger)]
+        return restrict_to_local_hosts(Starlette(routes=routes))
+    several = isinstance(home, RunGallery)
+    at = "/runs/{run}" if several else ""
+    routes = [
+        Route("/static/{name:path}", asset),
+        Route(f"{at}/", asset),
+        Route(
+            f"{at}/run",
+            with_requested_run(
+                lambda pusher: plain({**initial_page_data(pusher.follower), "several": several})
+            ),
+        ),
+        Route(f"{at}/frames", with_requested_run(frames)),
+        Route(f"{at}/links", with_requested_run(lambda pusher: plain(pusher.follower.links))),
+        Route(f"{at}/distance", with_requested_run(lambda pusher: plain(convergence_curve(pusher.follower)))),
+        Route(f"{at}/private", with_requested_run(private)),
+        Route(f"{at}/events", with_requested_run(events)),
+    ]
+    if several:
+        # Serve the URL /run even when showing a folder of runs, because Docker Compose projects request it as
+        # their health check.
+        routes += [Route("/", overview), Route("/runs", runs), Route("/run", runs)]
+    return restrict_to_local_hosts(Starlette(routes=routes))
+
+
+def restrict_to_local_hosts(inner: ASGI) -> ASGI:
+    """Wrap an application to reject non-local ``Host`` headers and add security headers to responses."""
+
+    async def guard(scope: Scope, receive: Receive, send: Send) -> None:
+        if scope["type"] != "http":
+            await inner(scope, receive, send)
+            return
+        host = dict(scope["headers"]).get(b"host", b"").decode("latin-1").lower()
+        name, colon, port = host.rpartition(":") if not host.endswith("]") else (host, "", "")
+        if not colon:
+            name = host
+        elif not port.isdigit():
+            name = ""
+        if name not in LOCAL_HOST_NAMES:
+            headers = [(b"content-type", b"text/plain; charset=utf-8")]
+            await send({"type": "http.response.start", "status": 421, "headers": headers})
+            await send({"type": "http.response.body", "body": b"this page is for this machine only\n"})
+            return
+
+        async def with_headers(message: Message) -> None:
+            if message["type"] == "http.response.start":
+                extra = [(name.encode(), value.encode()) for name, value in _HEADERS.items()]
+                message = {**message, "headers": [*message["headers"], *extra]}
+            await send(message)
+
+        await inner(scope, receive, with_headers)
+
+    return guard
+
+
+async def serve_until_cancelled(
+    shown: RunFollower | RunGallery | LedgerSource, sock: socket.socket, ready: Callable[[str], None]
+) -> None:
+    """Serve the page until cancelled.
+
+    Args:
+        shown: an opened run, a folder of runs, or ledgers.
+        sock: a listening socket.
+        ready: called with the URL once browsers can connect.
+
+    Raises:
+        UserError: if uvicorn or Starlette is not installed.
+    """
+    try:
+        import uvicorn
+    except ImportError:
+        raise UserError(MISSING_PACKAGES_MESSAGE) from None
+    home = shown if isinstance(shown, RunGallery | LedgerSource) else UpdateBroadcaster(shown)
+    config = uvicorn.Config(
+        create_application(home),
+        log_config=None,
+        access_log=False,
+        lifespan="off",
+        ws="none",
+        # Browsers never close their event streams, so do not wait long for them.
+        timeout_graceful_shutdown=1,
+        server_header=False,
+    )
+
+    server = uvicorn.Server(config)
+    # The command handles signals itself, so disable uvicorn's handlers.
+    object.__setattr__(server, "capture_signals", contextlib.nullcontext)
+    async with asyncio.TaskGroup() as group:
+        serving = group.create_task(server.serve(sockets=[sock]), name="page-server")
+        helpers = []
+        if isinstance(home, UpdateBroadcaster):
+            helpers = [
+                group.create_task(home.push_periodically(), name="page-push"),
+                group.create_task(home.follower.follow(), name="page-follow"),
+            ]
+        ready(socket_url(sock))
+        try:
+            await asyncio.shield(serving)
+        finally:
+            server.should_exit = True
+            for helper in helpers:
+                helper.cancel()
+            if isinstance(home, RunGallery):
+                await home.close()
+            elif isinstance(home, UpdateBroadcaster):
+                home.close()

@@ -1,0 +1,343 @@
+"""Live progress of a run: an updating panel on a terminal, or one line per phase otherwise."""
+
+from __future__ import annotations
+
+import re
+import time
+from collections import Counter
+from typing import TYPE_CHECKING, Any, Self, TypeVar
+
+from rich.live import Live
+from rich.table import Table
+from rich.text import Text
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Collection, Mapping
+    from types import TracebackType
+
+    from rich.console import Console
+
+T = TypeVar("T")
+
+STARTING, DISCOVERY, AGREEING, RUNNING, STOPPING = "starting", "discovery", "agreeing", "running", "stopping"
+# The phases in order. The run's phase is that of its slowest agent.
+PHASES = (STARTING, DISCOVERY, AGREEING, RUNNING, STOPPING)
+_PHASE_OF_KIND = {
+    "": STARTING,
+    "survey": DISCOVERY,
+    "survey+maximum": DISCOVERY,
+    "tree": DISCOVERY,
+    "minimum": AGREEING,
+    "maximum": AGREEING,
+    "roles": AGREEING,
+}
+# Limit the redraw rate: a redraw takes about a millisecond, and longer with many agents.
+REDRAWS_PER_SECOND = 10  # per second
+REDRAW_SECONDS_PER_AGENT = 2e-6  # The redraw time per agent, in seconds.
+# The displayed speed, in rounds per second, is averaged over this many seconds.
+SPEED_WINDOW_SECONDS = 2.0
+# Minimum seconds between lines about agents suspected to be down, when the output is not a terminal.
+DOWN_PAUSE = 1.0
+# Seconds between periodic progress lines, if those are enabled.
+LINE_EVERY = 3.0
+_MAX_NAMED_AGENTS = 5
+CONTRACTION_BOUND_KEY = "contraction_bound"
+# The progress display shows these mechanism parameters next to the bound on the convergence rate. If there
+# are several goods, each parameter name ends with the good's index, as in "delta.0".
+PARAMETERS = ("xi", "delta", "L")
+# Asynchronous runs still do their setup in rounds, and wrap the kind of each setup message as
+# "waiting+rounds(KIND)". This pattern extracts KIND.
+_SET_UP = re.compile(r"waiting\+rounds\((.*)\)\Z")
+
+
+def _phase_of_message_kind(kind: str) -> str:
+    """Return the phase of the run, such as discovery or stopping, in which messages of this kind are sent."""
+    waiting = _SET_UP.match(kind)
+    return _PHASE_OF_KIND.get(waiting[1] if waiting else kind, RUNNING)
+
+
+class RunProgressDisplay:
+    """Context manager that displays a run's progress: its phase, its round, the largest residual and the
+    bound on the convergence rate.
+
+    ``update`` is cheap and may be called at any rate. On a terminal, a panel is redrawn at most ten times per
+    second. Otherwise a line is printed when the phase changes and, at most once per second, when the set of
+    suspected agents changes.
+
+    Args:
+        console: output console. Use stderr, so that stdout contains only results.
+        agents: the ids of the run's agents.
+        total: the round limit, or None.
+        quiet: suppress all output.
+        every: seconds between progress lines when not on a terminal. None disables these lines.
+        together: text that replaces "connected" when one process steps all agents. The display is then
+            updated only after every agent has reported.
+        clock: monotonic clock in seconds, replaceable in tests.
+    """
+
+    def __init__(
+        self,
+        console: Console,
+        agents: Collection[str],
+        total: int | None = None,
+        *,
+        quiet: bool = False,
+        every: float | None = None,
+        together: str | None = None,
+        clock: Callable[[], float] = time.monotonic,
+    ) -> None:
+        self.phase = STARTING
+        self.pace = 0.0  # rounds per second
+        self._console, self._quiet, self._clock = console, quiet, clock
+        self._total = total
+        self._together, self._reported = together, set[str]()
+        self._every, self._line_at = every, clock()
+        # -1 means that the agent has not connected yet.
+        self._rounds: dict[str, int] = dict.fromkeys(agents, -1)
+        self._phases: dict[str, str] = dict.fromkeys(agents, STARTING)
+        # Agent counts per round and per phase, so that an update need not scan all agents.
+        self._in_round = Counter(self._rounds.values())
+        self._in_phase = Counter(self._phases.values())
+        self._residuals: dict[str, float] = {}
+        self._agreed: dict[str, float] = {}
+        self._dropped: dict[str, Counter[str]] = {}
+        self._restarted: dict[str, Counter[str]] = {}
+        self._suspects: dict[str, Mapping[str, str]] = {}
+        # _doubted counts, for each agent, the neighbours that suspect it is down. _said_down holds the agents
+        # last printed as down, and _said_at the time of that output.
+        self._doubted: Counter[str] = Counter()
+        self._said_down: frozenset[str] = frozenset()
+        self._said_at = -DOWN_PAUSE
+        self._absent: dict[str, Mapping[str, str]] = {}
+        self._notes: dict[str, str] = {}
+        self._began = clock()
+        self._pace_since = (self._began, 0)
+        self._drawn = -1.0
+        self._live: Live | None = None
+        if console.is_terminal and not quiet:
+            self._live = Live(console=console, auto_refresh=False, transient=True)
+
+    def __enter__(self) -> Self:
+        if self._live is not None:
+            self._live.start()
+            self._draw()
+        return self
+
+    def __exit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+    ) -> None:
+        if self._live is not None:
+            self._live.stop()
+
+    def update(self, agent: str, info: Mapping[str, Any]) -> None:
+        """Process an agent's progress report.
+
+        Args:
+            agent: the agent's id. Unknown agents are ignored.
+            info: contains ``round``, ``kind`` (the current message kind, "" before the first round) and
+                ``record`` (the latest measurements). Optional keys are ``state`` (joining, playing, lingering
+                or gone), ``rejected`` (dropped messages by kind), ``restarted_by`` (neighbour -> number of
+                epoch restarts it caused), ``suspects`` (neighbour -> suspect or down) and ``absent``
+                (excluded neighbour -> reason).
+        """
+        if agent not in self._rounds:
+            return
+        if self._together is not None:
+            # Agents report their progress one after another. When an agent reports for the second time, every
+            # other agent has therefore reported once.
+            if agent in self._reported:
+                self._reported.clear()
+                self._changed()
+            self._reported.add(agent)
+        state, kind = info.get("state"), str(info.get("kind", ""))
+        _move_count(self._in_round, self._rounds[agent], int(info.get("round", 0)))
+        self._rounds[agent] = int(info.get("round", 0))
+        record: Mapping[str, float] = info.get("record") or {}
+        if (residual := record.get("residual")) is not None:
+            self._residuals[agent] = residual
+        if not self._agreed and CONTRACTION_BOUND_KEY in record:
+            known = {name: record[name] for name in record if name.partition(".")[0] in PARAMETERS}
+            self._agreed = {**known, CONTRACTION_BOUND_KEY: record[CONTRACTION_BOUND_KEY]}
+        if rejected := info.get("rejected"):
+            self._dropped[agent] = Counter(rejected)
+        if restarted := info.get("restarted_by"):
+            self._restarted[agent] = Counter(restarted)
+        self._update_suspects(agent, info.get("suspects") or {})
+        self._absent[agent] = info.get("absent") or {}
+        if state in ("lingering", "gone"):
+            self._enter_phase(agent, STOPPING)
+        else:
+            self._enter_phase(agent, STARTING if state == "joining" else _phase_of_message_kind(kind))
+        if self._together is None:
+            self._changed()
+
+    def mark_finished(self, agent: str) -> None:
+        """Mark an agent as finished, and forget which neighbours it suspected to be down."""
+        if agent in self._rounds:
+            self._enter_phase(agent, STOPPING)
+            self._update_suspects(agent, {})
+            self._changed()
+
+    def set_status_note(self, who: str, text: str) -> None:
+        """Show a status note for a subprocess, such as the recorder or one that runs agents. An empty text
+        removes the note.
+        """
+        if text:
+            self._notes[who] = text
+            if self._live is None:
+                self._print_line(f"{who}: {text}")
+        else:
+            self._notes.pop(who, None)
+        self._changed()
+
+    def panel_lines(self) -> dict[str, str]:
+        """Return the lines of the terminal's progress panel as label -> text."""
+        count = len(self._rounds)
+        low, high = min(self._in_round, default=-1), max(self._in_round, default=-1)
+        connected, done = count - self._in_round[-1], self._in_phase[STOPPING]
+        there = f"{connected} of {count} connected" if self._together is None else f"{count} {self._together}"
+        shown = {"phase": self.phase, "agents": f"{there}, {done} finished"}
+        if high >= 0:
+            span = f"{max(low, 0)}" if low == high else f"{max(low, 0)} to {high}"
+            limit = f" (at most {self._total})" if self._total is not None else ""
+            shown["round"] = span + limit + (f", {self.pace:,.0f} per second" if self.pace else "")
+        if self._residuals:
+            shown["largest residual"] = f"{max(self._residuals.values()):.2e}"
+        if self._agreed:
+            *parameters, (_, bound) = self._agreed.items()
+            known = ", ".join(f"{name} {value:.9g}" for name, value in parameters[:4])
+            shown["contraction bound"] = f"{bound:.9g} per round, at {known}"
+        if dropped := sum(self._dropped.values(), Counter[str]()):
+            shown["dropped"] = ", ".join(f"{count} {kind}" for kind, count in sorted(dropped.items()))
+        if total := sum(self._restarted.values(), Counter[str]()):
+            says = _reporters_by_suspect(self._restarted)
+            named = [
+                f"{count} times by {other} (reported by {', '.join(says[other][:3])})"
+                for other, count in total.most_common()
+            ]
+            shown["epoch restarts"] = "; ".join(named[:5]) + (" ..." if len(named) > 5 else "")
+        if accused := _reporters_by_suspect(self._suspects):
+            named = [f"{other} (reported by {', '.join(by[:3])})" for other, by in sorted(accused.items())]
+            shown["suspected down"] = "; ".join(named[:_MAX_NAMED_AGENTS]) + (
+                " ..." if len(named) > _MAX_NAMED_AGENTS else ""
+            )
+        if absent := _reporters_by_suspect(self._absent):
+            named = [f"{other} (reported by {', '.join(by[:3])})" for other, by in sorted(absent.items())]
+            shown["excluded"] = "; ".join(named[:5]) + (" ..." if len(named) > 5 else "")
+        return shown | self._notes
+
+    def _enter_phase(self, agent: str, phase: str) -> None:
+        _move_count(self._in_phase, self._phases[agent], phase)
+        self._phases[agent] = phase
+
+    def _update_suspects(self, agent: str, others: Mapping[str, str]) -> None:
+        before = self._suspects.get(agent) or {}
+        if before.keys() != others.keys():
+            self._doubted.update(others.keys())
+            self._doubted.subtract(before.keys())
+            self._doubted = +self._doubted
+        self._suspects[agent] = others
+
+    @property
+    def _slowest(self) -> int:
+        return max(min(self._in_round, default=0), 0)
+
+    def _changed(self) -> None:
+        phase = next((phase for phase in PHASES if self._in_phase[phase]), STARTING)
+        # Agents report at different times, so never move back to an earlier phase.
+        if PHASES.index(phase) > PHASES.index(self.phase):
+            self.phase = phase
+            self._print_phase()
+        now = self._clock()
+        since, then = self._pace_since
+        if now - since >= SPEED_WINDOW_SECONDS:
+            slowest = self._slowest
+            self.pace, self._pace_since = (slowest - then) / (now - since), (now, slowest)
+        if self._live is None and now - self._said_at >= DOWN_PAUSE:
+            self._print_suspected_down(now)
+        if self._live is None and self._every is not None and now - self._line_at >= self._every:
+            self._print_progress_line()
+        if (
+            self._live is not None
+            and now - self._drawn
+            >= 1 / REDRAWS_PER_SECOND + 10 * REDRAW_SECONDS_PER_AGENT * len(self._rounds)
+        ):
+            self._drawn = now
+            self._draw()
+
+    def _print_phase(self) -> None:
+        if self._live is not None:
+            return
+        bound = self.panel_lines().get("contraction bound") if self.phase == RUNNING else None
+        self._print_progress_line(f"; contraction bound {bound}" if bound else "")
+
+    def _print_progress_line(self, more: str = "") -> None:
+        """Print one progress line."""
+        self._line_at = self._clock()
+        count, seconds = len(self._rounds), self._line_at - self._began
+        agents = f"{count} agents, round {self._slowest}"
+        if self._every is not None and self.phase == STARTING:
+            agents = f"{count - self._in_round[-1]} of {count} agents"
+        line = f"{self.phase}: {agents}, {seconds:.1f} s"
+        # Omit the residual once the run is in its stopping phase, because finished agents no longer update
+        # their residuals.
+        if self._every is not None and self._residuals and self.phase != STOPPING:
+            line += f", largest residual {max(self._residuals.values()):.2e}"
+        self._print_line(line + more)
+
+    def _print_suspected_down(self, now: float) -> None:
+        if self._every is not None and self.phase == STARTING:
+            # Do not report agents as down during start-up, because their containers start one by one.
+            return
+        down = self._doubted.keys()
+        if down == self._said_down:
+            return
+        new, back = sorted(down - self._said_down), sorted(self._said_down - down)
+        if new:
+            accused = _reporters_by_suspect(self._suspects)
+            named = [
+                f"{other} (reported by {', '.join(accused[other][:3])})" for other in new[:_MAX_NAMED_AGENTS]
+            ]
+            self._print_line(f"suspected down: {'; '.join(named)}{_and_more_suffix(new)}")
+        if back:
+            self._print_line(
+                f"responding again: {', '.join(back[:_MAX_NAMED_AGENTS])}{_and_more_suffix(back)}"
+            )
+        self._said_down, self._said_at = frozenset(down), now
+
+    def _print_line(self, line: str) -> None:
+        if not self._quiet:
+            self._console.print(line, soft_wrap=True, highlight=False, markup=False)
+
+    def _draw(self) -> None:
+        if self._live is None:
+            return
+        table = Table.grid(padding=(0, 2))
+        for title, text in self.panel_lines().items():
+            table.add_row(Text(title, style="bold"), Text(text))
+        self._live.update(table, refresh=True)
+
+
+def _reporters_by_suspect(by_agent: Mapping[str, Mapping[str, object]]) -> dict[str, list[str]]:
+    """Map each agent to the neighbours that reported a problem with it, for example that it is down.
+    ``by_agent`` maps each reporting agent to the agents that it reported.
+    """
+    named: dict[str, list[str]] = {}
+    for agent, others in by_agent.items():
+        for other in others:
+            named.setdefault(other, []).append(agent)
+    return named
+
+
+def _and_more_suffix(others: Collection[str]) -> str:
+    """Return the suffix " and N more" for a truncated list of agents, or ""."""
+    return f" and {len(others) - _MAX_NAMED_AGENTS} more" if len(others) > _MAX_NAMED_AGENTS else ""
+
+
+def _move_count(counter: Counter[T], before: T, after: T) -> None:
+    """Decrement the counter's key ``before`` and increment ``after``. Delete a key whose count reaches 0."""
+    if before != after:
+        counter[before] -= 1
+        if not counter[before]:
+            del counter[before]
+        counter[after] += 1

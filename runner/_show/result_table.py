@@ -1,0 +1,290 @@
+"""The result of a run as a table in the terminal, or as plain lines when the output is piped."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from rich import box
+from rich.cells import cell_len
+from rich.table import Table
+from rich.text import Text
+
+from vicinal.runner._show.outcome_text import OutcomeText, counts_decisions, format_outcome
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from rich.console import Console
+
+    from vicinal.interface.checks import Check
+    from vicinal.runner._judge.result import Result
+
+
+MAX_LISTED_AGENTS = 40
+MIN_CONSOLE_WIDTH = 60  # The smallest console width used for the table, in characters.
+# The result table omits a mean message size below this many bytes. The header of an encoded message alone is
+# longer, so such a mean would be misleading.
+SHORTEST = 40
+_RESTART_COUNTS_NOTE = "agent restarts; counts may miss the last 0.2 s before each kill"
+PLOT_FILE = "convergence.png"
+_WHOLE, _FIRST = 20, 10  # With more than _WHOLE agents, the outcome table lists only _FIRST of them.
+_RATES = ("contraction", "observed rate", "spectral radius")
+_MAX_LISTED_COMPONENTS = 8  # maximum number of connected components to list
+
+
+@dataclass(frozen=True, slots=True)
+class ResultRow:
+    """A row of the result table. ``holds`` is True for pass, False for fail and None for information."""
+
+    name: str
+    value: str
+    remark: str = ""
+    holds: bool | None = None
+
+
+def format_bytes(count: float) -> str:
+    """Format a byte count in decimal units, for example 1234567 as ``1.2 MB``."""
+    for unit in ("B", "kB", "MB", "GB"):
+        if count < 999.5:
+            return f"{count:.0f} {unit}" if unit == "B" or count >= 99.95 else f"{count:.1f} {unit}"
+        count /= 1000
+    return f"{count:,.1f} TB"
+
+
+def format_duration(seconds: float) -> str:
+    """Format a duration, for example as ``12 ms``, ``4.3 s`` or ``3 min 20 s``."""
+    if seconds < 0.9995:
+        return f"{seconds * 1000:.0f} ms" if seconds >= 0.01 else f"{seconds * 1000:.1f} ms"
+    if seconds < 99.95:
+        return f"{seconds:.1f} s"
+    minutes, rest = divmod(round(seconds), 60)
+    return f"{minutes} min {rest} s"
+
+
+def print_result(
+    result: Result,
+    console: Console,
+    *,
+    agents: bool = False,
+    called: Path | None = None,
+    details: bool = True,
+) -> None:
+    """Print a run's outcome, checks and communication cost, and the paths of its directory and its plot.
+
+    Args:
+        result: the run's result.
+        console: output console, which determines colours, width and whether to use only ASCII.
+        agents: print the outcome of every agent in full, with the reference values.
+        called: the path to print for the run directory, if the user sees it under a different path.
+        details: include the mechanism's internal constants.
+    """
+    plain = console.options.ascii_only
+    # On a narrower console rich would silently truncate numbers. Let the terminal wrap lines instead.
+    console.width = max(console.width, MIN_CONSOLE_WIDTH)
+    _print_outcome(result, console, None if agents else _WHOLE if result.agents <= _WHOLE else _FIRST)
+    hidden = () if details else _hidden_row_names(result)
+    for title, every in result_sections(result):
+        rows = [row for row in every if row.holds is not None or row.name not in hidden]
+        if not rows:
+            continue
+        table = Table(box=None, show_header=False, pad_edge=False, padding=(0, 2, 0, 0))
+        # Use the same column widths in all groups, so that they look like one table.
+        for width in (2, 17, 14):
+            table.add_column(min_width=width, no_wrap=True)
+        table.add_column(style="dim")
+        for row in rows:
+            table.add_row(_verdict_mark(row.holds, plain), row.name, Text(row.value), Text(row.remark))
+        console.print(f"\n{title}", style="bold", markup=False, highlight=False)
+        console.print(table)
+    if result.run_dir is not None:
+        there = called if called is not None else Path(result.run_dir)
+        drawn = (Path(result.run_dir) / PLOT_FILE).exists()
+        line = f"\nrecord: {there}" + (f"   plot: {there / PLOT_FILE}" if drawn else "")
+        # Do not wrap paths, so that users can copy them.
+        console.print(line, soft_wrap=True, highlight=False, markup=False)
+
+
+def _hidden_row_names(result: Result) -> tuple[str, ...]:
+    """Return the names of the table rows to hide by default: the mechanism's parameters and convergence
+    rates. Nothing is hidden if the run failed or its convergence is not guaranteed.
+    """
+    if result.has_passed() and result.numbers.get("guaranteed"):
+        return (*result.numbers.get("parameters", ()), *_RATES)
+    return ()
+
+
+def _print_outcome(result: Result, console: Console, limit: int | None) -> None:
+    outcome = format_outcome(result, limit)
+    if not outcome.rows:
+        if limit is None:
+            console.print(
+                f"\n{result.agents} agents: no numeric results; see result.json in the run's directory"
+            )
+        return
+    failed = "" if result.has_passed() else " (the run failed its checks)"
+    console.print(Text(f"\n{result.scenario}: outcome{failed}", style="bold"))
+    lines = [*outcome.common, *align_cells(outcome)]
+    if outcome.omitted:
+        lines.append(f"and {outcome.omitted:,} more agents; --agents prints all")
+    text = "\n".join(f"    {line}" for line in lines)
+    # Let the terminal wrap long lines, so that no name or number is truncated.
+    console.print(Text(text.encode(console.encoding, "replace").decode(console.encoding)), soft_wrap=True)
+
+
+def align_cells(outcome: OutcomeText) -> Iterator[str]:
+    rows = [outcome.header, *outcome.rows]
+    widths = [max(map(cell_len, column)) for column in zip(*rows, strict=True)]
+    for row in rows:
+        cells = []
+        for cell, width, numeric in zip(row, widths, outcome.numeric, strict=True):
+            padding = " " * (width - cell_len(cell))
+            cells.append(padding + cell if numeric else cell + padding)
+        yield "  ".join(cells).rstrip()
+
+
+def create_titled_table(title: str, console: Console) -> Table:
+    """Create an empty table in the style shared by all commands."""
+    plain = console.options.ascii_only
+    return Table(
+        title=title,
+        title_justify="left",
+        box=box.ASCII if plain else box.SIMPLE_HEAD,
+        padding=(0, 1, 0, 0),
+        pad_edge=False,
+    )
+
+
+def final_values_table(result: Result) -> Table | None:
+    """Return a table of each agent's final values next to the centrally computed ones. Return None if there
+    are more than ``MAX_LISTED_AGENTS`` agents.
+    """
+    if result.agents > MAX_LISTED_AGENTS:
+        return None
+    table = Table(box=box.SIMPLE_HEAD, pad_edge=False)
+    outcome = format_outcome(result, None)
+    for title, numeric in zip(outcome.header, outcome.numeric, strict=True):
+        table.add_column(Text(title), justify="right" if numeric else "left")
+    for row in outcome.rows:
+        table.add_row(*map(Text, row))
+    return table
+
+
+def result_sections(result: Result) -> Iterator[tuple[str, list[ResultRow]]]:
+    """Yield the title and rows of each section of the result table."""
+    parts: dict[str, list[ResultRow]] = {}
+    for law in result.list_run_checks():
+        parts.setdefault("checks" if law.group == "outcome" else law.group, []).append(_check_to_row(law))
+    yield from parts.items()
+    yield f"{result.scenario}: network", _communication_rows(result)
+    if result.dropped or result.retransmissions or result.restarts:
+        dropped = [ResultRow(kind, f"{count:,}", "dropped") for kind, count in sorted(result.dropped.items())]
+        yield (
+            "drops and recovery",
+            [
+                *dropped,
+                *(
+                    [ResultRow("retransmissions", f"{result.retransmissions:,}")]
+                    if result.retransmissions
+                    else []
+                ),
+                *(
+                    [ResultRow("restarts", f"{result.restarts:,}", _RESTART_COUNTS_NOTE)]
+                    if result.restarts
+                    else []
+                ),
+            ],
+        )
+
+
+def _check_to_row(law: Check) -> ResultRow:
+    """Convert a check to a table row. Only passed and failed checks get a mark."""
+    holds = {"pass": True, "fail": False}.get(law.verdict)
+    remark = law.reason if law.flaw is None else f"{law.flaw}; {law.reason}"
+    return ResultRow(law.name, law.text or law.verdict, remark, holds)
+
+
+def _communication_rows(result: Result) -> list[ResultRow]:
+    first = result.first_round_seconds
+    virtual = result.mode == "virtual"
+    of_these = f"{result.play_rounds} after setup" if result.play_rounds != result.rounds else ""
+    if counts_decisions(result):
+        of_these = f"for {result.play_rounds} decision{'' if result.play_rounds == 1 else 's'}"
+    free = result.synchrony == "free"
+    unit = "tick" if free else "round"
+    a_second = result.rounds / result.seconds if result.seconds > 0 else 0.0
+    each = result.bytes / max(1, result.messages)
+    # Omit the mean message size if it is smaller than a header. In that case most messages stayed within one
+    # process and were never encoded.
+    sizes = (
+        f"{format_bytes(each)} per message"
+        if each >= SHORTEST
+        else "sent between hosts; most messages were local"
+    )
+    pace = f"{a_second:{',.0f' if a_second >= 10 else '.2g'}} {unit}s/s" if a_second else ""
+    stop_text = getattr(result.family, "stop_text", "converged")
+    rest = (
+        f"{result.stopped_unsatisfied} agents not converged"
+        if result.stopped_unsatisfied
+        else f"all {stop_text}"
+    )
+    return [
+        ResultRow("agents", f"{result.agents}", f"diameter {result.diameter}"),
+        *_membership_rows(result),
+        ResultRow(f"{unit}s", f"{result.rounds}", of_these),
+        ResultRow(
+            "stopped in round",
+            f"{result.stopped_in_round}",
+            f"{rest}{'; counted in rounds of the stopping rule' if free else ''}",
+            not result.stopped_unsatisfied,
+        ),
+        *([ResultRow("stalled", "no progress", stall, False)] if (stall := result.explain_stall()) else []),
+        ResultRow(
+            "messages", f"{result.messages:,}", f"{result.messages / max(1, result.rounds):,.0f} per {unit}"
+        ),
+        ResultRow("bytes", "none", "lockstep does not encode messages")
+        if result.mode == "lockstep"
+        else ResultRow(
+            "bytes",
+            format_bytes(result.bytes),
+            sizes,
+        ),
+        ResultRow(
+            "virtual time" if virtual else "wall time",
+            format_duration(result.seconds),
+            pace if virtual or first is None else f"first round complete after {format_duration(first)}",
+        ),
+    ]
+
+
+def _membership_rows(result: Result) -> list[ResultRow]:
+    """Return table rows that list the agents that left, died or joined late, and the network's final
+    connected components.
+    """
+    rows = []
+    for name, what in (("left", result.left), ("died", result.died), ("joined late", result.joined)):
+        if what:
+            shown = ", ".join(list(what)[:5]) + (" ..." if len(what) > 5 else "")
+            rows.append(ResultRow(name, f"{len(what)}", shown))
+    parts = result.components
+    if rows or len(parts) > 1 or any(part.epoch for part in parts):
+        sizes = ", ".join(str(part.size) for part in parts[:8]) + (" ..." if len(parts) > 8 else "")
+        epochs = ", ".join(str(part.epoch) for part in parts[:8])
+        rows.append(ResultRow("components", f"{len(parts)}", f"with {sizes} agents, in epoch {epochs}"))
+    for part in parts:
+        if part.stranded is not None:
+            rows.append(ResultRow("no result", ", ".join(part.reported[:5]), part.stranded, False))
+        if part.unheard:
+            rows.append(
+                ResultRow("result unknown", ", ".join(part.unheard[:5]), "exited before reporting a result")
+            )
+    return rows
+
+
+def _verdict_mark(holds: bool | None, plain: bool) -> Text:
+    if holds is None:
+        return Text()
+    if holds:
+        return Text("ok" if plain else "✓", style="green")
+    return Text("NO" if plain else "✗", style="bold red")

@@ -1,0 +1,138 @@
+"""Check invariants in simulated asynchronous runs. Their messages depend on timing, so they cannot be
+compared with the messages of a fault-free run.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from vicinal.runner._simulate.invariant_checker import InvariantChecker
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from vicinal.node._driver.agent import AgentDriver
+    from vicinal.node.protocol.agent_config import AgentId
+    from vicinal.runner._simulate.cases import SimulationCase
+    from vicinal.runner._simulate.invariant_checker import AgentProgress
+    from vicinal.runner._virtual.world import SimulatedWorld
+
+# The tolerance for checking that ratio consensus conserves the total of the agents' values (their mass). It
+# allows for rounding errors in the running sums.
+BALANCE_TOLERANCE = 1e-9
+
+
+class AsyncInvariantChecker(InvariantChecker):
+    """An invariant checker for simulated asynchronous runs. It checks the agents' results, and that no agent
+    stops before the stopping condition holds.
+
+    Each convergence report is stored with its tag, the round of the stopping rule in which it was sent. When
+    an agent stops, the watch verifies that in the deciding rounds all agents had converged, or all estimates
+    were within the tolerance.
+    """
+
+    expected_drops = frozenset(
+        {"duplicate", "overtaken", "stale-epoch", "stale-incarnation", "unannounced-life"}
+    )
+
+    def __init__(self, case: SimulationCase, trace: Callable[[str], None] | None = None) -> None:
+        super().__init__(case, trace)
+        if case.store in ("torn", "full"):
+            # With storage that loses state, agents may legitimately drop messages as unparsable. An agent
+            # cannot parse a reply if it has forgotten the message that it sent.
+            self.expected_drops = self.expected_drops | {"body"}
+        self._parts, self._promises = case.instance.parts, case.instance.guarantee_check
+        self._diameter = case.instance.reference_run().diameter
+        self._rules = next(iter(self._parts.values())).contract
+        workload = case.instance.workload
+        self._hops = self._diameter if workload.hops is None else workload.hops(self._parts)
+        self._extra, self._windows = workload.extra, workload.windows(dict(self._rules))
+        self._invariant, self._unwrap = workload.invariant, workload.unwrap
+        # The epochs (attempts at the computation) in which convergence data could not be extracted from the
+        # agents' messages. The check for premature stops needs that data, so it skips these epochs.
+        self._opaque: set[int] = set()
+        # This history is used to check that no agent stopped before convergence. For each attempt at the
+        # computation (epoch) and each agent, it lists one entry per step: (step number, round of the
+        # termination protocol, the agent's convergence flag or current estimate).
+        self._reports: dict[tuple[int, AgentId], list[tuple[int, int, Any]]] = defaultdict(list)
+
+    def _check_step(self, agent: AgentDriver, before: AgentProgress | None, where: str) -> None:
+        say = agent.conversation.saying
+        if before is not None and before[1:3] == (agent.incarnation, agent.epoch) and before[3] > agent.round:
+            self.record_violation(f"{where}: was in tick {before[3]} before")
+        if len(agent.conversation.kept) > 1:
+            self.record_violation(f"{where}: keeps {len(agent.conversation.kept)} messages")
+        if say is None:
+            return
+        if (say := self._unwrap(self._parts[agent.id], say)) is None:
+            self._opaque.add(agent.epoch)
+            return
+        noted = self._reports[agent.epoch, agent.id]
+        # A restarted agent repeats the steps it lost, possibly with different values. Discard the entries
+        # that were recorded for those steps before the restart.
+        while noted and noted[-1][0] >= agent.round:
+            noted.pop()
+        tag = say.body[1][0]
+        if noted and not noted[-1][1] <= tag <= noted[-1][1] + 1:
+            self.record_violation(f"{where}: goes from round {noted[-1][1]} of the stopping rule to {tag}")
+        noted.append((agent.round, tag, None if say.snapshot is None else say.snapshot[2]))
+        if self._invariant is not None and (wrong := self._invariant(self._parts[agent.id], say)):
+            self.record_violation(f"{where}: {wrong}")
+
+    def _check_result(self, agent: AgentDriver, where: str) -> None:
+        result = agent.result
+        if not result.satisfied or result.stopped is None:
+            self.record_violation(f"{where}: ended without the stopping rule")
+            return
+        if agent.epoch not in self._opaque:
+            self._check_not_stopped_early(agent.epoch, result.stopped, where)
+
+    def _check_not_stopped_early(self, epoch: int, stopped: int, where: str) -> None:
+        """Record a violation if the agents stopped before the stopping condition held."""
+        stopping = self._rules.get("stopping", {})
+        if self._windows:
+            limit = stopping["tolerance"]
+            if stopping.get("relative"):
+                inputs = [part.utility["value"][0] for part in self._parts.values()]
+                limit *= max(inputs) - min(inputs)
+            # Agents need D rounds to learn whether their estimates agree, where D is the graph's diameter. So
+            # check the estimates from D rounds before the stop, on which the decision to stop was based.
+            start = stopped - max(1, self._diameter)
+            newest = {i: self._of(epoch, i, start)[-1:] for i in self._parts}
+            estimates = [e for (e,) in newest.values() if type(e) is float and np.isfinite(e)]
+            if len(estimates) < len(self._parts):
+                self.record_violation(
+                    f"{where}: early stop: in round {start} of the stopping rule an agent had no estimate"
+                )
+            elif max(estimates) - min(estimates) > limit:
+                apart = max(estimates) - min(estimates)
+                self.record_violation(
+                    f"{where}: early stop: in round {start} estimates were {apart:.3g} apart"
+                )
+            return
+        # Check that all agents had converged in the rounds that justified the stop. Termination detection
+        # requires `_extra + 1` consecutive rounds in which all agents have converged. Information takes
+        # `_hops` rounds to cross the graph. Let delay = `_hops + _extra`. The stop is announced `delay`
+        # rounds after the first converged round, when the detector's counters reach delay + 1. It takes
+        # effect another `delay` rounds later.
+        first = stopped - 2 * (self._hops + self._extra)
+        for round_ in range(first, first + self._extra + 1):
+            late = [i for i in self._parts if not all(self._of(epoch, i, round_) or [False])]
+            if late:
+                self.record_violation(
+                    f"{where}: early stop: in round {round_} of the stopping rule {late[0]} had not converged"
+                )
+
+    def _of(self, epoch: int, agent: AgentId, round_: int) -> list[object]:
+        return [report for _, tag, report in self._reports[epoch, agent] if tag == round_]
+
+    def check_final_state(self, world: SimulatedWorld) -> None:
+        """Check the invariants that apply at the end of every simulated run. Then check the results against
+        the mechanism's guarantees.
+        """
+        super().check_final_state(world)
+        for broken in self._promises(self._parts, {i: a.result for i, a in world.agents.items()}, []):
+            self.record_violation(f"at the end: {broken}")

@@ -1,0 +1,198 @@
+"""Check invariants in runs where agents leave, die permanently or join late.
+
+Each result must be correct for the agents that computed it. In the end, these must be all the remaining
+agents of a connected component.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any
+
+from vicinal.node._driver.states import JOINING
+from vicinal.node._process.agent_reports import build_final_report
+from vicinal.runner._judge.components import components_from_reports, valid_reports
+from vicinal.runner._simulate.instances import SimulationInstance
+from vicinal.runner._simulate.invariant_checker import InvariantChecker, bit_exact_repr
+from vicinal.runner._simulate.stores import RELIABLE_STORE_KINDS
+from vicinal.runner.errors import RunFailed
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Mapping
+
+    from vicinal.node._driver.agent import AgentDriver
+    from vicinal.node.protocol.agent_config import AgentConfig, AgentId
+    from vicinal.runner._simulate.cases import SimulationCase
+    from vicinal.runner._simulate.invariant_checker import AgentProgress
+    from vicinal.runner._virtual.world import SimulatedWorld
+
+
+class MembershipInvariantChecker(InvariantChecker):
+    """An invariant checker for simulated runs in which agents leave, die or join. It compares each agent's
+    result with a fault-free (lockstep) run of that agent's connected component.
+
+    In rounds mode, an agent's result and stop round must match the lockstep run bit for bit in every epoch
+    that it finishes, and the result must meet its guarantees. Asynchronous results depend on timing, so only
+    the guarantees are checked, at the end.
+    """
+
+    expected_drops = frozenset(
+        {"duplicate", "overtaken", "stale-epoch", "stale-incarnation", "unannounced-life", "ahead"}
+    )
+
+    def __init__(self, case: SimulationCase, trace: Callable[[str], None] | None = None) -> None:
+        super().__init__(case, trace)
+        if case.store in ("torn", "full"):
+            self.expected_drops = self.expected_drops | {"body"}
+        self._instance = case.instance
+        self._free = case.instance.is_asynchronous
+        # This records which neighbours each agent considers present, separately for each attempt at the
+        # computation (epoch).
+        self._peers: dict[int, dict[AgentId, tuple[AgentId, ...]]] = {}
+        self._references: dict[tuple[Any, ...], SimulationInstance] = {}
+        self._accounts: dict[AgentId, dict[str, Any]] = {}  # final reports of the finished agents
+        self._forgot: set[AgentId] = set() if case.store in RELIABLE_STORE_KINDS else set(case.instance.parts)
+
+    def happened(self, now: float, what: str) -> None:
+        """Trace a fault event and note agents that lose their state."""
+        super().happened(now, what)
+        kind, name, *_ = *what.split(" "), ""
+        if kind == "amnesia":
+            self._forgot.add(name)
+
+    def _check_step(self, agent: AgentDriver, before: AgentProgress | None, where: str) -> None:
+        if not agent.conversation.finished:
+            self._accounts.pop(agent.id, None)  # the agent resumed, so its final report is outdated
+        if agent.state is JOINING or agent.conversation.saying is None:
+            return
+        noted = self._peers.setdefault(agent.epoch, {})
+        peers = noted.setdefault(agent.id, agent.peers)
+        if peers != agent.peers:
+            if agent.id not in self._forgot:
+                self.record_violation(
+                    f"{where}: its peers changed from {peers} to {agent.peers} within one epoch"
+                )
+            # Record the agent's new neighbours. Within one attempt at the computation (epoch), an agent's
+            # neighbours may change only if the agent lost its state and rejoined.
+            noted[agent.id] = agent.peers
+        if before is not None and before[1] == agent.incarnation and before[2] > agent.epoch:
+            self.record_violation(f"{where}: was in epoch {before[2]} before")
+
+    def _check_result(self, agent: AgentDriver, where: str) -> None:
+        self._accounts[agent.id] = dict(build_final_report(agent))
+        if self._free:
+            return  # the method at_the_end checks the results of asynchronous runs
+        reference = self._of(self._component_configs(agent, where)).reference_run()
+        if not reference.results:
+            why, stranded = reference.broken[0], agent.conversation.stranded
+            if not why.startswith("TooFew: ") or stranded != f"agent {agent.id}: {why.partition(': ')[2]}":
+                self.record_violation(f"{where}: ended with {stranded or 'a result'}, but in lockstep {why}")
+            return
+        if agent.conversation.stranded is not None:
+            self.record_violation(f"{where}: ended without a result: {agent.conversation.stranded}")
+            return
+        for broken in reference.broken:
+            self.record_violation(f"{where}: its component fails even in lockstep: {broken}")
+        if agent.round + 1 != reference.rounds:
+            self.record_violation(f"{where}: stopped; in lockstep all stop in round {reference.rounds - 1}")
+        expected = reference.results[agent.id]
+        if bit_exact_repr(agent.result) != bit_exact_repr(expected):
+            self.record_violation(f"{where}: its result is {agent.result}, in lockstep {expected}")
+
+    def _component_configs(self, agent: AgentDriver, where: str) -> dict[AgentId, AgentConfig]:
+        """Return the configurations of the agents in the same connected component as ``agent``.
+
+        The search follows the neighbours that each agent considers present. It uses the attempt at the
+        computation (epoch) that ``agent`` is in now.
+        """
+        noted = self._peers.get(agent.epoch, {})
+        group: dict[AgentId, AgentConfig] = {}
+        fringe = [agent.id]
+        while fringe:
+            i = fringe.pop()
+            if i in group:
+                continue
+            peers = noted.get(i)
+            if peers is None:
+                self.record_violation(f"{where}: has a result, but {i} never took part in that epoch")
+                peers = ()
+            group[i] = restrict_neighbours(self._instance.parts[i], peers)
+            for j in peers:
+                if i not in noted.get(j, (i,)):
+                    self.record_violation(
+                        f"{where}: {i} counted {j} as present, but {j} counted {i} as absent"
+                    )
+                fringe.append(j)
+        return dict(sorted(group.items()))
+
+    def _of(self, parts: Mapping[AgentId, AgentConfig]) -> SimulationInstance:
+        key = tuple((i, part.hears) for i, part in parts.items())
+        if key not in self._references:
+            instance = self._instance
+            self._references[key] = SimulationInstance(
+                instance.name, dict(parts), instance.workload, instance.protocol
+            )
+        return self._references[key]
+
+    def all_finished_and_connected(self, world: SimulatedWorld) -> bool:
+        """Return whether all agents have finished and none considers a surviving neighbour absent."""
+        return world.all_finished() and all(
+            j in world.lost or j in agent.peers
+            for i, agent in world.agents.items()
+            for j in self._instance.parts[i].hears
+        )
+
+    def check_final_state(self, world: SimulatedWorld) -> None:
+        """Check that all agents finished and that their final reports are consistent."""
+        for name, agent in world.agents.items():
+            if odd := set(agent.rejected) - self.expected_drops:
+                self.record_violation(f"agent {name} dropped messages as {', '.join(sorted(odd))}")
+            if not agent.conversation.finished:
+                self.record_violation(f"agent {name} has left without having finished")
+        if (wrong := world.describe_disagreement()) is not None:
+            self.record_violation(f"at the end: {wrong}")
+        links = {(i, j) for i, part in self._instance.parts.items() for j in part.hears}
+        try:
+            components_from_reports(valid_reports(self._accounts, world.lost), links, free=self._free)
+        except RunFailed as error:
+            self.record_violation(f"at the end, according to the final reports: {error}")
+        if self._free:
+            for group in surviving_components(world):
+                self._check_guarantees({i: world.agents[i] for i in group})
+
+    def _check_guarantees(self, agents: Mapping[AgentId, AgentDriver]) -> None:
+        parts = {i: restrict_neighbours(self._instance.parts[i], agent.peers) for i, agent in agents.items()}
+        stranded = [i for i, agent in agents.items() if agent.conversation.stranded is not None]
+        if stranded:
+            if len(stranded) < len(agents) or len(agents) > 2:
+                self.record_violation(f"at the end: {len(stranded)} of {len(agents)} agents have no result")
+            return
+        if set().union(*(agent.peers for agent in agents.values())) - set(agents):
+            # The component's outcome cannot be checked, because some agents that computed it are gone.
+            return
+        for broken in self._instance.guarantee_check(parts, {i: a.result for i, a in agents.items()}, []):
+            self.record_violation(f"at the end, in the component of {', '.join(agents)}: {broken}")
+
+
+def restrict_neighbours(part: AgentConfig, peers: tuple[AgentId, ...]) -> AgentConfig:
+    """Return an agent's configuration with its neighbours restricted to ``peers``."""
+    absent = tuple(j for j in sorted({*part.hears, *part.heard_by}) if j not in peers)
+    return replace(part, hears=peers, heard_by=peers, absent=absent)
+
+
+def surviving_components(world: SimulatedWorld) -> Iterable[list[AgentId]]:
+    """Yield the connected components of the agents that remain in the simulation. Each agent is linked to the
+    neighbours that it counts as present.
+    """
+    agents, seen = world.agents, set[str]()
+    for start in agents:
+        if start in seen:
+            continue
+        group, fringe = set[str](), [start]
+        while fringe:
+            i = fringe.pop()
+            if i in agents and i not in group:
+                group.add(i)
+                fringe.extend(agents[i].peers)
+        seen |= group
+        yield sorted(group)

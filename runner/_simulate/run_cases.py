@@ -1,0 +1,266 @@
+"""Run simulation cases in virtual time and check safety and liveness."""
+
+from __future__ import annotations
+
+import gc
+import multiprocessing
+import time
+import traceback
+from collections import Counter
+from dataclasses import asdict, dataclass, field
+from functools import partial
+from typing import TYPE_CHECKING
+
+from vicinal.broker._system.portability import limit_pool_size
+from vicinal.broker.virtual import Stalled
+from vicinal.node._driver.agent import AgentDriver
+from vicinal.runner import _pool_worker as workers
+from vicinal.runner._simulate.async_checker import AsyncInvariantChecker
+from vicinal.runner._simulate.cases import SimulationCase, generate_case
+from vicinal.runner._simulate.invariant_checker import (
+    InvariantChecker,
+    SyncInvariantChecker,
+    TooManyViolations,
+)
+from vicinal.runner._simulate.membership_checker import MembershipInvariantChecker
+from vicinal.runner._simulate.stores import RELIABLE_STORE_KINDS, SimulatedStoreFactory
+from vicinal.runner._virtual.link_faults import apply_slowdowns, build_delivery_model
+from vicinal.runner._virtual.world import SimulatedWorld
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Iterator, Sequence
+
+    from vicinal.runner._simulate.instances import ReferenceRun
+    from vicinal.topologies import LoadedScenario
+
+
+# If a run loses no messages, agents should rarely retransmit. The allowed number of retransmissions is this
+# fraction of all messages, plus one per link.
+MAX_RETRANSMITTED_FRACTION = 0.02
+
+
+@dataclass(frozen=True)
+class SeedResult:
+    """The result of simulating one seed.
+
+    Attributes:
+        seed: the seed.
+        instance: the instance's name.
+        violations: descriptions of the violated invariants; empty on success.
+        drawn: the case's parameters, as text.
+        trace: the hash of the trace.
+        ended: the virtual time at which all agents had left or the run was abandoned.
+        quiet: the virtual time at which the faults ceased.
+        bound: the virtual time by which all agents had to leave.
+        rounds: the number of rounds in the reference run.
+        steps: the number of deliveries and ticks.
+        epochs: the number of times the computation restarted.
+        faults: the number of fault events of each kind.
+        seconds: the CPU time used, excluding the reference run.
+    """
+
+    seed: int
+    instance: str
+    violations: list[str]
+    drawn: str
+    trace: str
+    ended: float
+    quiet: float
+    bound: float
+    rounds: int
+    steps: int
+    epochs: int
+    faults: dict[str, int]
+    seconds: float
+
+
+def simulate_case(
+    case: SimulationCase,
+    *,
+    make_agent: Callable[..., AgentDriver] = AgentDriver,
+    trace: Callable[[str], None] | None = None,
+) -> SeedResult:
+    """Run and check one case. Exceptions raised during the run are reported as violations.
+
+    Args:
+        case: a case from ``cases.generate_case``.
+        make_agent: the driver class or factory.
+        trace: called with every line of the trace.
+    """
+    reference = case.instance.reference_run()
+    started = time.process_time()
+    watch = _create_checker(case, trace)
+    for broken in reference.broken:
+        watch.violations.append(f"fails even in lockstep: {broken}")
+    bound, ended, epochs = case.liveness_deadline(), 0.0, 0
+    stores = SimulatedStoreFactory(case.store, case.seed)
+    collecting = gc.isenabled()
+    # Pause garbage collection for speed: a run allocates millions of small objects but few reference cycles.
+    gc.disable()
+    try:
+        if reference.results:  # if the fault-free run failed, there is nothing to compare with
+            world = _create_world(case, watch, stores, make_agent)
+            try:
+                world.start(case.events)
+                world.run(bound, lambda: watch.finished_at is not None)
+                bound = case.liveness_deadline(world.network.now)
+                world.schedule_faults(case.finale)
+                world.run(bound)
+                watch.check_final_state(world)
+                if case.lossless:
+                    _check_few_retransmissions(world, watch)
+                if isinstance(watch, MembershipInvariantChecker) and not watch.all_finished_and_connected(
+                    world
+                ):
+                    # The agents finished with correct results, but faults split them into groups that
+                    # consider each other absent. The faults are now over, so keep simulating to check that
+                    # the groups merge again.
+                    world.run(bound, partial(watch.all_finished_and_connected, world))
+                    watch.check_final_state(world)
+            except Stalled as error:
+                watch.violations.append(f"liveness: {error}; faults ceased at {case.last_fault_end:.3f} s")
+            except TooManyViolations:
+                pass
+            ended, epochs = world.network.now, max((a.epoch for a in world.agents.values()), default=0)
+    except Exception as error:
+        # Report any exception from an agent as a violation, so that the remaining seeds still run.
+        last = traceback.extract_tb(error.__traceback__)[-1]
+        watch.violations.append(f"uncaught: {type(error).__name__}: {error} ({last.filename}:{last.lineno})")
+    finally:
+        stores.close()
+        if collecting:
+            gc.enable()
+    return SeedResult(
+        seed=case.seed,
+        instance=case.instance.name,
+        violations=watch.violations,
+        drawn=case.format_parameters(),
+        trace=watch.trace_hash(),
+        ended=ended,
+        quiet=case.last_fault_end,
+        bound=bound,
+        rounds=reference.rounds,
+        steps=watch.steps,
+        epochs=epochs,
+        faults=dict(Counter(event.kind for event in (*case.events, *case.finale))),
+        seconds=time.process_time() - started,
+    )
+
+
+def _create_checker(case: SimulationCase, trace: Callable[[str], None] | None) -> InvariantChecker:
+    if case.members:
+        return MembershipInvariantChecker(case, trace)
+    return (
+        AsyncInvariantChecker(case, trace)
+        if case.instance.is_asynchronous
+        else SyncInvariantChecker(case, trace)
+    )
+
+
+def _create_world(
+    case: SimulationCase,
+    watch: InvariantChecker,
+    stores: SimulatedStoreFactory,
+    make_agent: Callable[..., AgentDriver],
+) -> SimulatedWorld:
+    reference, free = case.instance.reference_run(), case.instance.is_asynchronous
+    world = SimulatedWorld(
+        apply_slowdowns(case.instance.parts, case.faults),
+        case.instance.protocol,
+        case.seed,
+        fate=build_delivery_model(case.faults, case.events, free=free),
+        store=stores.make,
+        loses_memory=case.store not in RELIABLE_STORE_KINDS,
+        snapshot_every=case.snapshot_every,
+        watcher=watch,
+        exit_when_gone=case.exits,
+        prompt=case.prompt,
+        may_forget=(lambda name: _can_still_erase_state(world, reference))
+        if case.spares and not free
+        else None,
+        make_agent=make_agent,
+        machine=case.create_cpu_model(),
+    )
+    watch.attach(world)
+    return world
+
+
+def _check_few_retransmissions(world: SimulatedWorld, watch: InvariantChecker) -> None:
+    """Check that agents rarely retransmitted in a run where the machine was slow but no message was lost.
+    Agents that mistook slowness for loss would add to the machine's load.
+    """
+    sent, copies = (
+        sum(getattr(a.traffic, what) for a in world.agents.values()) for what in ("sent", "resent")
+    )
+    links = sum(len(agent.peers) for agent in world.agents.values())
+    if copies > MAX_RETRANSMITTED_FRACTION * sent + links:
+        watch.record_violation(f"{copies} retransmissions for {sent} messages, although none was lost")
+
+
+def _can_still_erase_state(world: SimulatedWorld, reference: ReferenceRun) -> bool:
+    """Return whether it is still early enough in the run to erase an agent's state. Enough rounds must remain
+    for the computation to restart before any agent finishes.
+    """
+    newest = max((a.epoch for a in world.agents.values()), default=0)
+    front = max((a.round for a in world.agents.values() if a.epoch == newest), default=0)
+    return front + reference.diameter + 2 < reference.rounds
+
+
+@dataclass
+class SeedTally:
+    """Totals over the simulated seeds."""
+
+    seeds: int = 0
+    failed: list[SeedResult] = field(default_factory=list)
+    rounds: int = 0
+    steps: int = 0
+    epochs: int = 0
+    virtual_seconds: float = 0.0
+    cpu_seconds: float = 0.0
+    slowest: tuple[float, int] = (0.0, -1)
+    tightest: tuple[float, int] = (0.0, -1)
+    instances: Counter[str] = field(default_factory=Counter)
+    faults: Counter[str] = field(default_factory=Counter)
+
+    def add(self, verdict: SeedResult) -> None:
+        """Add one seed's result to the totals."""
+        self.seeds += 1
+        if verdict.violations:
+            self.failed.append(verdict)
+        self.rounds += verdict.rounds
+        self.steps += verdict.steps
+        self.epochs += verdict.epochs
+        self.virtual_seconds += verdict.ended
+        self.cpu_seconds += verdict.seconds
+        self.slowest = max(self.slowest, (verdict.seconds, verdict.seed))
+        self.tightest = max(self.tightest, (verdict.ended / verdict.bound, verdict.seed))
+        self.instances["/".join(verdict.instance.split("/")[:2])] += 1
+        self.faults.update(verdict.faults)
+
+    def as_dict(self) -> dict[str, object]:
+        """Return the totals as a JSON-serialisable dict."""
+        return {
+            **asdict(self),
+            "failed": [asdict(v) for v in sorted(self.failed, key=lambda v: v.seed)],
+            "instances": dict(sorted(self.instances.items())),
+            "faults": dict(sorted(self.faults.items())),
+        }
+
+
+def run_seed(seed: int, scenarios: Sequence[LoadedScenario] = ()) -> SeedResult:
+    """Generate and simulate the case for one seed."""
+    return simulate_case(generate_case(seed, scenarios))
+
+
+def simulate_seeds(
+    seeds: Iterable[int], jobs: int = 1, scenarios: Sequence[LoadedScenario] = ()
+) -> Iterator[SeedResult]:
+    """Simulate seeds in ``jobs`` processes, yielding results in order of completion."""
+    work = partial(run_seed, scenarios=scenarios)
+    if jobs == 1:
+        yield from map(work, seeds)
+        return
+    with multiprocessing.get_context("spawn").Pool(
+        limit_pool_size(jobs), workers.initialise_pool_worker
+    ) as pool:
+        yield from pool.imap_unordered(work, seeds, chunksize=4)

@@ -1,0 +1,259 @@
+"""Store a sweep's progress on disk, so that it can resume after being killed at any time.
+
+``sweep.json`` describes the sweep. ``cells.jsonl`` has one line per finished cell, synced before the next
+result is awaited. An incomplete last line is discarded and its cell runs again. ``sweep.parquet`` is built
+from these lines and written atomically.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import hashlib
+import itertools
+import json
+import os
+import tomllib
+from importlib.metadata import version
+from typing import TYPE_CHECKING, Any, TypedDict
+
+from vicinal.broker._system.portability import lock_file
+from vicinal.runner._record.files import replace_atomically
+from vicinal.runner._sweep.cell import METRICS, STATUS_COLUMNS
+from vicinal.runner._sweep.grid import SweepCell, convert_grid_values
+from vicinal.runner.errors import UserError
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator, Mapping, Sequence
+    from pathlib import Path
+
+    from vicinal.runner._sweep.cell import MetricsRow, SweepPlan
+    from vicinal.runner._sweep.grid import Grid
+    from vicinal.topologies import LoadedScenario
+
+MANIFEST_FILE, CELLS_FILE, RESULT_FILE = "sweep.json", "cells.jsonl", "sweep.parquet"
+# The version of a sweep's file format. Format 1 identified a scenario by its text and did not record the
+# version of the default settings. A sweep in format 1 is upgraded when it resumes.
+FORMAT = 2
+_COMPARED = ("scenario", "modules", "overrides", "mode")
+_COUNTS = ("rounds", "play_rounds", "messages", "bytes", "published", "retransmissions", "restarts", "agents")
+
+
+class _ImportsFlag(TypedDict, total=False):
+    """Whether a sweep's hashes of the user's modules also cover the modules that those import."""
+
+    includes_imports: bool
+
+
+class SweepIdentity(_ImportsFlag):
+    """The settings that identify a sweep, as stored in ``sweep.json``."""
+
+    format: int
+    scenario: str
+    text: str
+    defaults: int | None
+    counts_steps: bool
+    modules: Mapping[str, str]
+    overrides: list[str]
+    mode: str
+
+
+def sweep_identity(plan: SweepPlan, loaded: LoadedScenario) -> SweepIdentity:
+    """Return the settings that identify a sweep. A stored sweep resumes only if they are unchanged. They
+    exclude the parameter grid and the seeds, which may change.
+    """
+    modules = loaded._bundle.digests
+    content = (json.loads if loaded.text.lstrip().startswith("{") else tomllib.loads)(loaded.text)
+    content.pop("title", None)
+    imports: _ImportsFlag = {"includes_imports": True} if modules else {}
+    return {
+        "format": FORMAT,
+        "scenario": _digest(json.dumps(content, default=str).encode()),
+        # Old sweeps (file format 1) identify their scenario by this hash of its text.
+        "text": _digest(loaded.text.encode()),
+        "defaults": plan.defaults or loaded.spec.defaults,
+        "counts_steps": plan.counts_steps,
+        "modules": modules,
+        **imports,
+        "overrides": list(plan.overrides),
+        "mode": "lockstep" if plan.lockstep else "virtual",
+    }
+
+
+def sweep_directory_name(
+    loaded: LoadedScenario, what: SweepIdentity, grid: Grid, seeds: Sequence[int]
+) -> str:
+    """Return the default name of a sweep's directory. The name depends on the scenario, options, grid and
+    seeds, but not on vicinal's version.
+    """
+    # Version 0.1.0 included its version number in the hash. Keep hashing "0.1.0", so that the directories
+    # created by that version are still found.
+    named = {key: value for key, value in what.items() if key in _COMPARED} | {"version": "0.1.0"}
+    content = json.dumps([named, grid, list(seeds)], sort_keys=True)
+    return f"sweep-{loaded.spec.name}-{_digest(content.encode())[:8]}"
+
+
+def _digest(data: bytes) -> str:
+    return hashlib.sha256(data).hexdigest()
+
+
+def read_manifest(path: Path) -> dict[str, Any]:
+    """Read a sweep's settings from ``sweep.json``, in the current or an earlier file format."""
+    try:
+        stored = {"format": 1, **json.loads(path.read_text("utf-8"))}
+        if stored["format"] not in (1, FORMAT):
+            raise UserError(f"{path}: format {stored['format']}; expected 1 or {FORMAT}: upgrade vicinal")
+        if stored["format"] == 1:
+            stored |= {"defaults": 1, "counts_steps": True, "text": stored["scenario"]}
+        if missing := {*_COMPARED, "defaults", "counts_steps", "text"} - stored.keys():
+            raise KeyError(min(missing))
+    except (OSError, ValueError, KeyError, TypeError) as error:
+        raise UserError(f"{path}: not a sweep manifest ({error}); choose another --out") from None
+    return stored
+
+
+def parse_finished_cells(lines: Iterable[bytes], path: Path) -> tuple[dict[SweepCell, MetricsRow], int]:
+    """Parse ``cells.jsonl``, the log of a sweep's finished runs. Return each run's result row, and the total
+    length in bytes of the completely written lines.
+    """
+    done, length = {}, 0
+    for number, line in enumerate(lines, 1):
+        if not line.endswith(b"\n"):
+            break  # the process was killed while writing this line
+        try:
+            entry = json.loads(line)
+            cell = SweepCell(tuple((k, v) for k, v in entry["cell"]), entry["seed"])
+            # Old sweeps (file format 1) had a bug: sweeping a whole scenario section `a` overwrote a swept
+            # key `a.b` that was listed before it. Ignore the affected results, so that those runs are
+            # repeated.
+            pairs = itertools.combinations((str(key) for key, _ in cell.values), 2)
+            if "format" in entry or not any(key.startswith(f"{later}.") for key, later in pairs):
+                done[cell] = dict(entry["row"])
+        except (ValueError, KeyError, TypeError) as error:
+            raise UserError(
+                f"{path}, line {number}: not a finished cell ({type(error).__name__}: "
+                f"{error}); restore the line, or delete it to run that cell again"
+            ) from None
+        length += len(line)
+    return done, length
+
+
+class FinishedCells:
+    """The stored progress of a sweep. As a context manager, it locks the directory.
+
+    Args:
+        directory: the sweep's directory, created if necessary.
+        what: the result of ``sweep_identity``.
+        grid, seeds: the current request, written to ``sweep.json`` for information only.
+    Raises:
+        UserError: if the directory has unrelated contents or another sweep is using it.
+    """
+
+    def __init__(self, directory: Path, what: SweepIdentity, grid: Grid, seeds: Sequence[int]) -> None:
+        self.directory = directory
+        self.done: dict[SweepCell, MetricsRow] = {}
+        self._what = what.copy()
+        self._asked = {
+            "version": version("vicinal"),
+            "grid": {k: list(v) for k, v in grid.items()},
+            "seeds": list(seeds),
+        }
+
+    def __enter__(self) -> FinishedCells:
+        with contextlib.ExitStack() as stack:
+            self._open(stack)
+            self._stack = stack.pop_all()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._stack.close()
+
+    def _open(self, stack: contextlib.ExitStack) -> None:
+        where = self.directory
+        try:
+            where.mkdir(mode=0o700, parents=True, exist_ok=True)
+            manifest = where / MANIFEST_FILE
+            if not manifest.is_file() and any(where.iterdir()):
+                raise UserError(f"{where}: is not empty and contains no sweep; choose another --out")
+            self._file = stack.enter_context((where / CELLS_FILE).open("a+b"))
+        except OSError as error:
+            raise UserError(f"{where}: cannot be used ({error.strerror}); expected a directory") from None
+        try:
+            stack.enter_context(lock_file(where / CELLS_FILE))
+        except OSError:
+            raise UserError(
+                f"{where}: another sweep is using this directory; wait for it or choose another --out"
+            ) from None
+        if manifest.is_file():
+            self._require_same_settings(manifest)
+        with replace_atomically(manifest) as temporary:
+            temporary.write_bytes(json.dumps({**self._what, **self._asked}, indent=2).encode() + b"\n")
+        self._read()
+
+    def _require_same_settings(self, manifest: Path) -> None:
+        before, hint = read_manifest(manifest), ""
+        if before["format"] == 1 and before["text"] == self._what.get("text"):
+            before["scenario"] = self._what["scenario"]
+        # A sweep saved by an earlier version has hashes of the Python modules that its scenario names, but
+        # not of their imports. Let it resume if the hashed modules are unchanged.
+        if not before.get("includes_imports") and before["modules"].items() <= self._what["modules"].items():
+            before["modules"] = self._what["modules"]
+        differs = [key for key in _COMPARED if before[key] != self._what.get(key)]
+        if before["format"] == 1 and differs == ["scenario"]:
+            hint = " (if only the title has changed, resume once with the old title)"
+        if differs:
+            raise UserError(
+                f"{self.directory}: contains a sweep that differs in its {' and '.join(differs)}; "
+                f"choose another --out{hint}"
+            )
+        for kept in ("defaults", "counts_steps", "text"):
+            self._what[kept] = before[kept]
+
+    def _read(self) -> None:
+        self._file.seek(0)
+        self.done, length = parse_finished_cells(self._file, self.directory / CELLS_FILE)
+        self._file.truncate(length)
+
+    def add(self, cell: SweepCell, row: MetricsRow) -> None:
+        """Append a finished run's parameters and result to ``cells.jsonl``, and sync the file to disk."""
+        entry = {
+            "format": FORMAT,
+            "cell": [list(pair) for pair in cell.values],
+            "seed": cell.seed,
+            "row": row,
+        }
+        self._file.write(json.dumps(entry, allow_nan=False).encode() + b"\n")
+        self._file.flush()
+        os.fsync(self._file.fileno())
+        self.done[cell] = row
+
+    def rows(self, cells: Sequence[SweepCell], grid: Grid) -> Iterator[MetricsRow]:
+        """Yield the parameters, seed and metrics of each finished run, in the order of ``cells``."""
+        values = convert_grid_values(grid)
+        for number, cell in enumerate(cells):
+            if (row := self.done.get(cell)) is not None:
+                yield {"cell": number, **{k: values[k][v] for k, v in cell.values}, "seed": cell.seed, **row}
+
+    def write_parquet(self, cells: Sequence[SweepCell], grid: Grid) -> Path:
+        """Write ``sweep.parquet`` with one row per run, and return its path.
+
+        The columns are the parameters, the seed, ``METRICS``, the mechanism's own metrics and
+        ``STATUS_COLUMNS``.
+        """
+        import pyarrow as pa
+        import pyarrow.parquet as pq
+
+        rows = list(self.rows(cells, grid))
+        kinds = {int: pa.int64(), float: pa.float64(), str: pa.string()}
+        values = convert_grid_values(grid)
+        schema = [("cell", pa.int64())]
+        schema += [(key, kinds[type(next(iter(values[key].values())))]) for key in grid]
+        schema += [("seed", pa.int64())]
+        schema += [(m, pa.int64() if m in (*_COUNTS, "diameter", "steps") else pa.float64()) for m in METRICS]
+        own = dict.fromkeys(key for row in rows for key in row if key not in dict(schema))
+        schema += [(name, pa.float64()) for name in own if name not in STATUS_COLUMNS]
+        schema += [(name, pa.bool_() if name == "kept" else pa.string()) for name in STATUS_COLUMNS]
+        columns = {name: pa.array([row.get(name) for row in rows], kind) for name, kind in schema}
+        path = self.directory / RESULT_FILE
+        with replace_atomically(path) as temporary:
+            pq.write_table(pa.table(columns), temporary)
+        return path

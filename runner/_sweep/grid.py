@@ -1,0 +1,235 @@
+"""Parse and validate a sweep's grid of scenario values and seeds."""
+
+from __future__ import annotations
+
+import itertools
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from vicinal.interface.suggestions import did_you_mean
+from vicinal.runner._sweep.source import SweepSource, load_sweep_scenario
+from vicinal.runner.errors import UserError
+from vicinal.topologies import ScenarioError
+from vicinal.topologies._sections.overrides import parse_toml_value
+from vicinal.topologies._validation_errors import fields_by_key, list_settable_keys
+from vicinal.topologies.model import Scenario
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping, Sequence
+
+    from vicinal.topologies import LoadedScenario
+
+# The maximum number of runs in a sweep. A larger request is probably a typing error.
+MAX_CELLS = 1_000_000
+# To validate a swept value, try it with up to this many combinations of the other parameters. The value is
+# rejected if none gives a valid scenario.
+MAX_VALIDATION_TRIES = 64
+SEED_TEST_COMBINATIONS = (
+    8  # To decide whether the seed affects the runs, examine this many parameter combinations.
+)
+
+Grid = dict[str, tuple[str, ...]]  # maps each swept scenario key to its values, as text
+
+
+@dataclass(frozen=True, slots=True)
+class SweepCell:
+    """One run of a sweep.
+
+    Attributes:
+        values: (key, value as text) pairs, in the order of the grid.
+        seed: the scenario's seed.
+    """
+
+    values: tuple[tuple[str, str], ...]
+    seed: int
+
+    @property
+    def overrides(self) -> tuple[str, ...]:
+        """This run's parameter values as ``key=value`` overrides of the scenario. An override of a whole
+        section (``a``) comes first, so that it cannot undo an override of one of its keys (``a.b``).
+        """
+        ordered = sorted(self.values, key=lambda pair: pair[0].count("."))
+        return tuple(f"{key}={value}" for key, value in ordered)
+
+
+def overwritten_set_warnings(overrides: Sequence[str], grid: Grid) -> Iterator[str]:
+    """Yield a warning for each ``--set`` option that has no effect because a ``--grid`` option
+    overwrites it.
+    """
+    for override in overrides:
+        key = ".".join(part.strip() for part in override.partition("=")[0].split("."))
+        if key in grid:
+            yield f"--set {override} has no effect: --grid {key} overwrites it"
+        elif table := next((axis for axis in grid if key.startswith(f"{axis}.")), None):
+            yield f"--set {override} has no effect: --grid {table} overwrites it; use --grid {override}"
+
+
+def parse_grid(
+    options: Sequence[str], source: SweepSource | None = None, overrides: Sequence[str] = ()
+) -> Grid:
+    """Parse ``key=v1,v2,...`` options. Commas inside brackets, braces and quotes belong to a value.
+
+    Args:
+        options: the values of ``--grid``.
+        source, overrides: the scenario, whose custom classes may define additional keys.
+    Raises:
+        UserError: if an option is malformed or a key is unknown. The message suggests the nearest key.
+    """
+    grid: Grid = {}
+    known = scenario_format_keys()
+    for option in options:
+        key, equals, text = option.partition("=")
+        key = ".".join(part.strip() for part in key.split("."))
+        values = tuple(dict.fromkeys(value.strip() for value in _split_at_top_level_commas(text)))
+        if not equals or not key or not all(values):
+            raise UserError(f"--grid {option}: expected key=value,value,..., as in environment.eta=10.0,25.0")
+        if key == "seed":
+            raise UserError("--grid seed: seeds have their own option; use --seeds A-B")
+        plain = ".".join(key.split(".")[:2])
+        if plain not in known and (source is None or plain not in plugin_setting_keys(source, overrides)):
+            hint = did_you_mean(key, known) or did_you_mean(key.rpartition(".")[2], known)
+            raise UserError(f"--grid {key}: not a scenario key; see docs/scenarios.md{hint}")
+        if key in grid:
+            raise UserError(f"--grid {key}: given twice; expected all its values in one option")
+        grid[key] = values
+    return grid
+
+
+def scenario_format_keys() -> set[str]:
+    """Return all section names and ``section.key`` names of the scenario format."""
+    return {*list_settable_keys(), *Scenario.model_fields}
+
+
+def plugin_setting_keys(source: SweepSource, overrides: Sequence[str]) -> set[str]:
+    """Return the ``section.key`` names of the settings that the scenario's environment and mechanism
+    accept. Either may be a user-defined class with its own settings.
+    """
+    try:
+        spec = load_sweep_scenario(source, overrides).spec
+    except ScenarioError:
+        return set()  # The invalid scenario is reported later, when the grid is validated.
+    sections = {"environment": type(spec.environment), "mechanism": type(spec.mechanism)}
+    return {f"{name}.{key}" for name, model in sections.items() for key in fields_by_key(model)}
+
+
+def _split_at_top_level_commas(text: str) -> list[str]:
+    """Split text at the commas outside brackets and quotes."""
+    parts, depth, quote, start = [], 0, "", 0
+    for k, letter in enumerate(text):
+        if quote:
+            quote = "" if letter == quote else quote
+        elif letter in "\"'":
+            quote = letter
+        elif letter in "[{(":
+            depth += 1
+        elif letter in "]})":
+            depth -= 1
+        elif letter == "," and depth == 0:
+            parts.append(text[start:k])
+            start = k + 1
+    return [*parts, text[start:]]
+
+
+def grid_combinations(grid: Grid) -> list[tuple[tuple[str, str], ...]]:
+    """Return all combinations of one value per key. The last key varies fastest."""
+    return [tuple(zip(grid, values, strict=True)) for values in itertools.product(*grid.values())]
+
+
+def list_cells(grid: Grid, seeds: Sequence[int]) -> list[SweepCell]:
+    """Return one ``SweepCell`` for each run of the sweep, ordered by parameter combination and then by seed.
+
+    Raises:
+        UserError: if there are too many.
+    """
+    count = len(seeds)
+    for values in grid.values():
+        count *= len(values)
+    if count > MAX_CELLS:
+        raise UserError(f"{count:,} runs; expected {MAX_CELLS:,} at most")
+    return [SweepCell(values, seed) for values in grid_combinations(grid) for seed in seeds]
+
+
+def validate_grid_values(
+    source: SweepSource, overrides: Sequence[str], grid: Grid, seed: int
+) -> LoadedScenario:
+    """Check that each value in the grid gives a valid scenario in at least one combination with the other
+    parameters.
+
+    Individual invalid combinations are allowed. Their errors are recorded when the sweep reaches them.
+
+    Returns:
+        The scenario of one valid combination.
+    Raises:
+        UserError: with the scenario's error, if a value is invalid in every combination tried.
+    """
+    good: LoadedScenario | None = None
+    tried: dict[tuple[tuple[str, str], ...], LoadedScenario | str] = {}
+    for key, value in [(k, v) for k, values in grid.items() for v in values] or [("", "")]:
+        first = ""
+        for combination in itertools.islice(_combinations_with_value(grid, key, value), MAX_VALIDATION_TRIES):
+            if combination not in tried:
+                tried[combination] = _load_cell_scenario(source, overrides, SweepCell(combination, seed))
+            found = tried[combination]
+            if not isinstance(found, str):
+                good = good or found
+                break
+            first = first or found
+        else:
+            raise UserError(first.replace("(from --set ", "(from --grid "))
+    assert good is not None
+    return good
+
+
+def seeds_matter(source: SweepSource, overrides: Sequence[str], grid: Grid, seeds: Sequence[int]) -> bool:
+    """Return whether the seed changes the graph, utilities or faults for some combination of parameters.
+
+    If it does not, all seeds repeat the same run.
+    """
+    for combination in grid_combinations(grid)[:SEED_TEST_COMBINATIONS]:
+        found = [_load_cell_scenario(source, overrides, SweepCell(combination, seed)) for seed in seeds[:2]]
+        drawn = []
+        for loaded in found:
+            if isinstance(loaded, str) or loaded.spec.faults is not None:
+                # Assume that the seed matters if the scenario has faults, which always depend on the seed.
+                # Assume the same for an invalid scenario, whose error is reported when it runs.
+                return True
+            drawn.append({**loaded.resolved(), "seed": None})
+        if drawn[0] != drawn[-1]:
+            return True
+    return len(seeds) < 2
+
+
+def _combinations_with_value(
+    grid: Mapping[str, tuple[str, ...]], key: str, value: str
+) -> Iterator[tuple[tuple[str, str], ...]]:
+    """Yield every combination of the grid's parameter values in which ``key`` equals ``value``."""
+    own = [(value,) if k == key else values for k, values in grid.items()]
+    for values in itertools.product(*own):
+        yield tuple(zip(grid, values, strict=True))
+
+
+def _load_cell_scenario(
+    source: SweepSource, overrides: Sequence[str], cell: SweepCell
+) -> LoadedScenario | str:
+    try:
+        return load_sweep_scenario(source, [*overrides, *cell.overrides], cell.seed)
+    except ScenarioError as error:
+        return str(error)
+
+
+def convert_grid_values(grid: Grid) -> dict[str, dict[str, float | int | str]]:
+    """Convert the grid's parameter values from text to the types used in the result table. A parameter's
+    values become numbers if all of them are numeric, and strings otherwise.
+    """
+    table: dict[str, dict[str, float | int | str]] = {}
+    for key, values in grid.items():
+        parsed = [parse_toml_value(value) for value in values]
+        if all(type(v) is int for v in parsed):
+            table[key] = dict(zip(values, parsed, strict=True))
+        elif all(type(v) in (int, float) for v in parsed):
+            table[key] = {value: float(v) for value, v in zip(values, parsed, strict=True)}
+        else:
+            table[key] = {
+                value: v if isinstance(v, str) else value for value, v in zip(values, parsed, strict=True)
+            }
+    return table

@@ -1,0 +1,9 @@
+"""Defaults, limits and notices that ``vicinal sweep`` and ``vicinal.sweep`` share."""
+
+# The metrics shown if the user names none.
+DEFAULT_METRICS = ("rounds", "messages", "distance")
+MAX_JOBS = 256
+SEEDS_IRRELEVANT_NOTICE = (
+    "the seeds change nothing in this scenario, so they repeat the same run and the intervals are "
+    "meaningless; use one seed, or a random graph or environment"
+)

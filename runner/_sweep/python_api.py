@@ -1,0 +1,208 @@
+"""The Python interface for parameter sweeps: ``vicinal.sweep`` and ``vicinal.plot_sweep``."""
+
+from __future__ import annotations
+
+import json
+import logging
+from collections.abc import Iterable, Mapping, Sequence
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import pyarrow as pa
+import pyarrow.parquet as pq
+
+from vicinal.interface.suggestions import did_you_mean
+from vicinal.runner._show.figures import canvas
+from vicinal.runner._show.figures.python_api import figure_to_png
+from vicinal.runner._show.frame_libraries import arrow_to_frame, choose_frame_library
+from vicinal.runner._sweep.cell import STATUS_COLUMNS, SweepPlan
+from vicinal.runner._sweep.figure import draw_metric_panels
+from vicinal.runner._sweep.finished_cells import RESULT_FILE
+from vicinal.runner._sweep.grid import parse_grid
+from vicinal.runner._sweep.options import DEFAULT_METRICS, MAX_JOBS, SEEDS_IRRELEVANT_NOTICE
+from vicinal.runner._sweep.prepared_sweep import prepare_sweep
+from vicinal.runner._sweep.source import InlineScenario, SweepSource, locate_scenario
+from vicinal.runner._sweep.statistics import INTERVAL_METHODS, summarise_by_parameters
+from vicinal.runner.errors import UserError
+from vicinal.topologies._authoring.toml_format import format_value
+from vicinal.topologies._python_api import from_python
+from vicinal.topologies._sections.overrides import Overrides, parse_toml_value, to_builtin_types
+
+if TYPE_CHECKING:
+    from vicinal.runner._show.data_frame import FrameLibrary
+
+
+def sweep(
+    source: Any,
+    grid: Mapping[str, Iterable[Any]] | None = None,
+    *,
+    seeds: int | Iterable[int] = 1,
+    overrides: Overrides = (),
+    lockstep: bool = False,
+    jobs: int = 1,
+    out: str | Path | None = None,
+    again: bool = False,
+    progress: bool | None = None,
+    library: FrameLibrary | None = None,
+    **problem: Any,
+) -> Any:
+    """Run a scenario for every combination of the parameter values in ``grid`` and every seed. Return a data
+    frame with one row per run.
+
+    The sweep is stored and resumes like one of ``vicinal sweep``. Errors go into the column ``error``.
+
+    Args:
+        source: a scenario or a graph as for ``run``, or a run directory.
+        grid: dotted scenario key -> its values.
+        seeds: the seeds, or their number. By default only seed 0.
+        overrides: as for ``run``; they apply to every run.
+        lockstep: run without a network, which is faster but counts no bytes.
+        jobs: the number of processes. With more than one, a script needs ``if __name__ == "__main__":``.
+        out: the directory to write to or resume from; by default ``runs/sweep-...``.
+        again: retry the runs that raised an error.
+        progress: whether to show progress; by default only in a notebook.
+        library: the data frame library, as for ``Result.to_frame``.
+        problem: the arguments of ``run`` that describe the problem, such as ``utilities`` and ``mechanism``.
+    Raises:
+        vicinal.topologies.ScenarioError, UserError: if the scenario, grid, seeds or directory are invalid.
+    """
+    known = (*from_python.DATA_ARGUMENTS, "protocol", "private", "rules")
+    if unknown := [name for name in problem if name not in known]:
+        raise TypeError(
+            f"sweep() has no argument {unknown[0]!r}{did_you_mean(unknown[0], [*known, 'seeds'])}"
+        )
+    if not 1 <= jobs <= MAX_JOBS:
+        raise UserError(f"jobs = {jobs}: expected 1 to {MAX_JOBS}")
+    chosen_library = choose_frame_library(library)
+    if isinstance(overrides, Mapping):
+        overrides = [f"{key}={_format_as_argument(value)}" for key, value in overrides.items()]
+    settings = (overrides,) if isinstance(overrides, str) else tuple(overrides)
+    scenario = _make_picklable_source(source, problem, settings)
+    if isinstance(scenario, InlineScenario) and '"__main__:' in scenario.text:
+        # Worker processes cannot import code from the main script or a notebook, and a resumed sweep could
+        # not detect edits to that code.
+        raise UserError("a sweep cannot use code from the main script or a notebook; move it to a module")
+    axes = parse_grid([_format_axis(key, values) for key, values in (grid or {}).items()], scenario, settings)
+    plan = SweepPlan(scenario, settings, lockstep)
+    prepared = prepare_sweep(plan, axes, _list_seeds(seeds), None if out is None else Path(out))
+    for note in prepared.loaded.notes if isinstance(scenario, str) else ():
+        _warn(note)
+    if prepared.alike:
+        _warn(SEEDS_IRRELEVANT_NOTICE)
+    rows, path = prepared.run(jobs, again=again, progress=progress, warn=_warn)
+    if failed := [row["error"] or row["verdict"] for row in rows if not row["kept"]]:
+        _warn(f"{len(failed)} of {len(rows)} runs failed; the first: {failed[0]}")
+    return arrow_to_frame(pq.ParquetFile(path).read(), chosen_library)
+
+
+def _warn(text: str) -> None:
+    logging.getLogger("vicinal").warning("%s", text)
+
+
+def _make_picklable_source(
+    source: object, problem: Mapping[str, Any], settings: Sequence[str]
+) -> SweepSource:
+    """Return the scenario in a form that can be sent to worker processes: a path, a name or JSON text.
+    Random inputs are not drawn here, so that each seed gets different ones.
+    """
+    if isinstance(source, str | Path):
+        if not problem:
+            return str(source)
+        source = locate_scenario(source)
+    loaded = from_python.scenario_from_arguments(source, overrides=settings, **problem)
+    for note in loaded.notes:
+        _warn(note)
+    folders = tuple(loaded.graph.graph.get("code_folders", ()))
+    return InlineScenario(loaded.path, json.dumps(from_python.explicit_settings(loaded.spec)), folders)
+
+
+def _format_as_argument(value: object) -> str:
+    """Format a parameter value as it would be typed on the command line, so that ``vicinal sweep`` can resume
+    a sweep that was started from Python.
+    """
+    if isinstance(value, str) and value.replace("-", "_").isidentifier() and parse_toml_value(value) == value:
+        return value
+    return format_value(to_builtin_types(value))
+
+
+def _format_axis(key: str, values: object) -> str:
+    if isinstance(values, str | Mapping) or not isinstance(values, Iterable):
+        raise UserError(f"grid[{key!r}]: got {values!r}; expected a list of values")
+    return f"{key}={','.join(map(_format_as_argument, values))}"
+
+
+def _list_seeds(seeds: object) -> list[int]:
+    given = to_builtin_types(list(seeds) if isinstance(seeds, Iterable) else seeds)
+    listed = list(range(given)) if isinstance(given, int) else given
+    if not (isinstance(listed, list) and listed and all(isinstance(s, int) and s >= 0 for s in listed)):
+        raise UserError(f"seeds = {seeds!r}: expected a count >= 1, or a list of whole numbers >= 0")
+    return list(dict.fromkeys(listed))
+
+
+def plot_sweep(
+    runs: Any,
+    metrics: str | Sequence[str] | None = None,
+    *,
+    x: str | None = None,
+    interval: str = "student",
+    out: str | Path | None = None,
+    width: float | str | None = None,
+    font: str | None = None,
+    font_size: float | None = None,
+    headline: bool = True,
+) -> Any:
+    """Plot a sweep's metrics as means over seeds with 95 % confidence intervals, and return the matplotlib
+    figure.
+
+    Args:
+        runs: the frame from ``sweep``, some of its rows, or the sweep's directory.
+        metrics: the columns to plot, each in its own panel.
+        x: the key on the horizontal axis; by default the first. The other keys distinguish the lines.
+        interval: ``student`` or ``bootstrap``.
+        out: the file to write. It and the remaining arguments are those of ``plot``.
+    Raises:
+        UserError: if the sweep, a metric or a key does not exist, or matplotlib is missing.
+    """
+    table = _read_table(runs)
+    names = table.column_names
+    if not (table.num_rows and {"cell", "seed", "error", "kept"} <= set(names)):
+        raise UserError("plot_sweep: expected at least one row of a sweep, with all its columns")
+    keys = names[names.index("cell") + 1 : names.index("seed")]
+    known = [name for name in names[names.index("seed") + 1 :] if name not in STATUS_COLUMNS]
+    shown = [metrics] if isinstance(metrics, str) else list(metrics or DEFAULT_METRICS)
+    for what, typed, valid in (
+        ("metric", shown, known),
+        ("x", [x], keys),
+        ("interval", [interval], INTERVAL_METHODS),
+    ):
+        for name in typed:
+            if name is not None and name not in valid:
+                raise UserError(
+                    f"{what} {name}: expected one of {', '.join(valid)}{did_you_mean(name, valid)}"
+                )
+    keys.sort(key=lambda key: key != x)
+    summary = summarise_by_parameters(table.to_pylist(), keys, shown, interval)
+    title = Path(runs).resolve().name if isinstance(runs, str | Path) else "Sweep"
+    try:
+        look = canvas.make_figure_style(width, font, font_size, headline=headline)
+        with canvas.require_matplotlib().rc_context(look.rc_params):
+            figure = canvas.create_empty_figure((look.width, look.height_factor * (1.4 + 2.0 * len(shown))))
+            draw_metric_panels(figure, title if headline else None, summary, keys, shown, interval)
+            if out is not None:
+                canvas.save_figure(figure, out, look.dpi)
+    except canvas.PlotUnavailable as error:
+        raise UserError(str(error)) from None
+    except OSError as error:
+        raise UserError(f"{out}: cannot be written: {error.strerror or error}") from None
+    figure._repr_png_ = partial(figure_to_png, figure)  # type: ignore[attr-defined]
+    return figure
+
+
+def _read_table(runs: object) -> pa.Table:
+    if not isinstance(runs, str | Path):
+        return runs.to_arrow() if hasattr(runs, "to_arrow") else pa.table(runs)
+    try:
+        return pq.ParquetFile(Path(runs) / RESULT_FILE).read()
+    except (OSError, pa.ArrowInvalid):
+        raise UserError(f"{runs}: no readable {RESULT_FILE}; repeat the sweep to finish it") from None

@@ -1,0 +1,117 @@
+"""Find the stored sweep that the current command should resume, and restore that sweep's original
+settings.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from vicinal.runner._sweep.finished_cells import (
+    CELLS_FILE,
+    FORMAT,
+    MANIFEST_FILE,
+    parse_finished_cells,
+    read_manifest,
+    sweep_directory_name,
+    sweep_identity,
+)
+from vicinal.runner._sweep.released_hashes import RELEASED_SCENARIO_HASHES
+from vicinal.runner._sweep.source import load_sweep_scenario
+from vicinal.runner.errors import UserError
+from vicinal.topologies import ScenarioError
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+    from pathlib import Path
+
+    from vicinal.runner._sweep.cell import SweepPlan
+    from vicinal.runner._sweep.finished_cells import SweepIdentity
+    from vicinal.runner._sweep.grid import Grid
+    from vicinal.topologies import LoadedScenario
+
+
+def restore_original_settings(plan: SweepPlan, directory: Path | None) -> SweepPlan:
+    """Make a resumed sweep keep its original settings, even if vicinal's defaults have changed since it
+    started.
+
+    Return ``plan`` with the version-dependent settings of the sweep stored in ``directory``, or unchanged if
+    no sweep is stored there.
+    """
+    if directory is None or not (directory / MANIFEST_FILE).is_file():
+        return plan
+    stored = read_manifest(directory / MANIFEST_FILE)
+    return replace(plan, defaults=stored["defaults"], counts_steps=stored["counts_steps"])
+
+
+def default_sweep_directory(
+    parent: Path, plan: SweepPlan, loaded: LoadedScenario, grid: Grid, seeds: Sequence[int]
+) -> Path:
+    """Return the directory for a sweep without ``--out``. If any version of vicinal has run the same sweep
+    before, return that sweep's directory; otherwise return a new path.
+    """
+    current = sweep_identity(plan, loaded)
+    own = parent / sweep_directory_name(loaded, current, grid, seeds)
+    if own.exists():
+        return own
+    for manifest in sorted(parent.glob(f"sweep-{loaded.spec.name}-*/{MANIFEST_FILE}")):
+        try:
+            stored = read_manifest(manifest)
+        except UserError:
+            continue  # Skip an unreadable sweep.json, so that it cannot block a different sweep.
+        former: SweepIdentity = {**current, "scenario": stored["text"]}
+        named = {f"{name.partition(':')[0]}.py" for name in loaded._user_code_paths()}
+        if not stored.get("includes_imports") or stored["modules"] == current["modules"]:
+            former["modules"] = {name: digest for name, digest in current["modules"].items() if name in named}
+        former_name = sweep_directory_name(loaded, former, grid, seeds)
+        if manifest.parent.name == former_name and _is_same_scenario(manifest.parent, stored, plan, loaded):
+            return manifest.parent
+    return own
+
+
+def resumed_identity(directory: Path, plan: SweepPlan, loaded: LoadedScenario) -> SweepIdentity:
+    """Return the settings that identify the requested sweep (see ``sweep_identity``). The sweep stored in
+    ``directory`` can resume only if its settings match them.
+
+    If the stored sweep has an equivalent scenario, the stored hash of the scenario's text replaces the
+    current one, so that the sweep can resume.
+    """
+    current = sweep_identity(plan, loaded)
+    if (directory / MANIFEST_FILE).is_file():
+        stored = read_manifest(directory / MANIFEST_FILE)
+        if _is_same_scenario(directory, stored, plan, loaded):
+            current["text"] = stored["text"]
+    return current
+
+
+def _is_same_scenario(
+    directory: Path, stored: Mapping[str, object], plan: SweepPlan, loaded: LoadedScenario
+) -> bool:
+    current = sweep_identity(plan, loaded)
+    content = current["scenario"]
+    if stored["format"] == FORMAT:
+        return bool(stored["scenario"] == content)
+    # Format 1 of sweep.json recorded only a hash of the scenario file's text, comments included.
+    text = str(stored["text"])
+    if text == current["text"] or RELEASED_SCENARIO_HASHES.get(text[:16]) == content[:16]:
+        return True
+    return _stored_runs_match_scenario(directory / CELLS_FILE, replace(plan, defaults=1))
+
+
+def _stored_runs_match_scenario(path: Path, plan: SweepPlan) -> bool:
+    """Return whether a stored sweep's finished runs all used the current scenario.
+
+    The log at ``path`` lists each run's scenario hash. Return False if it lists no finished run.
+    """
+    if not path.is_file():
+        return False
+    with path.open("rb") as lines:
+        rows, _ = parse_finished_cells(lines, path)
+    hashes = {cell: row["hash"] for cell, row in rows.items() if row.get("hash")}
+    try:
+        return bool(hashes) and all(
+            load_sweep_scenario(plan.source, [*plan.settings, *cell.overrides], cell.seed).hash == stored
+            for cell, stored in hashes.items()
+        )
+    except ScenarioError:
+        return False

@@ -1,0 +1,62 @@
+"""The scenario of a sweep: a file, a stored run, or a scenario that was built in Python."""
+
+from __future__ import annotations
+
+import json
+import multiprocessing
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from vicinal.runner._load_scenario import is_run_directory
+from vicinal.runner._record.code_consent import confirm_stored_code
+from vicinal.runner._record.stored_code import verify_archived_files
+from vicinal.topologies import load_scenario
+from vicinal.topologies._sections.overrides import apply_overrides
+from vicinal.topologies.scenario import resolve_scenario
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from vicinal.topologies import LoadedScenario
+
+
+@dataclass(frozen=True, slots=True)
+class InlineScenario:
+    """A scenario held in memory as JSON text. Files that it refers to are looked up in the folder of
+    ``path``.
+    """
+
+    path: Path
+    text: str
+    code_folders: tuple[Path, ...] = ()
+
+
+SweepSource = str | InlineScenario
+
+
+def load_sweep_scenario(
+    source: SweepSource, overrides: Sequence[str] = (), seed: int | None = None
+) -> LoadedScenario:
+    """Load a sweep's scenario, as ``load_scenario`` does."""
+    if isinstance(source, InlineScenario):
+        data = json.loads(source.text)
+        loaded = resolve_scenario(source.path, source.text, data, apply_overrides(data, overrides), seed)
+        loaded.graph.graph["code_folders"] = list(source.code_folders)
+        return loaded
+    return load_scenario(locate_scenario(source), overrides, seed)
+
+
+def locate_scenario(source: str | Path) -> str | Path:
+    """If ``source`` is a run directory, return the path of the scenario stored there. Otherwise return
+    ``source`` unchanged.
+    """
+    if not is_run_directory(source):
+        return source
+    run = Path(source)
+    # The run directory may contain Python code, which must be verified and approved before it is executed. Do
+    # that in the main process only, and not again in every worker.
+    if multiprocessing.parent_process() is None and any(run.rglob("*.py")):
+        verify_archived_files(run)
+        confirm_stored_code(run, [])
+    return run / "resolved.json"

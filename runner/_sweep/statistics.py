@@ -1,0 +1,154 @@
+"""Compute the means of a sweep's metrics over seeds, with 95 % confidence intervals."""
+
+from __future__ import annotations
+
+import math
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any, TypedDict
+
+import numpy as np
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from vicinal.node.protocol.numbers import Vector
+
+CONFIDENCE_LEVEL = 0.95
+INTERVAL_METHODS = ("student", "bootstrap")
+RESAMPLES = 10_000
+
+
+@dataclass(frozen=True, slots=True)
+class MeanEstimate:
+    """The mean of a metric over runs, with its confidence interval.
+
+    Attributes:
+        runs: the number of runs that have the metric.
+        mean: the sample mean, or None without runs.
+        deviation: the sample standard deviation (divisor n - 1), or None with fewer than two runs.
+        low, high: the 95 % confidence interval of the mean, or None with fewer than two runs.
+    """
+
+    runs: int
+    mean: float | None = None
+    deviation: float | None = None
+    low: float | None = None
+    high: float | None = None
+
+
+class ParameterGroup(TypedDict):
+    """The summary of a sweep's runs for one combination of parameter values."""
+
+    parameters: dict[str, object]
+    runs: int
+    failed: int
+    broken: int
+    metrics: dict[str, MeanEstimate]
+
+
+def estimate_mean(values: Sequence[float], interval: str = "student") -> MeanEstimate:
+    """Compute the mean and its 95 % confidence interval.
+
+    Args:
+        values: one value per run.
+        interval: ``student`` gives mean -+ t s / sqrt(n), which is exact for normal values. ``bootstrap``
+            gives the 2.5 and 97.5 percentiles of the means of 10,000 resamples with a fixed seed; it suits
+            non-normal values but is too narrow for few runs.
+    Raises:
+        ValueError: if ``interval`` is unknown.
+    """
+    if interval not in INTERVAL_METHODS:
+        raise ValueError(f"unknown interval {interval!r}; expected {' or '.join(INTERVAL_METHODS)}")
+    x = np.asarray(values, dtype=np.float64)
+    n = len(x)
+    if n == 0:
+        return MeanEstimate(0)
+    mean = math.fsum(x.tolist()) / n
+    if n == 1:
+        return MeanEstimate(1, mean)
+    deviation = float(x.std(ddof=1))
+    if interval == "student":
+        half = student_t_critical_value(n - 1) * deviation / math.sqrt(n)
+        return MeanEstimate(n, mean, deviation, mean - half, mean + half)
+    low, high = np.quantile(
+        _bootstrap_interval(x), [0.5 - CONFIDENCE_LEVEL / 2, 0.5 + CONFIDENCE_LEVEL / 2]
+    ).tolist()
+    return MeanEstimate(n, mean, deviation, low, high)
+
+
+def _bootstrap_interval(x: Vector) -> Vector:
+    rng = np.random.default_rng(0)
+    # Resample in batches, since 10,000 resamples of 10,000 runs would need too much memory.
+    most = max(1, 2_000_000 // len(x))
+    means = [
+        x[rng.integers(len(x), size=(min(most, RESAMPLES - k), len(x)))].mean(axis=1)
+        for k in range(0, RESAMPLES, most)
+    ]
+    return np.concatenate(means)
+
+
+def student_t_critical_value(freedom: int, level: float = CONFIDENCE_LEVEL) -> float:
+    """Return the two-sided critical value of Student's t distribution for the confidence level ``level`` and
+    ``freedom`` degrees of freedom.
+
+    Substituting t = sqrt(freedom) tan(angle) makes the density proportional to cos(angle)^(freedom-1). The
+    critical angle is found by bisection on the integral of that density.
+    """
+    # The t density is integrated over the angle atan(t / sqrt(n)), for n degrees of freedom. For large n,
+    # stop at the angle 10 / sqrt(n), because the remaining tail is too small to affect a float.
+    top = min(math.pi / 2, 10.0 / math.sqrt(freedom)) if freedom > 50 else math.pi / 2
+    whole = _integrate_t_density(freedom, top)
+    low, high = 0.0, top
+    for _ in range(60):
+        middle = 0.5 * (low + high)
+        if _integrate_t_density(freedom, middle) < level * whole:
+            low = middle
+        else:
+            high = middle
+    return math.sqrt(freedom) * math.tan(low)
+
+
+_NODES, _WEIGHTS = np.polynomial.legendre.leggauss(64)
+
+
+def _integrate_t_density(freedom: int, end: float) -> float:
+    """Integrate the unnormalised density of Student's t distribution with ``freedom`` degrees of freedom.
+
+    Substituting t = sqrt(freedom) tan(angle) gives the integrand cos(angle)^(freedom-1). The angle runs from
+    0 to ``end``.
+    """
+    angles = 0.5 * end * (_NODES + 1.0)
+    return float(0.5 * end * (_WEIGHTS * np.cos(angles) ** (freedom - 1)).sum())
+
+
+def summarise_by_parameters(
+    rows: Sequence[dict[str, Any]], keys: Sequence[str], metrics: Sequence[str], interval: str
+) -> list[ParameterGroup]:
+    """Group a sweep's runs by their parameter values, and estimate each metric's mean in each group. The
+    groups are returned in order of first appearance.
+
+    Args:
+        rows: the sweep's rows.
+        keys: the grid's keys.
+        metrics: the metrics to estimate.
+        interval: one of ``INTERVAL_METHODS``.
+    Returns:
+        For each combination: ``parameters``, the counts ``runs``, ``failed`` (raised an error) and ``broken``
+            (failed a check), and ``metrics``, an ``MeanEstimate`` per metric over the runs without an error.
+    """
+    groups: dict[tuple[Any, ...], list[dict[str, Any]]] = {}
+    for row in rows:
+        groups.setdefault(tuple(row[key] for key in keys), []).append(row)
+    return [
+        {
+            "parameters": dict(zip(keys, values, strict=True)),
+            "runs": len(group),
+            "failed": sum(row["error"] is not None for row in group),
+            "broken": sum(row["kept"] is False for row in group),
+            "metrics": {
+                name: estimate_mean([float(row[name]) for row in group if row[name] is not None], interval)
+                for name in metrics
+            },
+        }
+        for values, group in groups.items()
+    ]

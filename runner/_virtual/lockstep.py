@@ -1,0 +1,170 @@
+"""Run and record a scenario in lockstep: one process, no network, all agents stepped in turn.
+
+This uses the reference loop in ``vicinal.node.protocol.lockstep``, so allocations, prices, taxes, rounds and
+message counts are identical to those of a networked run. There are no delays, retransmissions, faults or byte
+counts. Lockstep is about ten times faster than the virtual network and suits many thousands of agents.
+"""
+
+from __future__ import annotations
+
+import logging
+import time
+from collections import Counter
+from typing import TYPE_CHECKING, Any
+
+from vicinal.interface.registry import block_of, protocol_of
+from vicinal.node._process.agent_reports import simulated_message_counts
+from vicinal.node.protocol import AgentConfig, lockstep
+from vicinal.node.protocol._user_code import format_user_error_location
+from vicinal.node.protocol.errors import AgentError
+from vicinal.node.protocol.plain_data import to_plain_data
+from vicinal.runner._record.lockstep_recorder import LockstepRecorder
+from vicinal.runner.errors import Interrupted, RunFailed
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Mapping
+    from pathlib import Path
+
+    from vicinal.node.protocol import Say
+    from vicinal.node.protocol.block import BlockMessages
+    from vicinal.runner._record.parquet import Record
+    from vicinal.runner._virtual.world import ProtocolFactory
+
+# Progress is reported every REPORT_EVERY seconds. If updating the display is slow, the interval grows to
+# REPORT_SHARE times the duration of the last update, so that the display does not delay the run.
+REPORT_EVERY, REPORT_SHARE = 0.5, 20.0
+# This constant is unused, and remains only for programs that import it. It no longer controls when buffered
+# measurements are written; that depends on their size and age.
+FLUSH_EVERY = 256
+
+_log = logging.getLogger("vicinal")
+
+
+def run_protocol_in_lockstep(
+    parts: Mapping[str, AgentConfig],
+    protocol: ProtocolFactory,
+    observe: Callable[[int, Mapping[str, Say]], None],
+    passed: type[Exception],
+) -> lockstep.LockstepResult:
+    """Run a protocol by stepping all agents in turn without a network. Convert its errors to RunFailed.
+
+    Args:
+        parts: agent -> its configuration.
+        protocol: the protocol that every agent runs.
+        observe: called with each round number and the messages of that round.
+        passed: an exception type to propagate unchanged.
+    Raises:
+        RunFailed: naming the agent that failed.
+    """
+    return _step_agents(parts, protocol, lambda round_, spoken: observe(round_, spoken.says), passed)
+
+
+def _step_agents(
+    parts: Mapping[str, AgentConfig],
+    protocol: ProtocolFactory,
+    observe: Callable[[int, BlockMessages], None],
+    passed: type[Exception],
+) -> lockstep.LockstepResult:
+    try:
+        return lockstep.run_block(block_of(parts, protocol), observe)
+    except passed:
+        raise
+    except AgentError as error:
+        raise RunFailed(str(error)) from error
+    except Exception as error:
+        # Protocols are user code and may raise anything. Report the error with its agent and round.
+        where = "; ".join(getattr(error, "__notes__", []))
+        raise RunFailed(
+            f"{where}: {type(error).__name__}: {error}{format_user_error_location(error)}"
+        ) from error
+
+
+def run_scenario_in_lockstep(
+    parts: Mapping[str, AgentConfig],
+    directory: Path | None = None,
+    watch: Callable[[str, dict[str, Any]], None] | None = None,
+    *,
+    protocol: ProtocolFactory = protocol_of,
+    stopped: Callable[[], bool] = lambda: False,
+    thin: bool = False,
+    warn: Callable[[str], None] = _log.warning,
+    _merged: Callable[[Record], None] = lambda record: None,
+) -> tuple[dict[str, dict[str, Any]], float]:
+    """Run the agents of a scenario in lockstep.
+
+    Args:
+        parts: agent -> its configuration.
+        directory: where to write the record; None disables recording.
+        watch: called periodically with (agent, progress).
+        protocol: the protocol that every agent runs.
+        stopped: polled in every round; True interrupts the run.
+        thin: whether the record may omit the rounds that ``record.thin`` drops.
+        warn: called if the record cannot be written. The run then continues unrecorded.
+        _merged: called with the record if it was written as one file, which saves reading it back.
+    Returns:
+        Each agent's final report, and the elapsed seconds.
+    Raises:
+        RunFailed: naming the agent that failed.
+        Interrupted: if ``stopped()`` returned True.
+    """
+    began = time.monotonic()
+    recorder = LockstepRecorder(parts, directory, thin, warn)
+    report_at, first = began, next(iter(parts))
+    # The progress display shows the latest measurements of the first agent. Keep them between rounds, because
+    # an agent records constant values only once.
+    facts: dict[str, float] = {}
+    # For each agent, count the rounds in which it sent direct messages, as opposed to broadcasts.
+    private: Counter[str] = Counter()
+
+    def observe(round_: int, spoken: BlockMessages) -> None:
+        nonlocal report_at
+        says = spoken.says
+        if stopped():
+            raise Interrupted("stopped")
+        recorder.record_round(round_, spoken)
+        if spoken.private:
+            private.update(spoken.private)
+        now = time.monotonic()
+        if watch is not None and (spoken._measure is None or now >= report_at):
+            facts.update(says[first].record or {})
+        if watch is not None and now >= report_at:
+            for name, say in says.items():
+                known = facts if name == first else say.record
+                watch(name, {"state": "playing", "round": round_, "kind": say.kind, "record": known})
+            after = time.monotonic()
+            report_at = after + max(REPORT_EVERY, REPORT_SHARE * (after - now))
+
+    try:
+        ended = _step_agents(parts, protocol, observe, Interrupted)
+    finally:
+        recorder.close()
+    if recorder.merged is not None:
+        _merged(recorder.merged)
+    seconds = time.monotonic() - began
+    return {name: _final_report(part, ended, private[name]) for name, part in parts.items()}, seconds
+
+
+def _final_report(part: AgentConfig, ended: lockstep.LockstepResult, private: int) -> dict[str, Any]:
+    """Return an agent's final report in the format of
+    ``vicinal.node._process.agent_reports.build_final_report``.
+    """
+    return {
+        "agent": part.agent,
+        "result": to_plain_data(ended.results[part.agent]),
+        "stranded": None,
+        "neighbours": tuple(sorted({*part.hears, *part.heard_by})),
+        "absent": {},
+        "rounds": ended.rounds,
+        **simulated_message_counts(part, ended.rounds, private),
+        "sent_bytes": 0,
+        "received_bytes": 0,
+        "resent": 0,
+        "restarts": 0,
+        "rejected": {},
+        "restarted_by": {},
+        "first_round_at": None,
+        "incarnation": 0,
+        "epoch": 0,
+        "replayed": 0,
+        "not_durable": None,
+    }

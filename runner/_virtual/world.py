@@ -1,0 +1,343 @@
+"""Simulate agents on a virtual network, with crashes, state loss, pauses and broker failures.
+
+``SimulatedWorld`` acts as host, supervisor and fault injector. It starts and kills agents and restarts them
+from their stores, but takes no part in the protocol.
+"""
+
+from __future__ import annotations
+
+import math
+from functools import partial
+from typing import TYPE_CHECKING, Any
+
+from vicinal.broker.virtual import Stalled, VirtualNetwork
+from vicinal.node._driver.agent import SNAPSHOT_INTERVAL_ROUNDS, AgentDriver
+from vicinal.node._driver.states import GONE
+from vicinal.runner._judge.components import MembershipLog
+from vicinal.runner._virtual.simulated_agent import SimulatedProcess
+from vicinal.topologies.faults import (
+    BrokerRestartEvent,
+    CrashEvent,
+    JoinEvent,
+    LeaveEvent,
+    LinkCutEvent,
+    PartitionEvent,
+    PauseEvent,
+    StateLossEvent,
+)
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Mapping
+
+    from vicinal.broker.virtual import Fate
+    from vicinal.node._driver.store import Store
+    from vicinal.node.protocol.agent_config import AgentConfig, AgentId
+    from vicinal.runner._virtual.simulated_agent import SimulationObserver
+    from vicinal.runner._virtual.simulated_cpu import SimulatedCpu
+    from vicinal.topologies.faults import AnyEvent
+
+    ProtocolFactory = Callable[..., Any]  # (config, snapshot or None) -> protocol
+
+# Virtual seconds between two periodic checks of the agents' timers.
+TIMER_CHECK_SECONDS = 0.05
+# Agents first announce themselves to their neighbours at times spread over this many virtual seconds.
+START_SPREAD_SECONDS = 0.05
+
+
+class SimulatedWorld:
+    """A simulation of all agents in a run.
+
+    Args:
+        parts: agent -> its configuration.
+        protocol: creates an agent's generator from its configuration and a snapshot or None.
+        seed: the seed for all delays.
+        fate: the delivery model. By default each message arrives once, after a random delay.
+        store: creates a store for an agent id, at the start and after a store is lost. None disables stores.
+        loses_memory: whether these stores may lose data.
+        snapshot_every: rounds between two snapshots.
+        watcher: an observer of all events.
+        exit_when_gone: whether a process exits as soon as its agent has finished. This is harsher than
+            ``vicinal run``, where it stays until all results are in and answers neighbours that missed its
+            final status.
+        prompt: whether retransmission timers fire at their exact deadline, as over a broker, instead of at
+            the next periodic check. This is more realistic but slower.
+        may_forget: called with an agent id before a kill that loses state; False skips the kill.
+        killed: called with the driver of each killed agent.
+        make_agent: the driver class. Tests of the simulator substitute faulty drivers.
+        happens: called with each fault when it is injected.
+        machine: a CPU shared by all agents. With None, computation takes no time.
+    Attributes:
+        network: the virtual network; ``network.now`` is the current time.
+        lives: agent -> its current incarnation. Dead agents are omitted.
+        lost: the agents that have died or left permanently.
+        roll: the times at which agents died, left or joined late.
+        stores: agent -> its store.
+    """
+
+    def __init__(
+        self,
+        parts: Mapping[AgentId, AgentConfig],
+        protocol: ProtocolFactory,
+        seed: int,
+        *,
+        fate: Fate | None = None,
+        store: Callable[[AgentId], Store] | None = None,
+        loses_memory: bool = False,
+        snapshot_every: int = SNAPSHOT_INTERVAL_ROUNDS,
+        watcher: SimulationObserver | None = None,
+        exit_when_gone: bool = False,
+        prompt: bool = True,
+        may_forget: Callable[[AgentId], bool] | None = None,
+        killed: Callable[[AgentDriver], None] | None = None,
+        make_agent: Callable[..., AgentDriver] = AgentDriver,
+        happens: Callable[[AnyEvent], None] = lambda event: None,
+        machine: SimulatedCpu | None = None,
+    ) -> None:
+        self.machine = machine
+        self.parts, self.protocol, self.snapshot_every = parts, protocol, snapshot_every
+        self.watcher, self.make_agent, self.exit_when_gone = watcher, make_agent, exit_when_gone
+        self.network = VirtualNetwork(seed, fate)
+        self.lives: dict[AgentId, SimulatedProcess] = {}
+        self.stores: dict[AgentId, Store] = {}
+        self.loses_memory, self.prompt = loses_memory, prompt
+        self._new_store, self._may_forget, self._killed = store, may_forget, killed
+        self._happens = happens
+        self._numbers = dict.fromkeys(sorted(parts), 0)
+        self._broker_back = -math.inf
+        self._unfinished = set(parts)
+        self.lost: set[AgentId] = set()
+        self.roll = MembershipLog()
+        self._to_join: set[AgentId] = set()
+
+    # Running the simulation
+
+    def start(self, events: Iterable[AnyEvent] = ()) -> None:
+        """Start all agents except those that join later, and schedule the faults."""
+        events = list(events)
+        self._to_join = {name for event in events if isinstance(event, JoinEvent) for name in event.agents}
+        for k, name in enumerate(self._numbers):
+            if name not in self._to_join:
+                self._start_agent(name, START_SPREAD_SECONDS * k / len(self._numbers))
+        self.schedule_faults(events)
+        if not all(part.free for part in self.parts.values()):
+            self.network.call_later(TIMER_CHECK_SECONDS, self._check_timers)
+
+    def schedule_faults(self, events: Iterable[AnyEvent]) -> None:
+        """Schedule fault events, with their times counted from now."""
+        for event in events:
+            self.network.call_later(event.at, partial(self._inject_fault, event))
+
+    def run(self, limit: float, until: Callable[[], bool] | None = None) -> None:
+        """Run until every agent has finished or, if given, until ``until()`` holds.
+
+        Raises:
+            Stalled: if virtual time passes ``limit``, or an agent keeps rejecting a message that it needs.
+        """
+        try:
+            self.network.run(self.all_finished if until is None else until, limit)
+        except Stalled as error:
+            logs = [agent.conversation.rejections for agent in self.agents.values()]
+            if any(log.stall for log in logs):
+                raise
+            rejected = [reason for log in logs for reason in log.latest.values()]
+            raise Stalled("; ".join([str(error), self.describe_blocked_agent(), *rejected[:1]])) from None
+
+    def all_finished(self) -> bool:
+        """Return whether every agent has finished, except those that died or left permanently."""
+        # This method is called after every simulation event, so it stops at the first unfinished agent
+        # instead of scanning all agents.
+        while self._unfinished:
+            name = next(iter(self._unfinished))
+            if not self._has_left(name):
+                return False
+            self._unfinished.discard(name)
+        # Check all agents again, because an agent that had finished may since have restarted the computation.
+        self._unfinished = {name for name in self._numbers if not self._has_left(name)}
+        return not self._unfinished and self.describe_disagreement() is None
+
+    def describe_disagreement(self) -> str | None:
+        """Describe a pair of neighbours that disagree about being connected, or that are in different
+        attempts at the protocol (epochs). Return None if all neighbours agree.
+        """
+        agents = self.agents
+        for name, agent in agents.items():
+            for j in agent.peers:
+                other = agents.get(j)
+                if other is not None and (name not in other.peers or other.epoch != agent.epoch):
+                    return f"agent {name} expects {j} in epoch {agent.epoch}, but {j} is in {other.epoch}"
+        return None
+
+    def _has_left(self, name: AgentId) -> bool:
+        life = self.lives.get(name)
+        return name in self.lost if life is None else life.agent.state is GONE
+
+    def describe_blocked_agent(self) -> str:
+        """Describe the blocked agent with the lowest id and the neighbours that it waits for."""
+        for name in self._numbers:
+            life = self.lives.get(name)
+            if life is None:
+                if name in self.lost:
+                    continue
+                return f"agent {name} {'has not joined' if name in self._to_join else 'is dead'}"
+            if life.agent.state is not GONE and (awaited := life.agent.waiting_for()):
+                return f"agent {name} waits for {', '.join(awaited)}"
+        return self.describe_disagreement() or "no agent is waiting"
+
+    @property
+    def agents(self) -> dict[AgentId, AgentDriver]:
+        """The ``AgentDriver`` object of each running agent, keyed and sorted by id."""
+        return {name: self.lives[name].agent for name in self._numbers if name in self.lives}
+
+    # Fault injection
+
+    def kill(self, name: AgentId, down: float, *, forget: bool = False) -> None:
+        """Kill an unfinished agent, and restart it after ``down`` seconds unless ``down`` is infinite."""
+        life = self.lives.get(name)
+        if life is None:
+            if down == math.inf:
+                self._mark_lost(name, self.roll.died)
+            return
+        if life.agent.state is GONE:
+            return
+        loses = forget or self._new_store is None or self.loses_memory
+        if down < math.inf and loses and self._may_forget is not None and not self._may_forget(name):
+            self._notify_observer(f"spared {name}")
+            return
+        self._notify_observer(f"{'amnesia' if forget else 'crash'} {name} {down}")
+        life.alive = False
+        del self.lives[name]
+        if life.client is not None:
+            life.client.abort()
+        if down < math.inf:
+            self.network.call_later(down, partial(self._start_agent, name, 0.0))
+        else:
+            self._mark_lost(name, self.roll.died)
+        if self._killed is not None:
+            self._killed(life.agent)
+        self._numbers[name] += 1
+        if forget:
+            self.stores.pop(name, None)
+
+    def leave(self, name: AgentId) -> None:
+        """Make an agent leave permanently. If the agent is down or disconnected, it leaves once it has
+        reconnected.
+        """
+        life = self.lives.get(name)
+        if life is None or life.client is None:
+            if name not in self.lost and name not in self._to_join:
+                self.network.call_later(TIMER_CHECK_SECONDS, partial(self.leave, name))
+            return
+        self._notify_observer(f"leave {name}")
+        life.agent.leave_permanently()
+        if life.client is not None:
+            life.client.close()
+        life.alive, life.client = False, None
+        del self.lives[name]
+        self._mark_lost(name, self.roll.left)
+        if self._killed is not None:
+            self._killed(life.agent)
+
+    def _mark_lost(self, name: AgentId, where: dict[str, float]) -> None:
+        """Mark an agent as permanently lost, unless it is already lost or has not joined yet."""
+        if name not in self.lost and name not in self._to_join:
+            self.lost.add(name)
+            where[name] = self.network.now
+
+    def join(self, name: AgentId) -> None:
+        """Start an agent that was scheduled to join late."""
+        if name not in self._to_join:
+            return
+        self._notify_observer(f"join {name}")
+        self._to_join.discard(name)
+        self.roll.joined[name] = self.network.now
+        self._start_agent(name, 0.0)
+
+    def pause(self, name: AgentId, lasts: float) -> None:
+        """Pause an agent and queue its incoming messages."""
+        life = self.lives.get(name)
+        if life is None:
+            return
+        self._notify_observer(f"pause {name} {lasts}")
+        if life.missed is None:
+            life.missed = []
+        life.paused_until = max(life.paused_until, self.network.now + lasts)
+        self.network.call_later(lasts, partial(self._resume_agent, life))
+
+    def kill_broker(self, down: float, *, forget: bool = False) -> None:
+        """Simulate a broker crash: close all connections without publishing their MQTT last-will messages.
+        The agents reconnect after ``down`` seconds.
+        """
+        self._notify_observer(f"broker-kill {down} {forget}")
+        for name in self._numbers:
+            if (life := self.lives.get(name)) is not None and life.client is not None:
+                life.client.close()
+                life.client = None
+        if forget:
+            self.network.forget()
+        self._broker_back = max(self._broker_back, self.network.now + down)
+        self.network.call_later(down, self._connect_all)
+
+    def _inject_fault(self, event: AnyEvent) -> None:
+        self._happens(event)
+        match event:
+            case CrashEvent():
+                for name in event.agents:
+                    self.kill(name, event.downtime)
+            case StateLossEvent():
+                for name in event.agents:
+                    self.kill(name, event.down, forget=True)
+            case LeaveEvent():
+                for name in event.agents:
+                    self.leave(name)
+            case JoinEvent():
+                for name in event.agents:
+                    self.join(name)
+            case PauseEvent():
+                for name in event.agents:
+                    self.pause(name, event.lasts)
+            case BrokerRestartEvent():
+                self.kill_broker(event.down, forget=event.forget)
+            case LinkCutEvent() | PartitionEvent():
+                # Only report this fault to the simulation's observer. No action is needed here, because the
+                # virtual network itself drops the messages on cut links.
+                self._notify_observer(f"{event.kind} {event.lasts}")
+
+    def _start_agent(self, name: AgentId, hello_after: float) -> None:
+        if name in self.lost:
+            return
+        if self._new_store is not None and name not in self.stores:
+            self.stores[name] = self._new_store(name)
+        life = self.lives[name] = SimulatedProcess(self, name, self._numbers[name], self.stores.get(name))
+        if self.network.now >= self._broker_back:
+            life.connect(hello_after)
+        if self._numbers[name]:
+            self._notify_observer(f"back {name}")
+
+    def _resume_agent(self, life: SimulatedProcess) -> None:
+        if not life.alive or self.network.now < life.paused_until or life.missed is None:
+            return  # the agent was killed, or its pause was extended
+        self._notify_observer(f"goes on {life.agent.id}")
+        missed, life.missed = life.missed, None
+        for topic, payload in missed:
+            life.deliver(topic, payload)
+        life.schedule_wake_up()
+
+    def _connect_all(self) -> None:
+        if self.network.now < self._broker_back:
+            return  # the broker was killed again in the meantime
+        self._notify_observer("broker back")
+        for k, name in enumerate(self._numbers):
+            life = self.lives.get(name)
+            if life is not None and life.alive and life.client is None:
+                life.connect(START_SPREAD_SECONDS * k / len(self._numbers))
+
+    def _check_timers(self) -> None:
+        now = self.network.now
+        for name in self._numbers:
+            if (life := self.lives.get(name)) is not None and not life.agent.is_asynchronous:
+                life.run_expired_timers(now)
+        self.network.call_later(TIMER_CHECK_SECONDS, self._check_timers)
+
+    def _notify_observer(self, what: str) -> None:
+        if self.watcher is not None:
+            self.watcher.happened(self.network.now, what)

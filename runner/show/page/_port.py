@@ -1,3 +1,0 @@
-"""The port on which the page is served by default."""
-
-PORT = 8230

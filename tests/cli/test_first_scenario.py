@@ -1,0 +1,116 @@
+"""Test the aids for writing a scenario file: templates, the JSON schema and hints for typing mistakes."""
+
+from __future__ import annotations
+
+import json
+import tomllib
+from pathlib import Path
+
+import pytest
+from jsonschema import Draft202012Validator
+
+import vicinal
+from vicinal._cli.entry_point import main
+from vicinal._cli.show_command import format_scenario
+from vicinal.topologies import ScenarioError, bundled, load_scenario
+from vicinal.topologies._authoring.schema import build_schema
+from vicinal.topologies._authoring.template import _find_example, build_template
+from vicinal.topologies._sections.overrides import apply_overrides
+from vicinal.topologies.model import fill_default_plugins
+
+EXAMPLES = {name: tomllib.loads(path.read_text("utf-8")) for name, _, path in bundled()}
+
+
+@pytest.fixture(autouse=True)
+def _in_empty_folder(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+
+@pytest.fixture(scope="module")
+def validator():
+    return Draft202012Validator(build_schema())
+
+
+@pytest.mark.parametrize(
+    "name", sorted({fill_default_plugins(data)["mechanism"]["name"] for data in EXAMPLES.values()})
+)
+def test_a_template_states_the_problem_of_its_example(name, validator):
+    Path("mine.toml").write_text(text := build_template(name), "utf-8")
+    validator.validate(tomllib.loads(text))
+    mine, example = load_scenario("mine.toml"), load_scenario(_find_example(name)[1])
+    assert mine.family.name == name
+    assert mine.resolved() | {"name": "", "title": ""} == example.resolved() | {"name": "", "title": ""}
+
+
+def test_a_new_scenario_runs_and_its_run_can_be_shown_checked_and_swept(capsys):
+    assert main(["new", "mine"]) == 0
+    Draft202012Validator.check_schema(json.loads(Path("vicinal.schema.json").read_text()))
+    assert main(["new", "mine.toml", "--mechanism", "clarke"]) == 2
+    result = vicinal.run("mine.toml", lockstep=True, plot=False, overrides="topology.agents=3")
+    capsys.readouterr()
+    assert main(["show", result.run_dir, "--json"]) == 0
+    assert json.loads(capsys.readouterr().out)["allocation"] == result.allocation
+    assert main(["show", result.run_dir]) == 0
+    assert "a02" in capsys.readouterr().out
+    assert main(["check", "runs"]) == 0
+    assert list(vicinal.sweep(result.run_dir, lockstep=True).welfare) == [result.welfare]
+
+
+def test_the_schema_accepts_all_examples(validator):
+    validator.validate(EXAMPLES["star-9"] | {"utilities": {"file": "agents.csv"}})
+    documented = (Path(__file__).parents[2] / "docs/examples").glob("*/*.toml")
+    for data in [*EXAMPLES.values(), *(tomllib.loads(path.read_text("utf-8")) for path in documented)]:
+        # Skip TOML files that are not scenarios: pyproject.toml and the configurations of standing networks.
+        if not data.keys() & {"project", "decisions"}:
+            validator.validate(data)
+
+
+@pytest.mark.parametrize("name", ["star-9", "clarke-grid-100"])
+@pytest.mark.parametrize(
+    "mistake",
+    ["topology.agnts=3", "environment.etta=1", "mechanism.name=vcg", "mechanism.x=1", "stopping.tolerance=2"],
+)
+def test_the_schema_rejects_mistakes(name, mistake, validator):
+    data = json.loads(json.dumps(EXAMPLES[name]))
+    apply_overrides(data, mistake)
+    assert not validator.is_valid(data)
+
+
+def test_shown_sections_can_be_pasted_into_a_scenario():
+    loaded = load_scenario("two-sided-log-15")
+    text = "\n".join(format_scenario(loaded).split("\n\n")[1:3])
+    assert tomllib.loads(text) == {key: loaded.resolved()[key] for key in ("environment", "mechanism")}
+    assert max(map(len, text.splitlines())) <= 110
+
+
+@pytest.mark.parametrize(
+    ("typed", "hint"),
+    [
+        ("ring", "mean ring.toml?"),
+        ("ring.tml", "mean ring.toml?"),
+        ("ring12", "'ring-12'"),
+        ("star-9 --csv x.csv", "unrecognized arguments: --csv"),
+        ("star-9 --set agents=20", "mean topology.agents"),
+        ("star-9 --set tolerance=1e-3", "stopping.tolerance"),
+        ("star-9 --agents 20", "--set topology.agents=20"),
+        ("star-9 --mechanism summary", "--set mechanism.name=summary"),
+        ("star-9 --set mechanism=summary", 'mechanism.name = "summary"'),
+        ("star-9 --set mechanism.name=vcg", "mean clarke?"),
+    ],
+)
+def test_a_typing_mistake_gets_a_hint(typed, hint, capsys):
+    Path("ring.toml").touch()
+    try:
+        code = main(["run", "--virtual", *typed.split()])
+    except SystemExit as end:
+        code = end.code
+    errors = capsys.readouterr().err
+    assert code == 2
+    assert hint in errors
+    assert "--save" not in errors
+
+
+@pytest.mark.parametrize("name", ["ratio", "gossip"])
+def test_a_primitive_given_as_a_mechanism_is_explained_first(name):
+    with pytest.raises(ScenarioError, match=r'^.*consensus with mechanism.primitive = "ratio"'):
+        vicinal.run([(0, 1)], mechanism=name, utilities={0: 1.0, 1: 2.0})

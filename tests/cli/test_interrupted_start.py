@@ -1,0 +1,29 @@
+"""Test the handling of Ctrl-C while the command-line modules are still being imported."""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+from types import ModuleType
+
+from vicinal.command import main
+
+
+class Importing(ModuleType):
+    """A fake module that raises KeyboardInterrupt, as if Ctrl-C arrived during its import."""
+
+    def __getattr__(self, name: str) -> object:
+        raise KeyboardInterrupt
+
+
+def test_ctrl_c_during_imports_gives_one_line_and_its_exit_code(monkeypatch, capsys):
+    name = "vicinal._cli.entry_point"
+    monkeypatch.setitem(sys.modules, name, Importing(name))
+    assert main() == 130
+    assert capsys.readouterr().err == "vicinal: interrupted\n"
+
+
+def test_ctrl_c_while_a_dataclass_is_made_has_the_same_exit_code(tmp_path):
+    (tmp_path / "argparse.py").write_text("exec('raise KeyboardInterrupt')")
+    done = subprocess.run([sys.executable, "-m", "vicinal"], cwd=tmp_path, capture_output=True, text=True)
+    assert (done.returncode, done.stderr) == (130, "vicinal: interrupted\n")

@@ -1,0 +1,168 @@
+"""Tests of two-sided markets on networks, where each edge has a price and consumers buy routes."""
+
+from __future__ import annotations
+
+import math
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from tests.mechanisms.proportional.markets import play, scenario
+from vicinal.mechanisms.proportional._evaluation.planner import optimal_amounts
+from vicinal.mechanisms.proportional._protocol.curves import LogCurve
+from vicinal.mechanisms.proportional._protocol.flow_consumer import FlowConsumer
+from vicinal.mechanisms.proportional._scenario.network_environment import find_simple_routes
+from vicinal.runner import run
+from vicinal.topologies import ScenarioError, load_scenario
+
+DIAMOND = "two-sided-network-15"
+
+
+def path(tmp_path, **more):
+    """Build a network market with one consumer and two edges in series. Each edge has two suppliers, whose
+    cost for an amount s is s^2/2.
+    """
+    players = {
+        f"{e}-{k}": {"edge": e, "cost": {"form": "quadratic", "slope": 1.0}} for e in "ab" for k in "12"
+    }
+    value = {"form": "log", "weight": 2.0, "scale": 1.0}
+    players["q"] = {"source": "x", "sink": "z", "valuation": value}
+    edges = {"a": ["x", "y"], "b": ["y", "z"]}
+    found = scenario(tmp_path, players, **more)
+    return found, {"kind": "two-sided-network", "edges": edges, "players": players}
+
+
+def written(tmp_path, change=lambda environment: None):
+    import json
+
+    file, environment = path(tmp_path)
+    change(environment)
+    file.write_text(json.dumps({"topology": {"links": "hub"}, "environment": environment}))
+    return file
+
+
+def test_on_a_path_the_equilibrium_is_the_one_of_the_closed_form(tmp_path):
+    found = play(written(tmp_path), ["stopping.tolerance=1e-9"])
+    s = found.allocation["a-1"][0]
+    assert 1 - s == pytest.approx(s * (1 + s) * (1 + 2 * s), abs=1e-8)
+    assert found.allocation["q"][0] == pytest.approx(2 * s, abs=1e-8)
+    assert found.prices["a"] == pytest.approx(0.417787478, abs=1e-8)
+    assert found.optimal_welfare == pytest.approx(2 * math.log(2) - 0.5, abs=1e-9)
+    assert found.ratio == pytest.approx(0.881534882, abs=1e-8)
+
+
+def test_nobody_gains_by_other_bids_on_the_diamond():
+    found = play(DIAMOND)
+    assert found.passed
+    assert found.allocation_error < 1e-6
+    assert max(found.regrets.values()) < 1e-6
+    assert 0.588727 <= found.ratio <= 1.0
+
+
+def test_the_planner_agrees_with_a_convex_program():
+    import cvxpy as cp
+
+    game = load_scenario(DIAMOND).game()
+    x = {i: cp.Variable(nonneg=True) for i, own in game.own.items() if own["role"] == "supplier"}
+    worth, flows, rules = [], dict.fromkeys(("ab", "bd", "ac", "cd"), 0), []
+    for own in game.own.values():
+        if own["role"] == "consumer":
+            ways = [cp.Variable(nonneg=True) for _ in own["routes"]]
+            worth.append(own["valuation"]["weight"] * cp.log(1 + sum(ways) / own["valuation"]["scale"]))
+            for way, route in zip(ways, own["routes"], strict=True):
+                for e in route:
+                    flows[e] = flows[e] + way
+    for i, s in x.items():
+        cost = game.own[i]["cost"]
+        factor, power = cost.get("factor", cost.get("slope", 0.0) / 2), cost.get("exponent", 2.0)
+        worth.append(-factor * cp.power(s, power))
+        rules.append(s <= 1)
+    for e, flow in flows.items():
+        rules.append(flow == sum(s for i, s in x.items() if game.own[i]["edge"] == e))
+    problem = cp.Problem(cp.Maximize(sum(worth)), rules)
+    problem.solve(solver="CLARABEL", tol_gap_abs=1e-11, tol_gap_rel=1e-11, tol_feas=1e-11)
+    best = optimal_amounts(game)
+    # Supplies are compared less strictly than welfare, because welfare is flat near the optimum.
+    assert max(abs(best[i] - s.value) for i, s in x.items()) < 1e-5
+    assert play(DIAMOND).optimal_welfare == pytest.approx(problem.value, abs=1e-9)
+
+
+ARCS = {"ab": ("a", "b"), "bd": ("b", "d"), "ac": ("a", "c"), "cd": ("c", "d"), "bc": ("b", "c")}
+
+
+@settings(max_examples=50)
+@given(
+    st.lists(st.floats(0, 2), min_size=5, max_size=5), st.lists(st.floats(0.05, 1.5), min_size=5, max_size=5)
+)
+def test_flows_are_maximal_and_responses_are_optimal(capacities, others):
+    import networkx as nx
+
+    routes = [tuple(route) for route in find_simple_routes(ARCS, "a", "d")]
+    sender = FlowConsumer(LogCurve(2.0, 1.0), "a", "d", dict(ARCS), routes, dict.fromkeys(ARCS, 2))
+    amounts = dict(zip(ARCS, capacities, strict=True))
+    graph = nx.DiGraph()
+    for e, (a, b) in ARCS.items():
+        graph.add_edge(a, b, capacity=amounts[e])
+    assert sender.max_flow(amounts) == pytest.approx(nx.maximum_flow_value(graph, "a", "d"), abs=1e-12)
+    rest = dict(zip(ARCS, others, strict=True))
+    best = sender.best_bids(rest)
+    honest = sender.payoff(best, rest)
+    for e in ARCS:  # perturb each bid, so that the test does not rely on the best-response formula
+        for factor in (0.0, 0.5, 0.9, 1.1, 2.0):
+            assert sender.payoff({**best, e: factor * best[e]}, rest) <= honest + 1e-9
+    assert sender.payoff(dict.fromkeys(ARCS, 0.2), rest) <= honest + 1e-9
+
+
+@pytest.mark.parametrize(
+    ("change", "said"),
+    [
+        (lambda env: env["players"].pop("a-1"), r"edges.a: one supplier, .* expected at least 2"),
+        (lambda env: env["players"]["q"].update(sink="x"), r'players.q.sink: got "x", the source'),
+        (lambda env: env["players"]["q"].update(source="z", sink="x"), r"no route leads from z to x"),
+        (
+            lambda env: env["players"]["q"].update(sink="w"),
+            r'players.q.sink: got "w"; expected one of x, y, z',
+        ),
+        (lambda env: env["players"]["a-1"].pop("edge"), r"players.a-1.edge: missing; .* is a supplier"),
+        (lambda env: env["players"]["a-1"].update(sink="x"), r"players.a-1.sink: given"),
+        (lambda env: env["edges"].update(c=["z", "x"]), r"edges.c: is on no consumer's route"),
+    ],
+)
+def test_a_mistake_on_a_network_is_named(tmp_path, change, said):
+    with pytest.raises(ScenarioError, match=said):
+        load_scenario(written(tmp_path, change))
+
+
+def test_resolved_network_round_trips(tmp_path):
+    import json
+
+    loaded = load_scenario(DIAMOND)
+    file = tmp_path / "resolved.json"
+    file.write_text(json.dumps(loaded.resolved()))
+    assert load_scenario(file).hash == loaded.hash
+
+
+def test_random_faults_change_nothing_and_no_deviation_pays():
+    from vicinal.mechanisms.testing import check_scenario
+
+    check_scenario(DIAMOND, storms=1).raise_if_broken()
+
+
+@pytest.mark.parametrize(
+    ("gone", "without"),
+    [
+        (
+            "ab-1",
+            {"ab-2", "bd-1", "bd-2", "ben"},
+        ),  # an edge with a single supplier cannot trade
+        ("ac", {"ac-1", "ac-2"}),
+        ("anna", {"ac-1", "ac-2", "bd-1", "bd-2"}),
+    ],
+)
+def test_agent_without_a_market_gets_nothing_and_the_others_continue(tmp_path, gone, without):
+    leaves = f"faults.event=[{{kind='leave',at=0.2,agents=['{gone}']}}]"
+    result = run(DIAMOND, overrides=[leaves], virtual=True, plot=False, out=tmp_path / "run")
+    assert result.passed
+    assert {i for i, (x,) in result.allocation.items() if x == 0.0} == without
+    assert result.allocation_error < 1e-4

@@ -1,0 +1,78 @@
+"""Test that an agent that restarts with edited inputs does not resume from the state that it saved
+earlier.
+"""
+
+import sys
+from contextlib import ExitStack, closing
+from dataclasses import replace
+
+import networkx as nx
+import pytest
+
+from vicinal.interface.registry import protocol_of
+from vicinal.node._driver.store import DiskStore, StoredState
+from vicinal.node._process.stores import open_store
+from vicinal.node.protocol import AgentConfig
+from vicinal.runner.testing import Network
+from vicinal.topologies._python_api.from_python import scenario_from_arguments
+
+# An agent's crash-recovery files as version 0.1 wrote them, in hexadecimal.
+FORMAT_2 = {
+    "log": "04000000e935f2e29302014008000000b265ee5591c4056865617264",
+    "snapshot": "18000000ff4c13229302a572756e2f61970140c4057374617465c0c09091a163",
+    "life": "0a000000936f24dd9302a572756e2f619104",
+}
+
+
+@pytest.mark.parametrize(
+    ("agent", "sigma", "epoch", "shares"),
+    [("d", 13.0, 1, [1, 2, 3, 7, 2, 3]), ("a", 13.0, 1, [7, 2, 3, 1, 2, 3]), ("d", 7.0, 0, [2, 3, 4] * 2)],
+)
+def test_only_an_edited_utility_opens_a_new_epoch(agent, sigma, epoch, shares, tmp_path):
+    wants = {i: {"theta": -0.5, "sigma": 7.0 + k % 3} for k, i in enumerate("abcdef")}
+    parts = scenario_from_arguments(
+        nx.cycle_graph(wants), utilities=wants, capacities=[18.0], mechanism="summary"
+    ).parts("run")
+    with ExitStack() as stack:
+
+        def store(name):
+            return stack.enter_context(closing(open_store(parts[name], tmp_path / name, sync=False)))
+
+        network = Network(parts, protocol_of, store=store)
+        network.run_until(lambda: agent in network.agents and network.agents[agent].result is not None)
+        network.kill(agent)
+        parts[agent] = replace(parts[agent], utility={**parts[agent].utility, "sigma": [sigma]})
+        network.parts[agent], network.world.stores[agent] = parts[agent], store(agent)
+        network.advance(2.0)
+        results = network.run()
+    assert [results[i].allocation[0] for i in wants] == pytest.approx(shares, rel=1e-5)
+    assert {driver.epoch for driver in network.agents.values()} == {epoch}
+
+
+def test_other_neighbours_and_edited_code_discard_the_saved_state(tmp_path, monkeypatch):
+    module = tmp_path / "edited_comfort.py"
+    module.write_text("class Comfort: slope = 1")
+    monkeypatch.syspath_prepend(tmp_path)
+    part = AgentConfig(
+        "a", "run", ("b",), ("b",), {"family": "custom", "class": "edited_comfort:Comfort"}, {}
+    )
+    with closing(open_store(part, tmp_path, sync=False)) as store:
+        store.begin(0)
+        store.reset(StoredState(3))
+    assert open_store(part, tmp_path, sync=False).load() == (0, StoredState(3))
+    assert open_store(replace(part, hears=("c",)), tmp_path, sync=False).load() == (0, None)
+    module.write_text("class Comfort: slope = 2")
+    assert open_store(part, tmp_path, sync=False).load() == (0, None)
+    del sys.modules["edited_comfort"]
+
+
+def test_a_store_of_format_2_opens_whole_and_adopts_the_inputs(tmp_path):
+    for name, content in FORMAT_2.items():
+        (tmp_path / name).write_bytes(bytes.fromhex(content))
+    saved = StoredState(1, 64, b"state", absent=("c",), log=[(b"heard",)])
+    with closing(DiskStore(tmp_path, "run/a", sync=False, inputs="first")) as store:
+        assert store.load() == (4, saved)
+        store.begin(5)
+        store.append([b"more"])
+        assert store.load() == (5, replace(saved, log=[(b"heard",), (b"more",)]))
+    assert DiskStore(tmp_path, "run/a", sync=False, inputs="edited").load() == (5, None)

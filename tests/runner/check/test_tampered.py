@@ -1,0 +1,306 @@
+"""Test that each check passes on a genuine run, and that tampering fails exactly the matching checks."""
+
+from __future__ import annotations
+
+import numpy as np
+import pytest
+
+from tests.runner.check import tampering
+from vicinal.node.utilities import build
+from vicinal.runner import run
+from vicinal.runner._check.run_checks import (
+    CHECK_ORDER,
+    CONTRACTION,
+    DEVIATION,
+    DISTRIBUTEDNESS_CHECK,
+    EFFICIENCY,
+    FEASIBILITY,
+    NASH,
+    PROBE_CHECK,
+    RATIONALITY,
+    STOP_ROUND_CHECK,
+    TAXES,
+    verify_run_directory,
+)
+from vicinal.runner._judge.recorded_run import load_recorded_run
+
+pytest.importorskip("cvxpy", reason="the convex program of `vicinal check`")
+
+KINDS = {
+    "private": "binary-tree-31",
+    "public": "public-tree-31",
+    "summary": "summary-tree-31",
+    "goods that interact": "bundles-12",
+    "directed": "directed-8",
+    "log-cosh": "log-cosh-tree-31",
+}
+
+
+@pytest.fixture(scope="module")
+def recorded(tmp_path_factory):
+    """Return a function that runs a scenario once and caches its run directory."""
+    made = {}
+
+    def of(name, overrides=()):
+        if (name, overrides) not in made:
+            out = tmp_path_factory.mktemp("runs") / "run"
+            assert run(name, lockstep=True, plot=False, out=out, overrides=overrides).passed
+            made[name, overrides] = out
+        return made[name, overrides]
+
+    return of
+
+
+@pytest.fixture
+def main_job(recorded, tmp_path):
+    """Return a copy of a recorded binary-tree-31 run to tamper with."""
+    return tampering.copy_run(recorded("binary-tree-31"), tmp_path / "forged")
+
+
+def failed(directory):
+    return verify_run_directory(directory).failed
+
+
+def verdicts(directory):
+    return {line.name: line.verdict for line in verify_run_directory(directory).lines}
+
+
+@pytest.mark.parametrize("kind", KINDS)
+def test_untampered_run_passes_every_check(recorded, kind):
+    found = verdicts(recorded(KINDS[kind]))
+    assert found == dict.fromkeys([name for name in (*CHECK_ORDER, "outcome") if name != PROBE_CHECK], "pass")
+
+
+def test_check_does_not_trust_the_runs_own_verdict(main_job):
+    path = main_job / "result.json"
+    path.write_text('{"mode": "virtual", "allocation_error": 7.0, "tolerance": 0.0}')
+    assert failed(main_job) == ("stored-result",)
+
+
+def least_curved_agents(evidence):
+    """Return the two agents whose utility functions have the least curvature."""
+    curved = {i: build(u).curvature[1].max() for i, u in evidence.loaded.utilities.items()}
+    return sorted(curved, key=curved.__getitem__)[:2]
+
+
+def test_a_trade_at_the_market_price_fails_efficiency(main_job):
+    """Test that the efficiency check detects a small forged trade between two agents.
+
+    The feasibility check still passes, because the total allocation is unchanged. The check for profitable
+    deviations also passes, because payoffs change only to second order.
+    """
+    one, other = least_curved_agents(load_recorded_run(main_job))
+
+    def trade(accounts):
+        for agent, by in ((one, 1e-4), (other, -1e-4)):
+            result = accounts[agent]["result"]
+            result["allocation"][0] += by
+            result["tax"] += by * result["price"][0]
+
+    tampering.accounts(main_job, trade)
+    assert failed(main_job) == (EFFICIENCY, "outcome")
+
+
+def test_altered_unused_proxy_fails_only_the_nash_message_check(main_job):
+    def repeat_wrongly(accounts):
+        # Each agent's message relays the other agents' demands. Falsify one such demand in the message of
+        # a30. No other agent uses the falsified value, because a30 is a leaf of the tree. The error therefore
+        # changes only a30's own tax, by a quadratic penalty.
+        accounts["a30"]["result"]["message"][1][0] += 2e-5
+
+    tampering.accounts(main_job, repeat_wrongly)
+    assert failed(main_job) == (NASH,)
+
+
+@pytest.mark.parametrize("by", [1e-3, -1e-3])
+def test_payoff_inconsistent_with_messages_fails_the_deviation_check(main_job, by):
+    def redistribute(accounts):
+        accounts["a03"]["result"]["tax"] += by
+        accounts["a07"]["result"]["tax"] -= by
+
+    tampering.accounts(main_job, redistribute)
+    assert failed(main_job) == (DEVIATION, "outcome")
+
+
+def test_overallocation_after_convergence_fails_only_feasibility(main_job):
+    tampering.alter_measurement(main_job, "allocation", lambda rounds: {(rounds[-3], "a05"): 1e-3})
+    assert failed(main_job) == (FEASIBILITY,)
+
+
+def test_infeasible_shares_before_convergence_are_not_a_violation(main_job):
+    tampering.alter_measurement(main_job, "allocation", lambda rounds: {(rounds[10], "a05"): 1e-3})
+    assert not failed(main_job)
+
+
+def test_money_that_vanishes_fails_taxes_alone(main_job):
+    tampering.alter_measurement(main_job, "tax", lambda rounds: {(rounds[-1], "a05"): -0.1})
+    assert failed(main_job) == (TAXES,)
+
+
+def test_an_agent_that_pays_for_others_fails_individual_rationality_alone(main_job):
+    tampering.alter_measurement(
+        main_job, "tax", lambda rounds: {(rounds[-1], "a24"): 0.1, (rounds[-1], "a05"): -0.1}
+    )
+    assert failed(main_job) == (RATIONALITY,)
+
+
+def test_a_residual_that_grows_fails_the_contraction_alone(main_job):
+    tampering.alter_measurement(main_job, "residual", lambda rounds: {(rounds[100], "a05"): 20.0})
+    assert failed(main_job) == (CONTRACTION,)
+
+
+def test_bound_that_differs_from_the_scenario_fails_only_contraction(main_job):
+    def flatter(accounts):
+        for account in accounts.values():
+            account["result"]["bound"] = 0.5
+
+    tampering.accounts(main_job, flatter)
+    assert failed(main_job) == (CONTRACTION,)
+
+
+def leave_early(accounts):
+    accounts["a05"]["rounds"] -= 1
+
+
+def restless(accounts):
+    accounts["a05"]["result"]["satisfied"] = False
+
+
+@pytest.mark.parametrize("change", [leave_early, restless])
+def test_agent_with_another_stop_round_fails_only_that_check(main_job, change):
+    tampering.accounts(main_job, change)
+    assert failed(main_job) == (STOP_ROUND_CHECK,)
+
+
+def hear_a_stranger(accounts):
+    heard = accounts["a30"]["heard_from"]
+    assert "a00" not in heard
+    heard["a00"] = heard.pop(next(iter(heard)))
+
+
+def drop_a_stranger(accounts):
+    accounts["a30"]["rejected"]["stranger"] = 1
+
+
+def hide_a_sender(accounts):
+    accounts["a30"]["received"] += 1
+
+
+@pytest.mark.parametrize("change", [hear_a_stranger, drop_a_stranger, hide_a_sender])
+def test_message_outside_the_graph_fails_only_distributedness(main_job, change):
+    tampering.accounts(main_job, change)
+    assert failed(main_job) == (DISTRIBUTEDNESS_CHECK,)
+
+
+def test_a_forged_message_of_a_summary_contract_is_found(recorded, tmp_path):
+    forged = tampering.copy_run(recorded("summary-tree-31"), tmp_path / "forged")
+
+    def demand_more(accounts):
+        accounts["a05"]["result"]["message"][0][0] += 0.1
+
+    tampering.accounts(forged, demand_more)
+    assert {NASH, DEVIATION} <= set(failed(forged))
+
+
+def test_a_residual_after_the_diameter_fails_an_exact_summary_contract(recorded, tmp_path):
+    forged = tampering.copy_run(recorded("summary-tree-31"), tmp_path / "forged")
+    tampering.alter_measurement(forged, "residual", lambda rounds: {(rounds[-2], "a05"): 1e-9})
+    assert failed(forged) == (CONTRACTION,)
+
+
+def test_feature_amounts_that_differ_fail_feasibility_of_a_public_good_alone(recorded, tmp_path):
+    forged = tampering.copy_run(recorded("public-tree-31"), tmp_path / "forged")
+    tampering.alter_measurement(forged, "allocation", lambda rounds: {(rounds[-2], "a05"): 1e-3})
+    assert failed(forged) == (FEASIBILITY,)
+
+
+# -- Tampering with runs of network mechanisms --
+
+
+@pytest.fixture
+def corn(recorded, tmp_path):
+    return tampering.copy_run(recorded("network-corn-5"), tmp_path / "forged")
+
+
+def test_a_network_passes_every_line_that_applies(corn):
+    found = verdicts(corn)
+    assert {name for name, verdict in found.items() if verdict != "pass"} == {NASH, CONTRACTION}
+    assert found[NASH] == found[CONTRACTION] == "does not apply"
+
+
+def test_a_trade_on_a_link_fails_efficiency_and_outcome(corn):
+    def trade(accounts):
+        for agent, by in (("a1", -1e-4), ("a2", 1e-4)):
+            result = accounts[agent]["result"]
+            result["allocation"] += by
+            result["tax"] += by * result["price"]
+
+    tampering.accounts(corn, trade)
+    assert failed(corn) == (EFFICIENCY, "outcome")
+
+
+def test_payoff_inconsistent_with_quotes_fails_deviation_and_outcome_checks(corn):
+    def redistribute(accounts):
+        accounts["a1"]["result"]["tax"] += 1e-3
+        accounts["a2"]["result"]["tax"] -= 1e-3
+
+    tampering.accounts(corn, redistribute)
+    assert failed(corn) == (DEVIATION, "outcome")
+
+
+def test_an_amount_in_use_beyond_a_capacity_fails_feasibility_alone(corn):
+    tampering.alter_measurement(corn, "in_use", lambda rounds: {(rounds[-1], "a3"): 1e-6})
+    assert failed(corn) == (FEASIBILITY,)
+
+
+def test_money_that_vanishes_from_a_network_fails_taxes_alone(corn):
+    tampering.alter_measurement(corn, "tax", lambda rounds: {(rounds[-1], "a3"): -1e-3})
+    assert failed(corn) == (TAXES,)
+
+
+def test_a_tax_that_is_off_by_a_tenth_of_the_accuracy_fails_taxes_and_the_payoff(corn):
+    # Taxes and payoffs must be exact up to rounding, regardless of the allocation tolerance (1e-6 here).
+    def overcharge(accounts):
+        accounts["a1"]["result"]["tax"] += 1e-7
+
+    tampering.accounts(corn, overcharge)
+    assert set(failed(corn)) == {TAXES, DEVIATION, "outcome"}
+
+
+def test_a_flow_that_pays_for_another_fails_individual_rationality_alone(corn):
+    tampering.alter_measurement(
+        corn, "tax", lambda rounds: {(rounds[-1], "a1"): 9.0, (rounds[-1], "a3"): -9.0}
+    )
+    assert failed(corn) == (RATIONALITY,)
+
+
+# -- Tampering with consensus runs --
+
+
+def test_consensus_is_compared_with_the_exact_value_to_the_last_bit(recorded, tmp_path):
+    forged = tampering.copy_run(recorded("consensus-set-er-31"), tmp_path / "forged")
+    found = verdicts(forged)
+    assert [found[name] for name in (EFFICIENCY, STOP_ROUND_CHECK, DISTRIBUTEDNESS_CHECK)] == ["pass"] * 3
+    assert {found[name] for name in (NASH, DEVIATION, TAXES, RATIONALITY)} == {"does not apply"}
+
+    def last_bit(accounts):
+        value = next(iter(accounts.values()))["result"]["value"]
+        value[0] = float(np.nextafter(value[0], np.inf))
+
+    tampering.accounts(forged, last_bit)
+    assert failed(forged) == (EFFICIENCY,)
+
+
+def test_an_estimate_beyond_all_inputs_fails_feasibility_alone(recorded, tmp_path):
+    forged = tampering.copy_run(recorded("consensus-ratio-tree-31"), tmp_path / "forged")
+    assert not failed(forged)
+    tampering.alter_measurement(forged, "estimate", lambda rounds: {(rounds[3], "a05"): 1e6})
+    assert failed(forged) == (FEASIBILITY,)
+
+
+def test_result_of_an_agent_that_left_before_a_new_epoch_is_not_checked(tmp_path):
+    events = 'faults.event=[{kind="leave", at=60.0, agents=["a07"]}, {kind="join", at=61.0, agents=["a09"]}]'
+    run("leaving-er-12", overrides=[events], virtual=True, plot=False, out=tmp_path / "run")
+    assert len((tmp_path / "run" / "accounts.jsonl").read_text().splitlines()) == 12
+    assert "a07" not in load_recorded_run(tmp_path / "run").agents
+    assert not failed(tmp_path / "run")

@@ -1,0 +1,270 @@
+"""Test the demo on a real Docker engine (`make test-docker`), with the images from `make images`."""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import shutil
+import signal
+import subprocess
+import time
+import uuid
+from importlib.metadata import version
+from math import inf
+
+import pytest
+import yaml
+
+from benchmarks.jobs import events
+from tests.runner.deploy.conftest import TREE
+from tests.runner.launch import held
+from vicinal.runner import run
+from vicinal.runner._deploy.compose.project import ComposeOptions, write_project
+from vicinal.runner._record import events as journal
+from vicinal.topologies import load_scenario
+
+# Seconds to wait for a Docker command or a run. This is ten times as long as it takes on a busy machine.
+WAIT = 240.0
+# Environment variable with colon-separated directories to mount into every container. See .ci/docker.
+MOUNTS = "VICINAL_TESTS_MOUNTS"
+# The round at which tests block an agent in order to inject a fault. By this round, all agents of the demo
+# are running the mechanism.
+IN_PLAY = 40
+
+pytestmark = [pytest.mark.docker, pytest.mark.timeout(2 * WAIT)]
+
+
+def docker(*words):
+    done = subprocess.run(["docker", *words], capture_output=True, text=True, timeout=WAIT)
+    assert done.returncode == 0, done.stderr
+    return done.stdout.strip()
+
+
+def until(condition, of):
+    """Wait until ``condition`` holds, and fail if the process ``of`` exits first."""
+    deadline = time.monotonic() + WAIT
+    while not condition():
+        assert of.poll() is None, "it has ended"
+        assert time.monotonic() < deadline
+        time.sleep(0.05)
+
+
+@pytest.fixture(scope="module")
+def engine():
+    """Skip the test unless Docker, Compose and the vicinal images are available."""
+    if shutil.which("docker") is None:
+        pytest.skip("no docker on PATH")
+    images = [f"vicinal-{kind}:{version('vicinal')}" for kind in ("agent", "recorder")]
+    for words, needed in (
+        (["version"], "a Docker engine"),
+        (["compose", "version"], "docker compose"),
+        (["image", "inspect", *images], "the images: make images"),
+    ):
+        done = subprocess.run(["docker", *words], capture_output=True, text=True, timeout=WAIT)
+        if done.returncode:
+            pytest.skip(f"needs {needed}: {done.stderr.strip().splitlines()[-1]}")
+
+
+class RunningProject:
+    """A running instance of a project's start script, play.sh, under a unique Compose project name."""
+
+    def __init__(self, project):
+        self.out = project.out
+        self.environment = {**os.environ, "COMPOSE_PROJECT_NAME": f"vicinal-test-{uuid.uuid4().hex[:8]}"}
+        with (self.out / "said").open("w") as said, (self.out / "result").open("w") as result:
+            self.process = subprocess.Popen(
+                ["sh", self.out / "play.sh"],
+                stdin=subprocess.DEVNULL,
+                stdout=result,
+                stderr=said,
+                env=self.environment,
+                # Emulate a terminal, where Ctrl-C reaches the whole process group. Reset SIGINT, because
+                # tests started in the background of a shell inherit it as ignored.
+                start_new_session=True,
+                preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL),
+            )
+
+    @property
+    def said(self):
+        return (self.out / "said").read_text()
+
+    def container(self, service):
+        of = [f"label=com.docker.compose.{key}={value}" for key, value in self._labels(service).items()]
+        return docker("ps", "--all", "--quiet", *(word for label in of for word in ("--filter", label)))
+
+    def _labels(self, service):
+        return {"project": self.environment["COMPOSE_PROJECT_NAME"], "service": service}
+
+    def left(self):
+        """List the project's remaining containers, networks and volumes."""
+        mine = f"label=com.docker.compose.project={self.environment['COMPOSE_PROJECT_NAME']}"
+        return [
+            docker(*words, "--quiet", "--filter", mine)
+            for words in (("ps", "--all"), ("network", "ls"), ("volume", "ls"))
+        ]
+
+
+@pytest.fixture
+def play(engine, tmp_path):
+    """Yield a function that starts the tree-7 demo after applying ``change`` to the project."""
+    played = []
+
+    def started(change=lambda project: None, overrides=(), **options):
+        project = write_project(
+            load_scenario(TREE, ["record.plot=false", *overrides]),
+            ComposeOptions(tmp_path / "tree", **options),
+        )
+        change(project)
+        if mounts := os.environ.get(MOUNTS):
+            mount_read_only(project, mounts.split(":"))
+        played.append(RunningProject(project))
+        return played[-1]
+
+    yield started
+    for each in played:
+        if each.process.poll() is None:
+            os.killpg(each.process.pid, signal.SIGTERM)
+            each.process.wait(WAIT)
+
+
+def override(project, **services):
+    """Write compose.override.yaml with the given service settings."""
+    (project.out / "compose.override.yaml").write_text(yaml.safe_dump({"services": services}))
+
+
+def mount_read_only(project, folders):
+    """Mount these local directories read-only into every container."""
+    beside = project.out / "compose.override.yaml"
+    changed = yaml.safe_load(beside.read_text())["services"] if beside.exists() else {}
+    for service in yaml.safe_load((project.out / "compose.yaml").read_text())["services"]:
+        volumes = changed.setdefault(service, {}).setdefault("volumes", [])
+        volumes += [f"{folder}:{folder}:ro" for folder in folders]
+    override(project, **changed)
+
+
+def test_a_killed_agent_comes_back_and_the_result_is_the_same(play, tmp_path):
+    gate = tmp_path / "gate"
+
+    def hold(project):
+        """Block agent a06 at a fixed round, so that the run cannot end before the test has killed a01."""
+        gate.mkdir()
+        shutil.copy(held.__file__, gate / "held.py")
+        (gate / "round").write_text(str(IN_PLAY))
+        part = project.out / "secrets" / "agent-a06.json"
+        part.chmod(0o600)
+        told = {**json.loads(part.read_text()), "protocol": "held:held", "import_path": ["/gate"]}
+        part.write_text(json.dumps(told))
+        mount = f"{gate}:/gate:ro"
+        override(project, **{"agent-a06": {"environment": {held.GATE: "/gate/round"}, "volumes": [mount]}})
+
+    played = play(hold)
+    until(lambda: "\nrunning: 7 agents" in played.said, played.process)
+    agent = played.container("agent-a01")
+    # Kill every process in the container except init, which then exits as if it had been killed.
+    subprocess.run(["docker", "exec", agent, "sh", "-c", "kill -KILL -1"], capture_output=True, timeout=WAIT)
+    until(lambda: docker("inspect", "--format", "{{.RestartCount}}", agent) == "1", played.process)
+    (gate / "round").write_text(str(inf))
+    assert played.process.wait(WAIT) == 0, played.said
+
+    (run_dir,) = (played.out / "runs").iterdir()
+    found = json.loads((run_dir / "result.json").read_text())
+    expected = run(TREE, virtual=True, plot=False, out=tmp_path / "virtual").as_dict()
+    for key in ("allocation", "prices", "taxes", "play_rounds"):
+        assert found[key] == json.loads(json.dumps(expected[key])), key
+    assert found["restarts"] == 1
+    # Standard output contains only the result, with the run directory's path outside the container.
+    result = (played.out / "result").read_text()
+    assert result.startswith("\ntree-7: outcome")
+    assert result.splitlines()[-1] == f"record: {run_dir}"
+    assert played.left() == ["", "", ""]
+
+
+def test_a_broker_that_a_fault_kills_comes_back_and_the_result_is_the_same(play, tmp_path):
+    kinds = (
+        # Cutting this link keeps the run from finishing before the other faults have occurred.
+        {"kind": "cut", "at": 0, "links": [["a03", "a01"]], "lasts": 6},
+        {"kind": "broker-kill", "at": 2, "down": 1},
+        {"kind": "crash", "at": 3.5, "agents": ["a01"]},
+    )
+    played = play(overrides=[events(*kinds)])
+    assert played.process.wait(WAIT) == 0, played.said
+    assert "the broker was killed and is restarting" in played.said
+    (run_dir,) = (played.out / "runs").iterdir()
+    found = json.loads((run_dir / "result.json").read_text())
+    expected = run(TREE, virtual=True, plot=False, out=tmp_path / "virtual").as_dict()
+    assert found["allocation"] == json.loads(json.dumps(expected["allocation"]))
+    assert [event["kind"] for event in journal.read_events(run_dir) if not event["agents"]] == [
+        *("cut", "broker-kill", "down", "back")
+    ]
+
+
+def test_recorder_that_fails_at_startup_ends_the_run(play):
+    words = ["vicinal", "record", "/run/secrets/scenario.json", "--access", "/run/secrets/none.json"]
+    played = play(lambda project: override(project, recorder={"command": words}))
+    assert played.process.wait(WAIT) == 2
+    assert "the recorder has not started" in played.said
+    assert "none.json: No such file" in played.said
+    assert played.left() == ["", "", ""]
+
+
+def test_ctrl_c_leaves_nothing_behind(play):
+    played = play()
+    until(lambda: "starting the agents" in played.said, played.process)
+    os.killpg(played.process.pid, signal.SIGINT)
+    assert played.process.wait(WAIT) == 130
+    assert played.left() == ["", "", ""]
+
+
+@pytest.mark.parametrize(("option", "service"), [("16M", "agent-a0"), ("recorder=16M", "recorder")])
+def test_a_container_that_runs_out_of_memory_ends_the_run(play, option, service):
+    def forbid_swap(project):
+        services = ["recorder", *(seat.service for seat in project.plan.seats)]
+        override(project, **{name: {"memswap_limit": "16M"} for name in services if name.startswith(service)})
+
+    played = play(forbid_swap, memory=[option])
+    assert played.process.wait(WAIT) == 1, played.said
+    assert re.search(rf"{service}\d? ran out of memory at its limit of 16 MiB", played.said), played.said
+    assert "no progress" not in played.said
+    assert played.left() == ["", "", ""]
+
+
+def test_an_agent_of_another_build_ends_the_run(play):
+    def change_build(project):
+        part = project.out / "secrets" / "agent-a03.json"
+        part.chmod(0o600)
+        part.write_text(json.dumps({**json.loads(part.read_text()), "build": "other"}))
+
+    played = play(change_build)
+    assert played.process.wait(WAIT) == 1
+    assert "but build other wrote the configuration" in played.said
+    assert "no progress" not in played.said
+
+
+def test_a_fresh_copy_of_the_demo_runs_twice_with_docker_alone(engine, tmp_path):
+    demo = shutil.copytree(
+        TREE.parent, tmp_path / "demo", ignore=shutil.ignore_patterns(".env", "runs", "secrets")
+    )
+    owner = os.getuid() or 1234
+    os.chown(demo, owner, -1)
+    before = set(demo.iterdir())
+    compose = [
+        "compose",
+        "--project-directory",
+        demo,
+        "--project-name",
+        f"vicinal-test-{uuid.uuid4().hex[:8]}",
+    ]
+    try:
+        for _ in range(2):
+            assert "tree-7: outcome" in docker(*compose, "up")
+    finally:
+        docker(*compose, "down", "--volumes")
+    assert set(demo.iterdir()) - before == {demo / "runs"}
+    expected = run(TREE, virtual=True, plot=False, out=tmp_path / "virtual").as_dict()
+    results = list(demo.glob("runs/*/result.json"))
+    assert [file.stat().st_uid for file in results] == [owner, owner]
+    for file in results:
+        found = json.loads(file.read_text())
+        assert found["allocation"] == json.loads(json.dumps(expected["allocation"]))
+        assert found["restarts"] == 0

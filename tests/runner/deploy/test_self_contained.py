@@ -1,0 +1,103 @@
+"""Test projects that generate their secrets in a container, with directories in place of Docker's volumes."""
+
+import fcntl
+import json
+import os
+import shutil
+
+import pytest
+import yaml
+
+from tests.runner.deploy.conftest import DEMOS, TREE
+from vicinal._cli import entry_point
+from vicinal.runner._deploy.compose.entrypoints import prepare_new_run
+from vicinal.runner.errors import UserError
+
+USER = os.getuid(), os.getgid()
+
+
+def generate(folder, *options, scenario=TREE):
+    shutil.copy(scenario, folder / "scenario.toml")
+    return entry_point.main(
+        ["compose", str(folder / "scenario.toml"), "--out", str(folder), "--self-contained", *options]
+    )
+
+
+def start(project):
+    """Emulate the Compose service that generates the project's secrets, and return the files in each
+    volume.
+    """
+    volumes = project / "volumes"
+    for name in yaml.safe_load((project / "compose.yaml").read_text())["volumes"]:
+        (volumes / name).mkdir(parents=True, exist_ok=True)
+    prepare_new_run(project, volumes, USER, USER)
+    return {volume.name: {f.name: f.read_text() for f in volume.iterdir()} for volume in volumes.iterdir()}
+
+
+@pytest.fixture
+def project(tmp_path):
+    assert generate(tmp_path, "--seed", "5", "--set", "stopping.tolerance=1e-4") == 0
+    return tmp_path
+
+
+@pytest.mark.parametrize(
+    ("demo", "options"), [("tree-7", []), ("er-31", []), ("hosts-1000", ["--hosts", "2"])]
+)
+def test_the_demos_are_up_to_date(tmp_path, demo, options):
+    assert generate(tmp_path, "--build", "../..", *options, scenario=DEMOS / demo / "scenario.toml") == 0
+    for name in {path.name for path in tmp_path.iterdir()} - {".env"}:
+        assert (DEMOS / demo / name).read_text() == (tmp_path / name).read_text(), f"make demos ({name})"
+
+
+def test_only_its_own_container_can_read_an_agents_password(project):
+    volumes = start(project)
+    services = yaml.safe_load((project / "compose.yaml").read_text())["services"]
+    assert services.pop("setup")["network_mode"] == "none"
+    visible = {}
+    for name, service in services.items():
+        sources = {m.partition(":")[0] if isinstance(m, str) else m["source"] for m in service["volumes"]}
+        sources -= {"./runs"} if name == "recorder" else set()
+        visible[name] = "".join(text for source in sources for text in volumes[source].values())
+    for k in range(7):
+        (entry,) = json.loads(volumes[f"agent-a0{k}-secrets"]["part.json"])["agents"]
+        assert [name for name in visible if entry["access"]["password"] in visible[name]] == [f"agent-a0{k}"]
+    assert [name for name in visible if "PRIVATE KEY" in visible[name]] == ["broker"]
+
+
+def test_the_seed_and_overrides_reach_the_run(project):
+    scenario = json.loads(start(project)["recorder-secrets"]["scenario.json"])
+    assert (scenario["seed"], scenario["stopping"]["tolerance"]) == (5, 1e-4)
+
+
+def test_secrets_and_stores_are_replaced_only_between_runs(project):
+    first = start(project)
+    (project / "volumes/agent-a00-store/lives").write_text("1")
+    with (project / "volumes/state/active").open() as lock:
+        fcntl.flock(lock, fcntl.LOCK_SH)
+        assert start(project) == {**first, "agent-a00-store": {"lives": "1"}}
+    (project / "volumes/state/finished").touch()
+    second = start(project)
+    assert second["broker-secrets"]["broker-key.pem"] != first["broker-secrets"]["broker-key.pem"]
+    assert second["agent-a00-store"] == {}
+    assert "finished" not in second["state"]
+
+
+@pytest.mark.parametrize(
+    ("file", "old", "new", "error"),
+    [
+        ("scenario.toml", "agents = 7", "agents = 15", "written for other agents"),
+        ("scenario.toml", "restart = true", "restart = false", "written for other recovery settings"),
+        ("setup.json", '"format": 1', '"format": 2', "expected settings in format 1"),
+    ],
+)
+def test_edits_that_need_a_new_project_are_refused(project, file, old, new, error):
+    (project / file).write_text((project / file).read_text().replace(old, new))
+    with pytest.raises(UserError, match=error):
+        start(project)
+
+
+def test_unsupported_options_are_refused(tmp_path, capsys):
+    assert generate(tmp_path, "--page") == 2
+    assert "does not support --guest, --page" in capsys.readouterr().err
+    assert entry_point.main(["compose", str(TREE), "--out", str(tmp_path), "--self-contained"]) == 2
+    assert "copy it and its files there" in capsys.readouterr().err

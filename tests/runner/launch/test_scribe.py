@@ -1,0 +1,116 @@
+"""Tests of how the runner starts and stops the recorder process."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import os
+import signal
+from typing import TYPE_CHECKING, Any
+
+import pytest
+
+from tests.runner.launch import table
+from vicinal.broker.access import recorder_grant
+from vicinal.broker.embedded import EmbeddedBroker
+from vicinal.broker.transport import Address
+from vicinal.runner._record.recorder_process import RecorderProcess
+
+if TYPE_CHECKING:
+    from collections.abc import AsyncIterator
+    from pathlib import Path
+
+
+@pytest.fixture
+async def silent() -> AsyncIterator[Address]:
+    """The address of a server that accepts connections and never responds."""
+
+    async def keep(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        with contextlib.suppress(ConnectionError):
+            await reader.read()
+        writer.close()
+
+    server = await asyncio.start_server(keep, "127.0.0.1", 0)
+    yield Address("127.0.0.1", server.sockets[0].getsockname()[1])
+    server.close()
+    await server.wait_closed()
+
+
+def scribe(broker: Address, directory: Path, warnings: list[str], **told: Any) -> RecorderProcess:
+    config = {
+        "run": "r",
+        "directory": str(directory),
+        "client": "gmqtt",
+        "client_id": "recorder",
+        "user": None,
+        "password": None,
+        "place": broker.place(),
+        "agents": ["n1"],
+    }
+    return RecorderProcess(config, warnings.append, restart=True, **told)
+
+
+async def suspend_recorder(mine: RecorderProcess) -> None:
+    """Wait for the recorder process and suspend it, so that only SIGKILL can end it."""
+    while mine._life is None or "recorder" not in table.by_role():  # noqa: ASYNC110  # no event to await
+        await asyncio.sleep(0)
+    (recorder,) = table.by_role()["recorder"]
+    os.kill(recorder, signal.SIGSTOP)
+
+
+async def test_recorder_cancelled_before_it_listens_is_ended_without_waiting(silent, tmp_path):
+    warnings: list[str] = []
+    mine = scribe(silent, tmp_path, warnings)
+    starting = asyncio.create_task(mine.start())
+    async with asyncio.timeout(table.WAIT):
+        await suspend_recorder(mine)
+        starting.cancel()
+        await asyncio.wait({starting})
+        await mine.stop()
+    assert not table.by_role().get("recorder")
+    assert not warnings  # a restart would have caused a warning
+
+
+async def test_recorder_whose_end_is_not_waited_for_is_ended(silent, tmp_path):
+    mine = scribe(silent, tmp_path, [])
+    starting = asyncio.create_task(mine.start())
+    async with asyncio.timeout(table.WAIT):
+        await suspend_recorder(mine)
+    mine._ready.set()  # pretend it subscribed, so that stop() tries a graceful shutdown
+    await starting
+    stopping = asyncio.create_task(mine.stop())
+    await asyncio.sleep(0)
+    stopping.cancel()
+    with pytest.raises(asyncio.CancelledError):
+        await stopping
+    assert mine._life is not None
+    await mine._life
+    table.until(lambda: not table.by_role().get("recorder"), "the recorder has ended")
+
+
+async def test_recorder_that_never_gets_ready_is_reported_late_and_then_empty(silent, tmp_path, monkeypatch):
+    monkeypatch.setattr("vicinal.runner._record.recorder_process.READY_TIMEOUT", 0.1)
+    warnings: list[str] = []
+    mine = scribe(silent, tmp_path, warnings)
+    async with asyncio.timeout(table.WAIT):
+        await mine.start()
+        assert warnings == ["the recorder is not ready after 0.1 s; the run continues without it for now"]
+        await mine.stop()
+    assert warnings[1:] == ["the recorder never became ready; the run is not recorded"]
+
+
+async def test_agents_resend_what_a_late_recorder_missed(tmp_path, monkeypatch):
+    monkeypatch.setattr("vicinal.runner._record.recorder_process.READY_TIMEOUT", 0.0)
+    grant = recorder_grant("r")
+    warnings: list[str] = []
+    listens = asyncio.Event()
+    async with EmbeddedBroker([grant]) as broker, asyncio.timeout(table.WAIT):
+        mine = scribe(broker.address, tmp_path, warnings, again=listens.set)
+        mine._config |= {"user": grant.user, "password": grant.password}
+        await mine.start()
+        (late,) = warnings
+        assert not listens.is_set()
+        await listens.wait()
+        await mine.stop()
+    # Expect just one more warning: the final telemetry batch is missing, because no agent published anything.
+    assert warnings == [late, "the record is incomplete: the last batch of n1 did not arrive"]

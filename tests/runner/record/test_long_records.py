@@ -1,0 +1,168 @@
+"""Test how the measurements of long runs are thinned (recorded in fewer rounds), merged and sampled. The
+tests lower the size thresholds, so that short runs count as long.
+"""
+
+import hashlib
+import random
+import tracemalloc
+from collections import defaultdict
+
+import numpy as np
+import pytest
+
+import vicinal
+from vicinal._cli.entry_point import main
+from vicinal.node.protocol import Say
+from vicinal.runner._record import arrow, downsampling, parquet
+from vicinal.runner._record.batch import TelemetryBatch
+from vicinal.runner.errors import RunFailed
+from vicinal.topologies import load_scenario
+
+CONSENSUS = "consensus-ratio-tree-31", ['topology={generator="path", agents=8}']
+GOODS = "binary-tree-31", ["topology.agents=4", "mechanism.parameters=eta"]
+
+
+@pytest.fixture(autouse=True)
+def low_thresholds(monkeypatch):
+    monkeypatch.setattr(downsampling, "FULL_ROUNDS", 20)
+    monkeypatch.setattr(downsampling, "FULL_VALUES", 100)
+    monkeypatch.setattr(arrow, "ROW_GROUP_SIZE", 700)
+    monkeypatch.setattr(parquet, "MERGE_ROWS", 900)
+    monkeypatch.setattr(parquet, "_SAMPLE_ABOVE", 2000)
+
+
+def rows_of(record):
+    rows = zip(record.epoch, record.round, record.agent, record.name, record.value, strict=True)
+    return [((int(e), int(r), record.agents[i], record.names[k]), float(v)) for e, r, i, k, v in rows]
+
+
+def write_disorderly(folder, seed):
+    """Write overlapping batches in random order, and return the sorted rows that they hold."""
+    rng, expected, writer = random.Random(seed), {}, parquet.ChunkWriter(folder, "run", limit=300)
+    for _ in range(60):
+        agent, names = rng.choice("cab"), tuple(rng.sample("xyz", rng.randint(1, 3)))
+        epoch, start = rng.choice([0, 2**30]), rng.choice([0, 0, 0, 2**50 * (seed % 2)]) + rng.randrange(900)
+        rounds = start + np.arange(rng.randint(1, 80)) * rng.randint(1, 3)
+        values = np.array([[rng.random() for _ in names] for _ in rounds])
+        writer.append(TelemetryBatch(agent, names, rounds, np.zeros(len(rounds)), values, epoch=epoch))
+        expected |= {(epoch, int(rounds[r]), agent, names[k]): v for (r, k), v in np.ndenumerate(values)}
+    writer.flush()
+    return sorted(expected.items())
+
+
+def thin_literally(rows):
+    kept, series, rounds, values = set(), defaultdict(list), defaultdict(set), defaultdict(int)
+    for row in rows:
+        epoch, round_, agent, name = row[0]
+        if round_ in rounds[epoch] or len(rounds[epoch]) < 20 or values[epoch] < 100:
+            rounds[epoch].add(round_)
+            values[epoch] += 1
+            kept.add(row)
+        else:
+            series[epoch, agent, name].append(row)
+    for own in series.values():
+        kept.update(
+            own[-3:], {downsampling.next_interval_start(row[0][1]): row for row in reversed(own)}.values()
+        )
+    return sorted(kept)
+
+
+def play(problem, out, *overrides, mode="lockstep"):
+    result = vicinal.run(problem[0], overrides=[*problem[1], *overrides], out=out, plot=False, **{mode: 1})
+    return result, parquet.read_record(out)
+
+
+@pytest.mark.parametrize("seed", range(4))
+def test_merging_and_sampling_in_pieces_match_a_literal_implementation(tmp_path, seed):
+    expected = write_disorderly(tmp_path, seed)
+    torn = tmp_path / "telemetry" / "part-99999.parquet"
+    torn.write_bytes(b"PAR1")
+    sample = parquet.read_downsampled_record(tmp_path)
+    assert rows_of(sample) == thin_literally(expected) != expected
+    assert sample.unreadable == (str(torn),)
+    assert rows_of(downsampling.downsample([sample])) == rows_of(sample)
+    scanned = [row for piece in sample._scan(0) for row in rows_of(piece) if row[0][0] == 0]
+    assert scanned == [row for row in expected if row[0][0] == 0]
+    parquet.merge_chunks(tmp_path)
+    assert rows_of(parquet.read_record(tmp_path)) == expected
+    assert list(torn.parent.iterdir()) == [torn]
+
+
+@pytest.mark.parametrize("problem", [CONSENSUS, GOODS])
+def test_a_long_run_is_thinned_and_says_so_unless_a_period_is_given(tmp_path, problem):
+    full, every_round = play(problem, tmp_path / "full", "record.every=1")
+    assert (every_round.thinned_from, full.notices) == (None, [])
+    result, record = play(problem, tmp_path / "thin")
+    assert rows_of(record) == thin_literally(rows_of(every_round)) != rows_of(every_round)
+    assert result.notices == [downsampling.downsampling_notice(record.thinned_from)]
+    assert result.to_csv() == full.to_csv()
+    assert main(["check", str(tmp_path / "thin")]) == 0
+
+
+@pytest.mark.parametrize("mode", ["virtual", "hosts"])
+def test_every_execution_mode_keeps_the_same_rounds(tmp_path, mode):
+    expected, reference = play(CONSENSUS, tmp_path / "lockstep")
+    result, record = play(CONSENSUS, tmp_path / mode, mode=mode)
+    assert rows_of(record) == rows_of(reference)
+    assert record.thinned_from == reference.thinned_from is not None
+    assert result.numbers == expected.numbers
+
+
+def test_the_judge_and_the_page_read_every_round_of_a_sampled_record(tmp_path, monkeypatch):
+    def save_page(name):
+        assert main(["page", str(tmp_path / "sampled"), "--save", str(tmp_path / name)]) == 0
+        return hashlib.sha256((tmp_path / name).read_bytes()).digest()
+
+    sampled, _ = play(CONSENSUS, tmp_path / "sampled", "record.every=1")
+    page = save_page("sampled.html")
+    monkeypatch.setattr(parquet, "_SAMPLE_ABOVE", 10**9)
+    whole, _ = play(CONSENSUS, tmp_path / "whole", "record.every=1")
+    assert sampled.numbers == whole.numbers
+    assert page == save_page("whole.html")
+
+
+@pytest.mark.parametrize(
+    ("overrides", "thins"),
+    [
+        ([], True),
+        (["record.every=1"], False),
+        (["defaults=1"], False),
+        (["record.thin=false"], False),
+        (["record.every=2", "record.thin=true"], True),
+    ],
+)
+def test_a_resolved_scenario_is_thinned_like_its_original(tmp_path, overrides, thins):
+    play(("star-9", overrides), tmp_path / "run")
+    original, resolved = load_scenario("star-9", overrides), load_scenario(tmp_path / "run" / "resolved.json")
+    assert (original._thins_record, resolved._thins_record, resolved.hash) == (thins, thins, original.hash)
+
+
+def test_merging_ten_times_the_rounds_takes_no_more_memory(tmp_path, monkeypatch):
+    monkeypatch.setattr(arrow, "ROW_GROUP_SIZE", 10_000)
+    monkeypatch.setattr(parquet, "MERGE_ROWS", 20_000)
+
+    def peak(chunks):
+        (folder := tmp_path / str(chunks)).mkdir()
+        writer = parquet.ChunkWriter(folder, "run", limit=10_000)
+        for k in range(chunks):
+            for agent, pace in (("slow", 1000), ("fast", 9000)):
+                rounds = np.arange(k * pace, (k + 1) * pace)
+                writer.append(TelemetryBatch(agent, ("x",), rounds, np.zeros(pace), np.ones((pace, 1))))
+        tracemalloc.start()
+        try:
+            parquet.merge_chunks(folder)
+            assert parquet.read_downsampled_record(folder).round.max() == 9000 * chunks - 1
+            return tracemalloc.get_traced_memory()[1]
+        finally:
+            tracemalloc.stop()
+
+    assert peak(80) < 1.5 * peak(8)
+
+
+def record_a_bad_name(config):
+    yield Say(0, kind="once", record={"two words": 1.0})
+
+
+def test_an_invalid_measurement_name_is_reported_with_its_agent(tmp_path):
+    with pytest.raises(RunFailed, match="agent a records a measurement named 'two words'; expected a letter"):
+        vicinal.run([("a", "b")], protocol=record_a_bad_name, lockstep=True, out=tmp_path / "run")

@@ -1,0 +1,81 @@
+"""Test the web page that shows a member's ledger of decisions, while that ledger is being written."""
+
+from __future__ import annotations
+
+import time
+from dataclasses import replace
+
+import pytest
+
+from tests.standing.service.test_ledger import CONFIG, DAY
+from vicinal import Decision
+from vicinal._cli.entry_point import main
+from vicinal._standing.member.ledger import Ledger
+from vicinal._standing.service.ledger_view import LedgerView
+from vicinal.runner.errors import UserError
+
+TRADE = {"share": (7.0,), "limit": (7.0,), "fallback": (5.0,), "price": (0.25,), "payment": 0.5, "members": 2}
+
+
+def decide(number, status="confirmed", **changes):
+    return replace(Decision(number, number * DAY, status, **TRADE), **changes)
+
+
+@pytest.fixture
+def ledger(tmp_path):
+    (tmp_path / "a").mkdir()
+    with Ledger.open(tmp_path / "a" / "ledger.sqlite", CONFIG, "a") as opened:
+        opened.write(None, {"revision": 1})
+        yield opened
+
+
+def test_the_totals_follow_new_decisions_and_late_confirmations(ledger):
+    view = LedgerView(ledger.path.parent)
+    assert view.read(None, 3, None, "")["decisions"] == []
+    for number in range(10):
+        ledger.write(decide(number, "unconfirmed" if number in (1, 9) else "confirmed"))
+    first = view.read(None, 3, None, "")
+    assert first["totals"] == {"confirmed": 8, "unconfirmed": 2, "fallback": 0, "due": 4, "pending": 1}
+    assert [each["number"] for each in first["decisions"]] == [7, 8, 9]
+    assert view.read(None, 3, None, first["version"]) is None
+    for decision in (decide(1), decide(9, "fallback"), decide(20)):
+        ledger.write(decision)
+    second = view.read(None, 3, None, first["version"])
+    assert second["totals"] == {"confirmed": 10, "unconfirmed": 0, "fallback": 1, "due": 5, "pending": 0}
+    assert [each["number"] for each in view.read("a", 2, 4, "")["decisions"]] == [3, 4]
+    with pytest.raises(UserError, match="has no ledger of b"):
+        view.read("b", 3, None, "")
+
+
+def test_entries_from_a_clock_that_jumped_ahead_do_not_hide_the_current_ones(ledger):
+    view, today = LedgerView(ledger.path.parent), int(time.time() // DAY)
+    for number in range(today + 100, today + 110):
+        ledger.write(decide(number, "fallback"))
+    assert view.read(None, 1, None, "")["totals"]["fallback"] == 10
+    ledger.write(decide(today))
+    shown = view.read(None, 1, None, "")
+    assert (shown["last"], shown["totals"]["confirmed"], shown["totals"]["fallback"]) == (today, 1, 10)
+
+
+def test_a_file_that_is_no_ledger_is_refused_before_the_port_is_opened(tmp_path, capsys):
+    (tmp_path / "ledger.sqlite").write_text("not a database, but long enough to have a header" * 4)
+    assert main(["page", str(tmp_path)]) == 2
+    assert "the ledger cannot be opened" in capsys.readouterr().err
+
+
+@pytest.mark.processes
+def test_the_browser_shows_new_decisions_without_reloading(ledger, served, eyes):
+    today = int(time.time() // DAY)
+    ledger.write(decide(today - 3, tag="<b>car</b>"))
+    eyes.open(served(ledger.path.parent))
+    assert eyes.page.inner_text("#badge") == "not running"
+    # Also write tomorrow's decision, in case midnight passes during the test.
+    for number in (today - 1, today, today + 1):
+        ledger.write(decide(number))
+    eyes.until("document.querySelector('#numbers b').textContent === '2'")
+    assert eyes.page.inner_text("#now h2") == "Now: limit 7, price 0.25, confirmed by 2 members"
+    rows = [row.split("\t")[1:] for row in eyes.page.locator("#decisions tbody tr").all_inner_texts()]
+    assert [row[:2] for row in rows] == [["3", "confirmed"], ["1", "offline"], ["1", "confirmed"]]
+    assert rows[-1][-1] == "<b>car</b>"
+    assert eyes.page.locator("#charts canvas").count() == 3
+    assert eyes.complaints == []

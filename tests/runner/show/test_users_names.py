@@ -1,0 +1,98 @@
+"""Test that a run's outcome shows the user's names for flows, links and matched partners. Also test that
+the user is told when valuations are drawn at random by default.
+"""
+
+import networkx as nx
+import pytest
+
+import vicinal
+from vicinal._cli.entry_point import main
+from vicinal.runner._show.outcome_text import format_outcome
+from vicinal.topologies import ScenarioError, load_scenario
+from vicinal.topologies._python_api.from_python import scenario_from_arguments
+
+FLOWS = """
+[topology]
+links = "hub"
+[mechanism]
+name = "unicast"
+[environment]
+kind = "network"
+backbone = { file = "lines.csv" }
+flows.video = { from = "a", to = "b" }
+flows.backup = { from = "a", to = "b" }
+flows.voice = { from = "b", to = "a" }
+"""
+LINKS = FLOWS.partition("backbone")[0] + 'links.x = { capacity = 1.0, agents = ["a", "b", "c"] }\n'
+
+
+@pytest.fixture(autouse=True)
+def folder(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "lines.csv").write_text("from,to,capacity\na,b,9\n")
+    return tmp_path
+
+
+def run(source, **arguments):
+    return vicinal.run(source, lockstep=True, plot=False, **arguments)
+
+
+def test_flows_with_one_route_keep_their_names(folder):
+    (folder / "s.toml").write_text(FLOWS)
+    result = run("s.toml")
+    names = [row[0] for row in format_outcome(result, None).rows]
+    assert names == ["backup: a to b", "video: a to b", "voice: b to a"]
+    # A rerun of the stored scenario must show the same names. That scenario no longer lists the flows, and
+    # keeps their names only as labels of agents.
+    again = run(f"{result.run_dir}/resolved.json")
+    assert [row[0] for row in format_outcome(again, None).rows][:2] == names[:2]
+
+
+@pytest.mark.parametrize("text", [FLOWS, LINKS], ids=["flows", "links"])
+def test_a_network_announces_valuations_that_are_drawn_by_default(text, folder):
+    (folder / "s.toml").write_text(text)
+    assert any("drawn at random" in note for note in load_scenario("s.toml").notes)
+    for stated in ("w=2.0", "seed=1"):
+        assert not any(
+            "drawn" in note for note in load_scenario("s.toml", f"environment.valuations.{stated}").notes
+        )
+
+
+@pytest.mark.parametrize("needs", [None, {"a": ["Süd 1"], "b": ["Süd 1", "7"], "c": ["7"]}])
+def test_links_can_be_nodes_with_any_name(needs):
+    graph = nx.path_graph(["a", "Süd 1", "b", 7, "c"])
+    loaded = scenario_from_arguments(
+        graph, capacities={"Süd 1": 1.0, 7: 4.0}, utilities=needs, mechanism="maxmin"
+    )
+    assert [set(loaded.private[i]["needs"]) for i in "abc"] == [{"Sud_1"}, {"Sud_1", "7"}, {"7"}]
+    assert run(loaded).allocation == {i: [0.5] for i in "abc"}
+
+
+def test_a_link_with_a_space_in_its_name_gets_an_id():
+    loaded = scenario_from_arguments(
+        nx.path_graph("abc"), capacities={"Main feeder": 2.0}, mechanism="unicast"
+    )
+    assert loaded.spec.environment.links["Main_feeder"].capacity == 2.0
+    assert any('"Main feeder" as Main_feeder' in note for note in loaded.notes)
+
+
+def test_partners_are_nodes_and_rounds_are_not_decisions(capsys):
+    scores = {0: {2: 1, 3: 0}, 1: {2: 0, 3: 1}, 4: {2: 1, 3: 1}}
+    scores |= {2: {0: 1, 1: 0, 4: 0}, 3: {0: 0, 1: 1, 4: 0}}
+    mechanism = {"name": "apex-matching", "rounds": 10}
+    result = run(nx.star_graph(4), utilities=scores, environment={"side": [2, 3]}, mechanism=mechanism)
+    assert result.to_frame("pyarrow")["partner"].to_pylist() == [2, 3, 0, 1, None]
+    assert main(["show", str(result.run_dir)]) == 0
+    assert "for 10 decisions" in capsys.readouterr().out
+
+
+def test_an_unknown_mechanism_is_the_only_error():
+    with pytest.raises(ScenarioError, match=r"did you mean clarke\?\)\Z"):
+        scenario_from_arguments(nx.path_graph("abc"), mechanism="vcg")
+
+
+@pytest.mark.parametrize(("cell", "got"), [("n/a", '"n/a"'), ("", "no amount")])
+def test_a_wrong_capacity_is_named_with_its_line(cell, got, folder):
+    (folder / "c.csv").write_text(f"good,capacity\nwater,3\npower,{cell}\n")
+    with pytest.raises(ScenarioError, match=f'line 3: got {got} for "power"'):
+        scenario_from_arguments(nx.path_graph("abc"), capacities="c.csv")

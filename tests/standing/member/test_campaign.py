@@ -1,0 +1,52 @@
+"""Test standing networks that run real mechanisms. The tests cover random faults, growth of memory use
+over many decisions, and a capacity that varies over time.
+"""
+
+import gc
+import weakref
+
+import pytest
+
+from benchmarks.standing_faults import INTERVAL, START, Trial, build_network
+from vicinal._standing.member import decision_protocol, limits
+from vicinal._standing.study.network import VirtualStandingNetwork
+from vicinal.node._driver import status
+
+
+@pytest.mark.parametrize("seed", range(13))
+def test_guarantees_hold_under_random_faults(seed):
+    assert Trial(seed).run() == []
+
+
+@pytest.mark.parametrize("module", [decision_protocol, limits], ids=["lower before the vote", "guard time"])
+def test_campaign_detects_a_missing_rule(monkeypatch, module):
+    monkeypatch.setattr(module, "minimum", lambda *vectors: vectors[-1])
+    assert any(text.startswith("capacity") for seed in range(0, 100, 5) for text in Trial(seed).run())
+
+
+def test_members_keep_no_objects_from_old_decisions(street):
+    street.on_decision = lambda name, decision: None
+    counts = []
+    for decisions in (10, 100):
+        street.run(decisions)
+        # Count the live objects to detect a leak. Exclude the cache of decoded status messages and sqlite3's
+        # weak references to cursors, because both are bounded in size.
+        status._decode_cached.cache_clear()
+        gc.collect()
+        counts.append(sum(type(item) is not weakref.ref for item in gc.get_objects()))
+    assert street.statuses(210) == ["confirmed"] * 3
+    assert counts[1] - counts[0] < 100
+
+
+def test_base_load_member_varies_the_capacity_of_the_others():
+    file = build_network("summary", ["ab", "bh", "ha"], {"a": 3.0, "b": 3.0, "h": 14.0})
+    pools = {name: file.pool(name, {"theta": -0.5, "sigma": 20.0}) for name in "ab"}
+    pools["h"] = file.pool("h", {"theta": -0.5, "sigma": 1.0, "floor": 14.0, "ceiling": 14.0})
+    with VirtualStandingNetwork(file.config, pools, start=START) as network:
+        for load, share in ((4.0, 8.0), (0.3, 9.85), (12.0, 4.0)):
+            network.set_input("h", {"floor": load, "ceiling": load, "expires": network.now + 2 * INTERVAL})
+            network.run(2)
+            assert [site.device.limit for site in network.sites.values()] == [(share,), (share,), (load,)]
+        network.run(1)  # Member h's last load forecast expires, so its original input applies again.
+        assert [site.device.limit for site in network.sites.values()] == [(3.0,), (3.0,), (14.0,)]
+        assert network.peak == (20.0,)

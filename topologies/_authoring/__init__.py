@@ -1,0 +1,1 @@
+"""Aids for writing scenario files: templates and the JSON schema."""

@@ -1,0 +1,91 @@
+"""The JSON schema of scenario files, generated from the models of all installed plugins."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from pydantic.json_schema import models_json_schema
+
+from vicinal.interface import plugins
+from vicinal.topologies._tables.table_file import TableFile
+from vicinal.topologies._validation_errors import MODEL_SELECTOR_KEYS
+from vicinal.topologies.model import Scenario
+
+if TYPE_CHECKING:
+    from pydantic import BaseModel
+
+
+def build_schema() -> dict[str, object]:
+    """Return the JSON schema of scenario files, which checks keys, types and ranges. It leaves out rules that
+    involve several keys.
+    """
+    variants = {
+        "environment": {kind: plugins.environment(kind).section for kind in plugins.environment_kinds()},
+        "mechanism": {name: plugins.load_mechanism(name).section for name in plugins.mechanism_names()},
+    }
+    models: list[type[BaseModel]] = [
+        Scenario,
+        TableFile,
+        *plugins.section_models("environment"),
+        *plugins.section_models("mechanism"),
+    ]
+    references, schema = models_json_schema([(model, "validation") for model in models])
+    root = schema["$defs"].pop("Scenario")
+    root["required"].remove("mechanism")
+    root["properties"]["utilities"] = {
+        "anyOf": [root["properties"]["utilities"], references[TableFile, "validation"]]
+    }
+    for section, key in MODEL_SELECTOR_KEYS.items():
+        named = {name: references[model, "validation"] for name, model in variants[section].items()}
+        cases: list[dict[str, Any]] = [
+            {"if": {"required": [key], "properties": {key: {"const": name}}}, "then": reference}
+            for name, reference in named.items()
+        ]
+        names = [*named, *(name for group, name in plugins.ADAPTERS if group == f"{section}s")]
+        root["properties"][section] = {
+            "type": "object",
+            "properties": {key: {"anyOf": [{"enum": names}, {"type": "string", "pattern": ":"}]}},
+            "allOf": cases,
+        }
+        if section == "mechanism":
+            cases.append({"if": {"required": [key]}, "else": {"anyOf": list(named.values())}})
+            # mechanism.name is optional, because the environment may have a default mechanism.
+            for reference in named.values():
+                _make_optional(schema["$defs"][reference["$ref"].rpartition("/")[2]], key)
+        else:
+            # If a scenario omits environment.kind, validate its [environment] section against the default
+            # environment. User-defined mechanisms are exempt, because they bring their own environment.
+            custom = {"required": ["name"], "properties": {"name": {"pattern": ":|^protocol$"}}}
+            root["if"] = {"required": ["mechanism"], "properties": {"mechanism": custom}}
+            root["else"] = {
+                "properties": {
+                    section: {"if": {"required": [key]}, "else": named[plugins.DEFAULT_PLUGIN_NAME]}
+                }
+            }
+    for definition in schema["$defs"].values():
+        # The utility family is optional, because it can be inferred from the parameters.
+        _make_optional(definition, "family")
+    return {
+        "$schema": "https://json-schema.org/draft/2020-12/schema",
+        **_replace_one_of_with_any_of({**root, **schema}),
+    }
+
+
+def _make_optional(definition: dict[str, Any], key: str) -> None:
+    if key in definition.get("required", ()):
+        definition["required"].remove(key)
+
+
+def _replace_one_of_with_any_of(node: Any) -> Any:
+    """Replace ``oneOf`` with ``anyOf`` throughout a JSON schema, so that a section may match several
+    variants.
+
+    That happens when the section omits the key that selects its variant.
+    """
+    if isinstance(node, dict):
+        return {
+            "anyOf" if k == "oneOf" else k: _replace_one_of_with_any_of(v)
+            for k, v in node.items()
+            if k != "discriminator"
+        }
+    return [_replace_one_of_with_any_of(item) for item in node] if isinstance(node, list) else node

@@ -1,0 +1,103 @@
+"""Generate a commented scenario file for the user to edit. Its values come from an example that ships with
+vicinal, and its comments from the descriptions in the pydantic models.
+"""
+
+from __future__ import annotations
+
+import textwrap
+import tomllib
+from typing import TYPE_CHECKING, Any
+
+from pydantic import BaseModel
+from pydantic_core import to_jsonable_python
+
+from vicinal.interface import plugins
+from vicinal.interface._hints import suggest_mechanism
+from vicinal.interface.errors import ScenarioError
+from vicinal.topologies._authoring.toml_format import format_entry, format_value
+from vicinal.topologies._validation_errors import GENERATORS, fields_by_key
+from vicinal.topologies.catalog import bundled
+from vicinal.topologies.model import Scenario, fill_default_plugins
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping
+
+_SECTIONS = {
+    "topology": "The agents, and who exchanges messages with whom. Use a `generator`, or `nodes` and "
+    f"`edges`, or a graph `file`. Generators: {', '.join(GENERATORS)}.",
+    "environment": "The problem to solve.",
+    "utilities": "The agents' private utilities, by default theta x^2 + sigma x with random parameters. "
+    'For your own, set file = "agents.csv" with the columns agent, theta and sigma.',
+    "mechanism": "The rules that the agents follow.",
+    "stopping": "When the run ends.",
+}
+
+
+def build_template(mechanism: str) -> str:
+    """Return a scenario for the mechanism as TOML. Raises ScenarioError if there is no example of it."""
+    data, example = _find_example(mechanism)
+    spec = Scenario.model_validate(data)
+    lines = [
+        f"# A scenario for {mechanism}, based on the example {example}.",
+        "# Keys that are commented out are optional. `vicinal show FILE` checks your changes.",
+        "",
+        f"title = {format_value(f'My {mechanism} scenario')}",
+        f"seed = {spec.seed}  # determines all random values",
+    ]
+    for name in fields_by_key(Scenario):
+        section = getattr(spec, name)
+        unused = name == "utilities" and not plugins.environment(spec.environment.kind).takes_utilities
+        if isinstance(section, BaseModel) and not unused and (name in data or name in _SECTIONS):
+            summary = " ".join((type(section).__doc__ or "").split()).replace("``", "`")
+            lines += ["", *_format_comment(_SECTIONS.get(name, "")), *_format_comment(summary), f"[{name}]"]
+            lines += _format_section(section, data.get(name, {}))
+    return "\n".join(lines) + "\n"
+
+
+def _find_example(mechanism: str) -> tuple[Mapping[str, Any], str]:
+    """Return the parsed sections and the name of the shortest built-in example scenario that runs this
+    mechanism without injected faults.
+    """
+    examples: dict[str, tuple[Mapping[str, Any], str]] = {}
+    found = [
+        (fill_default_plugins(tomllib.loads(path.read_text("utf-8"))), name) for name, _, path in bundled()
+    ]
+    for data, name in sorted(found, key=lambda pair: _example_sort_key(*pair)):
+        if "faults" not in data:
+            examples.setdefault(data["mechanism"]["name"], (data, name))
+    if mechanism not in examples:
+        hint = "" if mechanism in plugins.mechanism_names() else suggest_mechanism(mechanism)
+        raise ScenarioError(
+            f"no template for {mechanism!r}; expected one of {', '.join(sorted(examples))}{hint}"
+        )
+    return examples[mechanism]
+
+
+def _example_sort_key(data: Mapping[str, object], name: str) -> tuple[bool, int]:
+    """Return a sort key that puts short example scenarios first and those with over 50 agents last. The
+    number of agents is the last part of an example's name.
+    """
+    size = name.rpartition("-")[2]
+    return size.isdigit() and int(size) > 50, len(str({**data, "title": ""}))
+
+
+def _format_section(section: BaseModel, given: Mapping[str, object]) -> Iterator[str]:
+    """Yield the TOML lines of one scenario section. The keys set in ``given`` come first, followed by the
+    other keys as comments that show their defaults.
+    """
+    fields = fields_by_key(type(section))
+    for key in sorted(fields, key=lambda key: key not in given):
+        if key in given:
+            lines = format_entry(key, given[key])
+        else:
+            default = to_jsonable_python(fields[key].default if fields[key].default_factory is None else None)
+            lines = [f"# {key} = {'...' if default is None else format_value(default)}"]
+        remark = fields[key].description or ""
+        line = f"{lines[0]:<28}  # {remark}".removesuffix("# ").rstrip()
+        yield from (
+            [line] if len(lines) == 1 and len(line) <= 120 else [*_format_comment(f"{key}: {remark}"), *lines]
+        )
+
+
+def _format_comment(text: str) -> list[str]:
+    return [f"# {line}" for line in textwrap.wrap(text, 108, break_on_hyphens=False)]

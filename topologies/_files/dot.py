@@ -1,0 +1,170 @@
+"""Read Graphviz DOT: nodes, chains of edges, subgraphs, and the attributes label, capacity and dir."""
+
+from __future__ import annotations
+
+import itertools
+import re
+from typing import TYPE_CHECKING, NamedTuple
+
+from vicinal.topologies._files.graph_data import MAX_EDGES, FileEdge, GraphData, UnreadableFile
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+_TOKEN = re.compile(
+    r'(?P<skip>\s+|//[^\n]*|\#[^\n]*|/\*.*?\*/)|"(?P<quoted>(?:[^"\\]|\\.)*+)"'
+    r"|(?P<sign>--|->|[{}\[\];,=:+<])|(?P<word>-?[\w.\x80-\U0010ffff]+)",
+    re.S,
+)
+_ANGLE = re.compile("[<>]")
+_KEYWORDS = {"strict", "graph", "digraph", "subgraph", "node", "edge"}
+_MAX_NESTING = 100
+
+
+class _DotToken(NamedTuple):
+    kind: str  # The kind is "name", "end" (of file), or the text of a punctuation mark or keyword.
+    text: str
+    line: int
+
+
+def read_dot(text: str) -> GraphData:
+    """Read the graph in a DOT file.
+
+    Raises:
+        Unreadable: naming the line.
+    """
+    return _DotParser(text).read_graph()
+
+
+def _tokenise(text: str) -> Iterator[_DotToken]:
+    at, line = 0, 1
+    while at < len(text):
+        match = _TOKEN.match(text, at)
+        if match is None:
+            raise UnreadableFile(f"line {line}: unexpected {text[at : at + 20]!r}")
+        word, end = match[0], match.end()
+        if word == "<":
+            end = _find_html_end(text, at, line)
+            yield _DotToken("name", re.sub("<[^<>]*>", "", text[at + 1 : end - 1]), line)
+        elif match["quoted"] is not None:
+            yield _DotToken("name", match["quoted"].replace('\\"', '"').replace("\\\n", ""), line)
+        elif not match["skip"]:
+            yield _DotToken(
+                word.lower() if match["sign"] or word.lower() in _KEYWORDS else "name", word, line
+            )
+        at, line = end, line + text.count("\n", at, end)
+    yield from itertools.repeat(_DotToken("end", "end of file", line))
+
+
+def _find_html_end(text: str, start: int, line: int) -> int:
+    depth = 0
+    for angle in _ANGLE.finditer(text, start):
+        depth += 1 if angle[0] == "<" else -1
+        if not depth:
+            return angle.end()
+    raise UnreadableFile(f"line {line}: < is never closed")
+
+
+class _DotParser:
+    """A recursive-descent parser with one token of lookahead."""
+
+    def __init__(self, text: str) -> None:
+        self.tokens = _tokenise(text)
+        self.next = next(self.tokens)
+        self.graph = GraphData()
+
+    def accept(self, *kinds: str) -> _DotToken | None:
+        if self.next.kind not in kinds:
+            return None
+        token, self.next = self.next, next(self.tokens)
+        return token
+
+    def expect(self, *kinds: str) -> _DotToken:
+        if token := self.accept(*kinds):
+            return token
+        raise UnreadableFile(
+            f"line {self.next.line}: {self.next.text[:40]!r} instead of {' or '.join(kinds)}"
+        )
+
+    def read_graph(self) -> GraphData:
+        strict = self.accept("strict")
+        directed = self.graph.directed = self.expect("graph", "digraph").kind == "digraph"
+        self.accept("name")
+        self.read_block({}, 0)
+        self.accept(";")
+        self.expect("end")
+        # In a DOT graph declared `strict`, a repeated edge updates the first one instead of adding another.
+        if strict:
+            edges: dict[object, FileEdge] = {}
+            for edge in self.graph.links:
+                key = edge[:2] if directed else frozenset(edge[:2])
+                edges[key] = edge._replace(capacity=edge.capacity or edges.get(key, edge).capacity)
+            self.graph.links = list(edges.values())
+        return self.graph
+
+    def read_name(self) -> str:
+        name = self.expect("name").text
+        while self.accept("+"):
+            name += self.expect("name").text
+        return name
+
+    def read_attributes(self) -> dict[str, str]:
+        found = {}
+        while self.accept("["):
+            while not self.accept("]"):
+                key = self.read_name()
+                found[key] = self.read_name() if self.accept("=") else "true"
+                self.accept(",", ";")
+        return found
+
+    def read_block(self, defaults: dict[str, str], depth: int) -> list[str]:
+        """Read the statements between braces, and return the nodes that they mention."""
+        if depth > _MAX_NESTING:
+            raise UnreadableFile(f"more than {_MAX_NESTING} nested subgraphs")
+        self.expect("{")
+        nodes: dict[str, None] = {}
+        while not self.accept("}"):
+            if self.accept("edge"):
+                defaults = defaults | self.read_attributes()
+            elif self.accept("node", "graph"):
+                self.read_attributes()
+            elif not self.accept(";"):
+                line, groups = self.next.line, [self.read_nodes(defaults, depth)]
+                while self.accept("->" if self.graph.directed else "--"):
+                    groups.append(self.read_nodes(defaults, depth))
+                own = self.read_attributes()
+                if len(groups) == 1 and own.get("label", r"\N") != r"\N":
+                    self.graph.nodes.update(dict.fromkeys(groups[0], own["label"] or None))
+                for tails, heads in itertools.pairwise(groups):
+                    self.connect(tails, heads, defaults | own, line)
+                nodes.update(dict.fromkeys(itertools.chain(*groups)))
+        return list(nodes)
+
+    def read_nodes(self, defaults: dict[str, str], depth: int) -> list[str]:
+        """Read a subgraph or a comma-separated list of nodes, and return the node names. A graph attribute
+        (``name = value``) begins like a node, but is skipped.
+        """
+        if self.accept("subgraph") or self.next.kind == "{":
+            self.accept("name")
+            return self.read_block(defaults, depth + 1)
+        names: list[str] = []
+        while not names or self.accept(","):
+            name = self.read_name()
+            if self.accept("="):
+                self.read_name()
+                break
+            while self.accept(":"):  # Skip the port in DOT's `node:port` syntax.
+                self.read_name()
+            if name not in self.graph.nodes:
+                self.graph.add_node(name)
+            names.append(name)
+        return names
+
+    def connect(self, tails: list[str], heads: list[str], attributes: dict[str, str], line: int) -> None:
+        if len(self.graph.links) + len(tails) * len(heads) > MAX_EDGES:
+            raise UnreadableFile(f"more than {MAX_EDGES} edges")
+        if attributes.get("dir") == "back":
+            tails, heads = heads, tails
+        one_way = False if attributes.get("dir") in ("both", "none") else None
+        capacity = attributes.get("capacity")
+        self.graph.links += [FileEdge(a, b, capacity, one_way, line) for a in tails for b in heads]

@@ -1,0 +1,322 @@
+"""Read edge lists, with or without a header."""
+
+from __future__ import annotations
+
+import re
+from typing import TYPE_CHECKING, NamedTuple
+
+from vicinal.interface.errors import format_name_list
+from vicinal.topologies._files.graph_data import FileEdge, GraphData, UnreadableFile, format_count
+from vicinal.topologies._files.table_loading import (
+    SUBHEADING_PATTERN,
+    SUMMARY_LABEL_PATTERN,
+    normalise_column_name,
+    normalise_name,
+)
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from vicinal.topologies._files.cells import Rows
+
+# These words are combined into the headers, such as "frombus" and "tobus", that identify the two endpoint
+# columns of an edge list. Graph tools, power grid programs and spreadsheets use such headers. They are
+# written here in lower case and without spaces.
+_NOUNS = ("bus", "node", "vertex", "agent", "station", "junction")
+_ENDPOINT_WORD_PAIRS = (
+    ("source", "target"),
+    ("src", "dst"),
+    ("source", "destination"),
+    ("from", "to"),
+    ("start", "end"),
+)
+_ENDPOINT_HEADERS = (
+    *(
+        (form.format(a, noun), form.format(b, noun))
+        for noun in _NOUNS
+        for a, b in (*_ENDPOINT_WORD_PAIRS, ("f", "t"), ("0", "1"), ("1", "2"), ("a", "b"), ("i", "j"))
+        for form in ("{0}{1}", "{1}{0}", "{0}{1}id", "{0}{1}number")
+    ),
+    *((a + suffix, b + suffix) for a, b in _ENDPOINT_WORD_PAIRS for suffix in ("", "id")),
+    *(("origin", "destination"), ("von", "nach"), ("head", "tail"), ("u", "v")),
+)
+_CAPACITY = re.compile(r"""['"](?:capacity|bandwidth)['"]\s*:\s*(?:np\.\w+\()?['"]?([^,})'"]+)""")
+_FLOAT_ID = re.compile(r"(\d+)\.0")
+_COLUMNS_HINT = 'set columns = ["FROM", "TO"] to name the columns that hold the ends of an edge'
+# These words are unlikely to be node names, so a row that contains one is probably a header.
+_HEADER_WORDS = {"source", "target", "src", "dst", "destination", "frombus", "tobus", "fromnode", "tonode"}
+_CAPACITY_HEADER_PATTERN = re.compile(r"(capacity|bandwidth)(in)?([kmgt]?(bps|bit/?s?|w|va))?")
+_IN_SERVICE = dict.fromkeys(("true", "yes", "1", "1.0", ""), True) | dict.fromkeys(
+    ("false", "no", "0", "0.0"), False
+)
+_MAX_HEADER_SEARCH_ROWS = 10  # the number of rows searched for a header, since a title may precede it
+NUMBER_PATTERN = re.compile(r"[-+]?(\d[\d.,]*|\.\d+)([eE][-+]?\d+)?\Z")
+
+
+class EdgeListColumns(NamedTuple):
+    """The column indices of an edge list. ``row`` is the index of the header row, or -1 if there is none."""
+
+    row: int = -1
+    a: int = 0
+    b: int = 1
+    capacity: int | None = 2
+    kind: int | None = None
+
+
+def detect_edge_columns(rows: Rows) -> EdgeListColumns:
+    """Find the header row of an edge list, and return which columns hold the endpoints and the capacity.
+
+    Raises:
+        Unreadable: if it does not identify both ends of an edge.
+    """
+    for k, (_, cells) in enumerate(rows[:_MAX_HEADER_SEARCH_ROWS]):
+        heads = [normalise_column_name(cell) for cell in cells]
+        for one, other in _ENDPOINT_HEADERS:
+            if one in heads and other in heads:
+                a, b = heads.index(one), heads.index(other)
+                below = {cell for _, others in rows[k + 1 :] if others != cells for cell in others}
+                # Words such as "from" and "to" could be headings or node names. Treat them as headings only
+                # if they do not appear again in later rows.
+                if not below & {cells[a], cells[b]}:
+                    return _columns_from_header(k, _merge_headers(rows, k, a, b), a, b)
+    first = next((k for k, (_, cells) in enumerate(rows) if sum(map(bool, cells)) > 1), None)
+    if first is None:
+        return EdgeListColumns()
+    line, cells = rows[first]
+    others = [others for _, others in rows[first + 1 :]]
+    heads = [normalise_column_name(cell) for cell in cells]
+    telling = _HEADER_WORDS & set(heads)
+    if telling and not set(heads[:2]) & {normalise_column_name(cell) for row in others for cell in row}:
+        got = f"a column {min(telling)!r}, and none for the other end of an edge"
+        raise UnreadableFile(f"line {line}: {got}; {_COLUMNS_HINT}")
+    numbered = bool(others) and all(len(row) > 1 and NUMBER_PATTERN.match(row[1]) for row in others)
+    if not _is_header(cells, others):
+        return EdgeListColumns()
+    if numbered or (len(cells) > 3 and not {row[0] for row in others} & {row[1] for row in others}):
+        raise UnreadableFile(f"line {line}: unknown header {format_name_list(cells)}; {_COLUMNS_HINT}")
+    # The headings are not recognised, but the table has two columns of names followed by numbers. Take those
+    # two columns as the edges' endpoints.
+    return _columns_from_header(first, heads, 0, 1)
+
+
+def find_named_columns(rows: Rows, names: Sequence[str]) -> EdgeListColumns:
+    """Find the header row that contains the user's column names, and return their positions. ``names`` gives
+    the columns of an edge's two endpoints and, optionally, of its capacity.
+    """
+    wanted = [normalise_name(name) for name in names]
+    if len(set(wanted)) < len(wanted):
+        raise UnreadableFile(f"columns names a column twice: {format_name_list(names)}")
+    for k, (_, cells) in enumerate(rows[:_MAX_HEADER_SEARCH_ROWS]):
+        heads = [normalise_name(cell) for cell in cells]
+        if all(heads.count(name) == 1 for name in wanted):
+            a, b, *capacity = map(heads.index, wanted)
+            return _columns_from_header(k, _merge_headers(rows, k, a, b), a, b, *capacity)
+    raise UnreadableFile(
+        f"no header has each of {format_name_list(names)} once; "
+        f"the first row is {format_name_list(rows[0][1])}"
+    )
+
+
+def _merge_headers(rows: Rows, row: int, a: int, b: int) -> list[str]:
+    """Return the normalised column names of an edge list whose header may span two rows.
+
+    If the row ``row`` names no capacity column, take that name from the other row, as in "Capacity" above
+    "MW".
+    """
+    heads = [normalise_column_name(cell) for cell in rows[row][1]]
+    if any(map(_CAPACITY_HEADER_PATTERN.fullmatch, heads)):
+        return heads
+    above = rows[row - 1][1] if row else []
+    below = rows[row + 1][1] if _has_subheader(rows, row, a, b) else []
+    for k, head in enumerate(heads):
+        upper, lower = (normalise_column_name(_cell_or_empty(cells, k) or "") for cells in (above, below))
+        if k not in (a, b) and (k or head):
+            heads[k] = next(filter(_CAPACITY_HEADER_PATTERN.fullmatch, (upper + head, lower)), head)
+    return heads
+
+
+def _has_subheader(rows: Rows, row: int, a: int, b: int) -> bool:
+    """Return whether the header continues in the next row, as in "From,To,Capacity" above "Bus,Bus,MW"."""
+    if not 0 <= row < len(rows) - 1:
+        return False
+    cells = rows[row + 1][1]
+    # A row with two different names in the endpoint columns could be an edge, so it is not part of the
+    # header.
+    ends = {end for k in (a, b) if (end := _cell_or_empty(cells, k))}
+    return (
+        len(ends) < 2
+        and all(map(SUBHEADING_PATTERN.fullmatch, ends))
+        and not any(map(NUMBER_PATTERN.match, cells))
+    )
+
+
+def _columns_from_header(
+    row: int, heads: Sequence[str], a: int, b: int, capacity: int | None = None
+) -> EdgeListColumns:
+    if capacity is None:
+        found = [k for k, head in enumerate(heads) if _CAPACITY_HEADER_PATTERN.fullmatch(head)]
+        capacity = min(found, key=lambda k: (not heads[k].startswith("c"), heads[k]), default=None)
+        for k in (a, b, capacity):
+            if k is not None and heads.count(heads[k]) > 1:
+                raise UnreadableFile(f"the header has the column {heads[k]!r} twice")
+    return EdgeListColumns(row, a, b, capacity, heads.index("type") if "type" in heads else None)
+
+
+def _is_header(cells: Sequence[str], below: Sequence[Sequence[str]]) -> bool:
+    """Return whether a row looks like the header of an edge list.
+
+    Its third cell must be text above a numeric column, and its first two cells must not occur as node names
+    below.
+    """
+    if (
+        len(cells) < 3
+        or not below
+        or not cells[2]
+        or NUMBER_PATTERN.match(cells[2])
+        or cells[2].startswith("{")
+    ):
+        return False
+    numbers = all(len(others) > 2 and NUMBER_PATTERN.match(others[2]) for others in below)
+    return numbers and not {cell for others in below for cell in others[:2]} & set(cells[:2])
+
+
+def read_edges(rows: Rows, columns: EdgeListColumns) -> GraphData:
+    """Read two nodes and an optional capacity from each row.
+
+    Without a header, the capacity is the third column, and a row with one name declares a node.
+
+    Raises:
+        Unreadable: if a row below a header has only one endpoint, naming the line.
+    """
+    sheet, alone = GraphData(), dict[str, int]()
+    text, fourth = 0, 0
+    for k, cells in _select_data_rows(rows, columns, sheet.notes):
+        a, b = (_cell_or_empty(cells, column) or "" for column in (columns.a, columns.b))
+        if not a or not b:
+            if columns.row >= 0:
+                raise UnreadableFile(f"line {k}: an edge of {a or b!r} that has no other end")
+            alone.setdefault(a or b, k)
+            continue
+        capacity = _cell_or_empty(cells, columns.capacity)
+        if columns.row < 0 and capacity is not None:
+            if capacity.startswith("{"):  # networkx writes a dict of edge attributes after the two nodes.
+                stated = _CAPACITY.search(" ".join(cells[2:]))
+                capacity = stated[1].split(" ")[0] if stated else None
+            elif not NUMBER_PATTERN.match(capacity):
+                text = text or k
+            elif len(cells) > 3:
+                fourth = fourth or k
+        way = {"directed": True, "undirected": False}.get(
+            (_cell_or_empty(cells, columns.kind) or "").casefold()
+        )
+        sheet.links.append(FileEdge(a, b, capacity, way, k))
+    _merge_float_ids(sheet)
+    if text:
+        sheet.notes.append(f"text after the first two names is ignored, first in line {text}")
+    if fourth:
+        sheet.capacity_notes.append(f"columns after the third are ignored, first in line {fourth}")
+    if alone:
+        sheet.validate_endpoints()
+        for node, k in alone.items():
+            if node in sheet.nodes:
+                sheet.notes.append(f"line {k}: {node!r} has no other end, and edges in other lines")
+            else:
+                sheet.add_node(node)
+    return sheet
+
+
+def _select_data_rows(rows: Rows, columns: EdgeListColumns, notes: list[str]) -> Rows:
+    """Return the data rows of an edge list, without titles, headers and totals. Add notices about skipped
+    rows and unused columns to ``notes``.
+    """
+    header = rows[columns.row][1] if columns.row >= 0 else []
+    if columns.row > 0:
+        notes.append(f"{format_count(columns.row, 'row')} above the header left out")
+    service = find_in_service_column(header)
+    if unused := [name for k, name in enumerate(header) if name and k not in (*columns[1:], service)]:
+        notes.append(
+            f"edges join {header[columns.a]} and {header[columns.b]}; not read: {format_name_list(unused)}"
+        )
+    kept, skipped = [], []
+    body = rows[columns.row + 1 :]
+    if _has_subheader(rows, columns.row, columns.a, columns.b):
+        skipped.append(body.pop(0)[0])
+    for line, cells in body:
+        ends = [end for k in (columns.a, columns.b) if (end := _cell_or_empty(cells, k))]
+        if (
+            not ends
+            or cells == header
+            or (header and len(ends) == 1 and SUMMARY_LABEL_PATTERN.fullmatch(ends[0]))
+        ):
+            skipped.append(line)
+        elif header and columns.capacity is not None and any(cells[len(header) :]):
+            raise UnreadableFile(f"line {line}: got {len(cells)} cells under {len(header)} names")
+        else:
+            kept.append((line, cells))
+    if skipped:
+        notes.append(
+            f"{format_count(len(skipped), 'row')} without an edge left out, first in line {skipped[0]}"
+        )
+    if service is None:
+        return kept
+    states = [
+        (
+            f"line {k}",
+            _cell_or_empty(cells, service),
+            (_cell_or_empty(cells, columns.a), _cell_or_empty(cells, columns.b)),
+        )
+        for k, cells in kept
+    ]
+    return [kept[k] for k in select_edges_in_service(states, notes)]
+
+
+def find_in_service_column(header: Sequence[str]) -> int | None:
+    """Return the index of the column ``in_service``, or None if there is none."""
+    return next((k for k, name in enumerate(header) if normalise_column_name(name) == "inservice"), None)
+
+
+def select_edges_in_service(
+    edges: Sequence[tuple[str, object, Sequence[object]]], notes: list[str]
+) -> list[int]:
+    """Return the indices of the edges that are in service, and add a notice about the others.
+
+    Args:
+        edges: each edge's location, its ``in_service`` cell (None if empty) and its endpoints.
+
+    Raises:
+        Unreadable: if a cell is neither true nor false, or no edge is in service.
+    """
+    kept, dropped = [], []
+    for k, (place, cell, _) in enumerate(edges):
+        state = _IN_SERVICE.get("" if cell is None else str(cell).casefold())
+        if state is None:
+            raise UnreadableFile(f"{place}: in_service is {cell!r}; write true or false")
+        if state:
+            kept.append(k)
+        else:
+            dropped.append(place)
+    if dropped:
+        if not kept:
+            raise UnreadableFile("in_service is false in every row")
+        notes.append(
+            f"{format_count(len(dropped), 'row')} with in_service false left out, first in {dropped[0]}"
+        )
+        lost = {end for *_, ends in edges for end in ends} - {end for k in kept for end in edges[k][2]}
+        if names := sorted(str(end) for end in lost if end is not None):
+            notes.append(f"nodes without an edge in service are left out: {format_name_list(names)}")
+    return kept
+
+
+def _merge_float_ids(sheet: GraphData) -> None:
+    """Rename nodes such as "2.0" to "2" if the file's other node names are all integers. Such a mix arises
+    when pandas has converted one endpoint column to floats.
+    """
+    names = {end for link in sheet.links for end in link[:2]}
+    whole = {name: match[1] for name in names if (match := _FLOAT_ID.fullmatch(name))}
+    if whole and (rest := names - whole.keys()) and all(map(str.isdecimal, rest)):
+        sheet.links = [e._replace(a=whole.get(e.a, e.a), b=whole.get(e.b, e.b)) for e in sheet.links]
+        sheet.notes.append(f"node names such as {min(whole)} are read as whole numbers")
+
+
+def _cell_or_empty(cells: Sequence[str], column: int | None) -> str | None:
+    return cells[column] or None if column is not None and column < len(cells) else None

@@ -1,0 +1,136 @@
+"""The format-independent contents of a graph file, before conversion to agents and links."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, NamedTuple
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+
+MAX_NODES = 262_144
+MAX_EDGES = 1_000_000
+
+
+class UnreadableFile(ValueError):
+    """An error in a graph file. The message gives its location."""
+
+
+class FileEdge(NamedTuple):
+    """One edge of a graph file.
+
+    Attributes:
+        a, b: the ids of its endpoints.
+        capacity: the unparsed capacity, if the file gives one.
+        one_way: whether it goes only from a to b; None follows the graph's default.
+        line: its line number, or 0 if the format is not read line by line.
+    """
+
+    a: str
+    b: str
+    capacity: str | None = None
+    one_way: bool | None = None
+    line: int = 0
+
+
+class TrafficDemand(NamedTuple):
+    """A traffic demand between two nodes.
+
+    Attributes:
+        source, target: the node ids.
+        value: the amount of traffic.
+        unit: the link capacity that one unit of traffic uses.
+    """
+
+    source: str
+    target: str
+    value: float
+    unit: float = 1.0
+
+
+@dataclass
+class GraphData:
+    """The parsed contents of a graph file.
+
+    Attributes:
+        nodes: id -> label or None, in file order.
+        links: the edges in file order. ``validate_endpoints`` validates their endpoints.
+        directed: whether edges are directed; None if the file does not specify it.
+        by_label: whether this format names nodes by their labels by default.
+        both_named: whether edges are normally listed at both endpoints, as in adjacency lists.
+        demands: name -> traffic demand.
+        notes: notices about data that was ignored or interpreted.
+        capacity_notes: further notices, relevant only if capacities are used.
+        separator: the separator of a table's cells; empty for other formats.
+    """
+
+    nodes: dict[str, str | None] = field(default_factory=dict)
+    links: list[FileEdge] = field(default_factory=list)
+    directed: bool | None = None
+    by_label: bool = False
+    both_named: bool = False
+    demands: dict[str, TrafficDemand] = field(default_factory=dict)
+    notes: list[str] = field(default_factory=list)
+    capacity_notes: list[str] = field(default_factory=list)
+    separator: str = ""
+
+    def add_node(self, node: str, label: str | None = None) -> None:
+        """Add a node.
+
+        Raises:
+            Unreadable: if the id already exists.
+        """
+        if node in self.nodes:
+            raise UnreadableFile(f"node id {node!r} twice")
+        check_node_count(len(self.nodes) + 1)
+        self.nodes[node] = label.strip() or None if label is not None else None
+
+    def validate_endpoints(self) -> None:
+        """Validate the edges' endpoints. If the file lists no nodes, create them from the endpoints.
+
+        Raises:
+            Unreadable: if an endpoint is unknown or the graph is too large.
+        """
+        if len(self.links) > MAX_EDGES:
+            raise UnreadableFile(f"more than {MAX_EDGES} edges")
+        if not self.nodes:
+            self.nodes.update(dict.fromkeys(end for link in self.links for end in (link.a, link.b)))
+            check_node_count(len(self.nodes))
+            return
+        ends = ((link.a, link.b) for link in self.links)
+        for a, b in (*ends, *((demand.source, demand.target) for demand in self.demands.values())):
+            if a not in self.nodes or b not in self.nodes:
+                stranger = b if a in self.nodes else a
+                raise UnreadableFile(f"the edge {a} -- {b} ends at {stranger!r}, which is not a node")
+
+    def remove_group_nodes(self, groups: set[str]) -> None:
+        """Remove the nodes that the graph file uses only to group other nodes. These are the nodes in
+        ``groups`` that have no edges.
+        """
+        touched = {end for link in self.links for end in (link.a, link.b)}
+        if idle := [node for node in self.nodes if node in groups and node not in touched]:
+            for node in idle:
+                del self.nodes[node]
+            self.notes.append(f"{format_count(len(idle), 'group')} that no edge touches left out")
+
+
+def format_count(n: int, what: str) -> str:
+    """Format a count with its noun: ``1 edge``, ``2 edges``."""
+    return f"{n} {what}{'' if n == 1 else 's'}"
+
+
+def check_node_count(nodes: int) -> None:
+    """Check that a graph file has at most ``MAX_NODES`` nodes.
+
+    Raises:
+        Unreadable: if it exceeds ``MAX_NODES``.
+    """
+    if nodes > MAX_NODES:
+        raise UnreadableFile(f"more than {MAX_NODES} nodes")
+
+
+def has_all_reverse_edges(links: Iterable[FileEdge]) -> bool:
+    """Return whether every edge appears in both directions."""
+    pairs = {(link.a, link.b) for link in links}
+    return all((b, a) in pairs for a, b in pairs)

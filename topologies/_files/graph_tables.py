@@ -1,0 +1,234 @@
+"""Interpret a table as an edge list, an adjacency list or an adjacency matrix."""
+
+from __future__ import annotations
+
+import re
+from itertools import islice
+from typing import TYPE_CHECKING, Literal
+
+from vicinal.topologies._files.cells import SEPARATOR_NAMES, split_into_rows
+from vicinal.topologies._files.edge_lists import (
+    NUMBER_PATTERN,
+    EdgeListColumns,
+    detect_edge_columns,
+    find_named_columns,
+    read_edges,
+)
+from vicinal.topologies._files.graph_data import (
+    MAX_EDGES,
+    MAX_NODES,
+    FileEdge,
+    GraphData,
+    UnreadableFile,
+    has_all_reverse_edges,
+)
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from vicinal.topologies._files.cells import Rows
+
+Form = Literal["edges", "adjacency", "matrix"]
+# Whether each edge symbol, as in "a -> b", denotes a directed edge. None means that the graph's default
+# applies.
+_ARROWS = {"-": None, "--": None, "---": None, "<->": False, "->": True, "-->": True}
+
+
+def read_graph_table(
+    text: str, form: Form | None = None, *, blanks: bool = False, names: Sequence[str] | None = None
+) -> GraphData:
+    """Read the graph in a text or CSV table.
+
+    Args:
+        text: the file's content.
+        form: the table's layout; None detects it.
+        blanks: see ``vicinal.topologies._files.cells.split_into_rows``.
+        names: the headers of both ends and, optionally, the capacity; None detects them.
+
+    Raises:
+        Unreadable: naming the line.
+    """
+    # Reject a file with too many edges now, because parsing it could take a minute.
+    if text.count("\n") > MAX_EDGES + MAX_NODES or (form != "edges" and not names and _is_too_dense(text)):
+        raise UnreadableFile(f"more than {MAX_EDGES} edges")
+    rows, separator = split_into_rows(text, blanks=blanks)
+    if not rows:
+        raise UnreadableFile("the file has only empty lines and comments")
+    arrows = {cells[1] if len(cells) > 2 else "" for _, cells in rows}
+    if form != "matrix" and arrows <= _ARROWS.keys():
+        return _read_arrows(rows, separator)
+    if form is None and not names and is_adjacency_matrix(rows):
+        form = "matrix"
+    if names:
+        columns = find_named_columns(rows, names)
+    else:
+        columns = detect_edge_columns(rows) if form in (None, "edges") else EdgeListColumns()
+    if form != "matrix" and columns.row < 0 and (mixed := arrows & _ARROWS.keys()):
+        raise UnreadableFile(f"only some lines have {min(mixed)!r} between two names")
+    if columns.row < 0 and form is None:
+        form = _read_headerless_list(rows)
+    if form == "adjacency":
+        sheet = _read_adjacency_list(rows)
+    elif form == "matrix":
+        sheet = read_adjacency_matrix(rows)
+    else:
+        sheet = read_edges(rows, columns)
+    sheet.separator = separator
+    if separator not in (" ", "\t", ","):
+        sheet.notes.append(f"its cells are separated by {SEPARATOR_NAMES.get(separator, separator)}")
+    return sheet
+
+
+def _is_too_dense(text: str) -> bool:
+    """Return whether a text is a square table with more non-zero numbers than a graph may have edges."""
+    lines = text.count("\n")
+    last = text.rstrip().rpartition("\n")[2]
+    if abs(len(re.findall(r"[^\s,;]+", last)) - lines) > _MAX_EXTRA_MATRIX_ROWS:
+        return False
+    allowed = MAX_EDGES + _MAX_EXTRA_MATRIX_ROWS * lines  # allow for numbers in headers and totals
+    nonzero = re.finditer(r"(?<![^\s,;])[-+0.]*[1-9]", text)
+    return next(islice(nonzero, allowed, None), None) is not None
+
+
+def _read_arrows(rows: Rows, separator: str) -> GraphData:
+    """Read an edge list with lines such as ``a -- b``, or ``a -> b 10`` for a directed edge of
+    capacity 10.
+    """
+    sheet = GraphData(separator=separator)
+    if any(_ARROWS[cells[1]] for _, cells in rows):
+        sheet.directed = False  # lines without an arrow head go both ways
+    for line, (a, arrow, b, *rest) in rows:
+        if not a or not b.rstrip(";") or len(rest) > 1 or not all(map(NUMBER_PATTERN.match, rest)):
+            raise UnreadableFile(f"line {line}: not of the form NAME {arrow} NAME [CAPACITY]")
+        sheet.links.append(FileEdge(a, b.rstrip(";"), rest[0] if rest else None, _ARROWS[arrow], line))
+    return sheet
+
+
+def _read_headerless_list(rows: Rows) -> Form:
+    """Detect whether a table without a header is an edge list or an adjacency list.
+
+    Raises:
+        Unreadable: if numbers can be weights or neighbours.
+    """
+    filled = [[cell for cell in cells if cell] for _, cells in rows]
+    ends = {cell for cells in filled for cell in cells[:2]}
+    square = len(rows) > 2 and all(
+        len(row) == len(rows) and all(map(NUMBER_PATTERN.match, row)) for row in filled
+    )
+    if square and any(cells[0] == cells[1] or not cells[0].isdecimal() for cells in filled):
+        raise UnreadableFile('a square of numbers can be a matrix or edges; set format = "matrix" or "edges"')
+    more = {cell for cells in filled for cell in cells[2:]}
+    if not more or not more <= ends:
+        return "edges"
+    if not all(map(NUMBER_PATTERN.match, more)):
+        return "adjacency"
+    pairs = {(cells[0], other) for cells in filled for other in cells[1:]}
+    mutual = all(a != b and (b, a) in pairs for a, b in pairs)
+    if len({len(cells) for cells in filled}) == 1 and not mutual:
+        return "edges"
+    raise UnreadableFile(
+        f"line {rows[0][0]}: numbers after the first two can be weights or neighbours; set format = "
+        '"edges" or "adjacency"'
+    )
+
+
+def _read_adjacency_list(rows: Rows) -> GraphData:
+    """Read an adjacency list, in which each row holds a node and its neighbours."""
+    sheet, nodes = GraphData(both_named=True), dict[str, None]()
+    for k, cells in rows:
+        names = [cell for cell in cells if cell]
+        nodes.update(dict.fromkeys(names))
+        sheet.links += [FileEdge(names[0], other, None, None, k) for other in names[1:]]
+    for node in nodes:
+        sheet.add_node(node)
+    return sheet
+
+
+_MAX_EXTRA_MATRIX_ROWS = 20  # extra rows allowed in a matrix, for titles, totals and remarks
+_MATRIX_MARKS = {"", "-", "x", "X"}  # non-numeric cells allowed in a hand-written matrix
+
+
+def is_adjacency_matrix(rows: Rows) -> bool:
+    """Return whether the rows form an adjacency matrix."""
+    return _find_matrix_header(rows) is not None or _is_headerless_matrix(rows)
+
+
+def read_adjacency_matrix(rows: Rows) -> GraphData:
+    """Read an adjacency matrix. Empty cells and 0 mean no edge, and a symmetric matrix is undirected.
+
+    Raises:
+        Unreadable: if rows and columns do not match, or a cell is not a number, naming the line.
+    """
+    head = _find_matrix_header(rows)
+    if head is None:
+        names = [str(k) for k in range(1, len(rows) + 1)]
+        columns, body = names, [(k, name, cells) for name, (k, cells) in zip(names, rows, strict=True)]
+    else:
+        line, (_, *columns) = rows[head]
+        while columns and not columns[-1]:
+            columns.pop()
+        body = [(k, cells[0], cells[1:]) for k, cells in rows[head + 1 :]]
+        names = [name for _, name, _ in body]
+        if "" in names:
+            raise UnreadableFile(f"line {body[names.index('')][0]}: a row of a matrix without a name")
+        if strangers := sorted(set(names) ^ set(columns)):
+            raise UnreadableFile(
+                f"line {line}: {strangers[0]!r} is not both a row and a column of the matrix"
+            )
+    sheet = GraphData()
+    for name in names:
+        sheet.add_node(name)
+    for k, a, cells in body:
+        if len(sheet.links) > MAX_EDGES:
+            raise UnreadableFile(f"more than {MAX_EDGES} edges")
+        if any(cells[len(columns) :]):
+            raise UnreadableFile(f"line {k}: {len(cells)} columns, and {len(names)} rows")
+        for b, cell in zip(columns, cells, strict=False):
+            if cell not in _MATRIX_MARKS and not NUMBER_PATTERN.match(cell):
+                raise UnreadableFile(f"line {k}: {cell!r} between {a!r} and {b!r} is not a number")
+            if _is_nonzero_cell(cell):
+                sheet.links.append(FileEdge(a, b, cell, None, k))
+    sheet.both_named = has_all_reverse_edges(sheet.links)
+    sheet.directed = not sheet.both_named
+    return sheet
+
+
+def _find_matrix_header(rows: Rows) -> int | None:
+    """Return the index of a matrix's header row, which may follow a title; None if there is no header."""
+    first = next((k for k, (_, cells) in enumerate(rows) if sum(map(bool, cells)) > 1), len(rows))
+    if first + 1 >= len(rows) or NUMBER_PATTERN.match(rows[first][1][0]):
+        return None
+    corner, *columns = [cell.casefold() for cell in rows[first][1]]
+    if len(rows) > 2 * len(columns) + _MAX_EXTRA_MATRIX_ROWS:  # too many rows for a matrix
+        return None
+    named = {cell for cell in columns if cell}
+    # An empty top-left cell suggests an adjacency matrix. But a saved data frame also has one, above its row
+    # numbers, so ignore this hint if the first column holds integers.
+    indexed = all(cells[0].isdecimal() for _, cells in rows[first + 1 :])
+    if not corner and not indexed and len(named) > 1 and not any(map(NUMBER_PATTERN.match, named)):
+        return first
+    below = [cells for _, cells in rows[first + 1 :]]
+    inside = [cell for cells in below for cell in cells[1 : len(columns) + 1]]
+    numbers = sum(cell in _MATRIX_MARKS or bool(NUMBER_PATTERN.match(cell)) for cell in inside)
+    common = len(named & {cells[0].casefold() for cells in below})
+    return first if len(named) > 1 and 2 * common > len(named) and 2 * numbers > len(inside) else None
+
+
+def _is_headerless_matrix(rows: Rows) -> bool:
+    """Return whether the rows look like an adjacency matrix without headers. They must form a square of
+    numbers with a zero diagonal, and be symmetric or contain only 0 and 1.
+
+    An edge list does not have this shape.
+    """
+    n = len(rows)
+    if n < 3 or any(len(cells) != n or not all(map(NUMBER_PATTERN.match, cells)) for _, cells in rows):
+        return False
+    square = [cells for _, cells in rows]
+    symmetric = all(square[i][j] == square[j][i] for i in range(n) for j in range(i))
+    small = all(cell in ("0", "1") for cells in square for cell in cells)
+    return (symmetric or small) and not any(_is_nonzero_cell(square[i][i]) for i in range(n))
+
+
+def _is_nonzero_cell(cell: str) -> bool:
+    """Return whether a cell is neither empty nor any spelling of zero."""
+    return bool(cell.strip("+-0.,eE"))

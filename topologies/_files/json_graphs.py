@@ -1,0 +1,159 @@
+"""Read JSON graphs: node-link data from networkx and d3, and adjacency, Cytoscape and tree data."""
+
+from __future__ import annotations
+
+import json
+from typing import TYPE_CHECKING, Any
+
+from vicinal.topologies._files.graph_data import FileEdge, GraphData, UnreadableFile
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+
+def read_json_graph(text: str) -> GraphData:
+    """Read the graph in a JSON file. By default, nodes are named by their ids.
+
+    Raises:
+        Unreadable: naming the key, node or edge.
+    """
+    try:
+        data = json.loads(text)
+    except RecursionError:
+        raise UnreadableFile("the JSON is nested too deeply") from None
+    except ValueError as error:
+        raise UnreadableFile(f"invalid JSON: {error}") from None
+    if not isinstance(data, dict):
+        raise UnreadableFile(f"a {type(data).__name__} where an object with nodes and links belongs")
+    directed = bool(data["directed"]) if data.get("directed") is not None else None
+    if "adjacency" in data:
+        return _read_adjacency(data, directed)
+    if "elements" in data:
+        return _read_cytoscape(data["elements"], directed)
+    if "children" in data:
+        return _read_tree(data)
+    if isinstance(data.get("graph"), dict) and "nodes" in data["graph"]:  # JSON Graph Format
+        data = data["graph"]
+        directed = bool(data["directed"]) if "directed" in data else None
+    return _read_node_link(data, directed)
+
+
+def _read_node_link(data: Mapping[str, object], directed: bool | None) -> GraphData:
+    """Read node-link data, with the edges under ``links`` or ``edges``.
+
+    In older d3 files, nodes have no ids and links refer to them by index.
+    """
+    nodes = data.get("nodes")
+    links = next((data[key] for key in ("edges", "links") if key in data), None)
+    if isinstance(nodes, dict):
+        nodes = [{"id": key, **(value if isinstance(value, dict) else {})} for key, value in nodes.items()]
+    if not isinstance(nodes, list) or not isinstance(links, list):
+        missing = "nodes" if not isinstance(nodes, list) else "links or edges"
+        raise UnreadableFile(f"no list of {missing} in it")
+    sheet = GraphData(directed=directed)
+    for k, node in enumerate(nodes):
+        given = node if isinstance(node, dict) else {"id": node}
+        key = next((key for key in ("id", "name") if key in given), None)
+        sheet.add_node(str(k) if key is None else _scalar_to_text(given[key]), _node_label(given))
+    ends = [(_read_endpoint(link, "source", 0), _read_endpoint(link, "target", 1)) for link in links]
+    if any(end not in sheet.nodes for pair in ends for end in pair):
+        names = dict(enumerate(sheet.nodes))
+        if all(end.isdecimal() and int(end) in names for pair in ends for end in pair):
+            ends = [(names[int(a)], names[int(b)]) for a, b in ends]
+    for link, (a, b) in zip(links, ends, strict=True):
+        if a not in sheet.nodes or b not in sheet.nodes:
+            stranger = a if a not in sheet.nodes else b
+            raise UnreadableFile(f"edge {(a, b)} ends at {stranger!r}, which is not a node")
+        sheet.links.append(FileEdge(a, b, _link_capacity(link)))
+    return sheet
+
+
+def _read_endpoint(link: object, key: str, position: int) -> str:
+    if isinstance(link, list) and len(link) >= 2:
+        return _scalar_to_text(link[position])
+    if not isinstance(link, dict) or key not in link:
+        raise UnreadableFile(f"the edge {json.dumps(link)[:60]} has no {key}")
+    end = link[key]
+    # d3 may have replaced an endpoint's id with the whole node object.
+    return _scalar_to_text(end["id"] if isinstance(end, dict) and "id" in end else end)
+
+
+def _read_adjacency(data: Mapping[str, object], directed: bool | None) -> GraphData:
+    nodes, rows = data.get("nodes"), data["adjacency"]
+    if not isinstance(nodes, list) or not isinstance(rows, list) or len(nodes) != len(rows):
+        raise UnreadableFile("adjacency is not as long as the list of nodes")
+    sheet = GraphData(directed=directed, both_named=not directed)
+    for node in nodes:
+        sheet.add_node(_scalar_to_text(_required_value(node, "id")), _node_label(node))
+    for a, row in zip(sheet.nodes, rows, strict=True):
+        if not isinstance(row, list):
+            raise UnreadableFile(f"the neighbours of {a!r} are not a list")
+        sheet.links += [
+            FileEdge(a, _scalar_to_text(_required_value(other, "id")), _link_capacity(other)) for other in row
+        ]
+    return sheet
+
+
+def _read_cytoscape(elements: object, directed: bool | None) -> GraphData:
+    if isinstance(elements, dict):
+        nodes, edges = elements.get("nodes"), elements.get("edges", [])
+        elements = [*nodes, *edges] if isinstance(nodes, list) and isinstance(edges, list) else None
+    if not isinstance(elements, list):
+        raise UnreadableFile("elements are neither a list nor a table of nodes and edges")
+    sheet, groups = GraphData(directed=directed), set[str]()
+    for element in elements:
+        data = _required_value(element, "data")
+        if isinstance(data, dict) and "source" in data:
+            ends = _scalar_to_text(data["source"]), _scalar_to_text(_required_value(data, "target"))
+            sheet.links.append(FileEdge(*ends, _link_capacity(data)))
+        else:
+            sheet.add_node(_scalar_to_text(_required_value(data, "id")), _node_label(data))
+            if data.get("parent") is not None:
+                groups.add(_scalar_to_text(data["parent"]))
+    sheet.remove_group_nodes(groups)
+    return sheet
+
+
+def _read_tree(data: Mapping[str, object]) -> GraphData:
+    """Read a tree from nested JSON objects that list their ``children``. Nodes without ids, as in d3
+    hierarchies, are numbered.
+    """
+    sheet = GraphData(directed=False)
+    waiting: list[tuple[str | None, Mapping[str, Any]]] = [(None, data)]
+    while waiting:
+        parent, node = waiting.pop()
+        name = (
+            _scalar_to_text(node["id"]) if isinstance(node, dict) and "id" in node else str(len(sheet.nodes))
+        )
+        sheet.add_node(name, _node_label(node))
+        if parent is not None:
+            sheet.links.append(FileEdge(parent, name))
+        children = node.get("children") or []
+        if not isinstance(children, list) or not all(isinstance(child, dict) for child in children):
+            raise UnreadableFile(f"the children of {name!r} are not a list of objects")
+        waiting += [(name, child) for child in reversed(children)]
+    return sheet
+
+
+def _required_value(table: Any, key: str) -> Any:
+    if not isinstance(table, dict) or key not in table:
+        raise UnreadableFile(f"{json.dumps(table)[:60]} has no {key}")
+    return table[key]
+
+
+def _node_label(node: object) -> str | None:
+    texts = (node.get(key) for key in ("label", "name", "title")) if isinstance(node, dict) else ()
+    return next((text for text in texts if isinstance(text, str)), None)
+
+
+def _link_capacity(link: object) -> str | None:
+    value = link.get("capacity") if isinstance(link, dict) else None
+    return None if value is None else str(value)
+
+
+def _scalar_to_text(value: object) -> str:
+    if isinstance(value, list) and value and all(isinstance(part, str | int | float) for part in value):
+        return str(tuple(value))  # networkx writes tuples, such as the nodes of a grid, as lists
+    if isinstance(value, bool) or not isinstance(value, str | int):
+        raise UnreadableFile(f"node id {value!r} is neither text nor a whole number")
+    return str(value)

@@ -1,0 +1,126 @@
+"""Derive agent ids from a file's node names, and normalise its edges: direction, duplicates and
+self-loops.
+"""
+
+from __future__ import annotations
+
+import re
+import unicodedata
+from collections import Counter
+from typing import TYPE_CHECKING, Literal
+
+from vicinal.broker.topics import LEVEL
+from vicinal.topologies._files.graph_data import format_count
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+    from vicinal.topologies._files.graph_data import FileEdge, GraphData
+
+Names = Literal["ids", "labels"]
+Pairs = dict[tuple[str, str], list["FileEdge"]]
+
+_MAX_ID_LENGTH = 64
+_INVALID_ID_CHARS = re.compile(r"[^A-Za-z0-9-]+")
+# Replacements for letters that Unicode does not decompose into a base letter and an accent.
+ASCII_REPLACEMENTS = str.maketrans(
+    {"ß": "ss", "æ": "ae", "Æ": "AE", "œ": "oe", "Œ": "OE", "ø": "o", "Ø": "O", "ł": "l", "Ł": "L", "đ": "d"}
+)
+
+
+def unique_node_names(sheet: GraphData, names: Names | None) -> dict[str, str]:
+    """Map each node id of a graph file to a unique name, which is based on either its label or its id.
+
+    An unlabelled node uses its id, and a repeated label gets the id appended.
+
+    Args:
+        sheet: the parsed file.
+        names: whether to use ids or labels; None selects the format's default.
+    """
+    if names == "ids" or (names is None and not sheet.by_label):
+        return {node: node for node in sheet.nodes}
+    called = {node: label or node for node, label in sheet.nodes.items()}
+    times = Counter(called.values())
+    called = {node: name if times[name] == 1 else f"{name} {node}" for node, name in called.items()}
+    # Nodes that share a label have had their ids appended. If names still collide, name all nodes by their
+    # ids alone.
+    if len(set(called.values())) < len(called):
+        return {node: node for node in sheet.nodes}
+    return called
+
+
+def assign_agent_ids(names: Iterable[str]) -> dict[str, str]:
+    """Map each name to a distinct, valid agent id.
+
+    Valid names are unchanged. In other names, accents are removed and invalid characters become ``_``. A
+    collision gets a numeric suffix.
+    """
+    every = list(names)
+    taken = {name for name in every if LEVEL.match(name)}
+    ids, numbers = dict[str, str](), Counter[str]()
+    for k, name in enumerate(every, 1):
+        if name in taken and LEVEL.match(name):
+            ids[name] = name
+            continue
+        plain = unicodedata.normalize("NFKD", name.translate(ASCII_REPLACEMENTS))
+        plain = "".join(c for c in plain if not unicodedata.combining(c))
+        stem = _INVALID_ID_CHARS.sub("_", plain).strip("_")[:_MAX_ID_LENGTH] or f"node-{k}"
+        made = stem
+        while made in taken:
+            numbers[stem] += 1
+            number = f"-{numbers[stem] + 1}"
+            made = f"{stem[: _MAX_ID_LENGTH - len(number)]}{number}"
+        taken.add(made)
+        ids[name] = made
+    return ids
+
+
+def replace_control_characters(text: str) -> str:
+    """Make a name safe to print by replacing line breaks and control characters with spaces."""
+    return " ".join("".join(c if c.isprintable() else " " for c in text).split())
+
+
+def group_edges_by_pair(sheet: GraphData, directed: bool | None) -> tuple[Pairs, bool, list[str]]:
+    """Group a file's edges by pair of nodes, dropping self-loops.
+
+    Args:
+        sheet: the parsed file.
+        directed: the scenario's setting; None follows the file.
+
+    Returns:
+        The edges of each pair in file order, whether the graph is directed, and notices about merged or
+        dropped edges. An undirected graph lists each pair in one order only.
+    """
+    one_way = any(_is_directed_edge(sheet, link) for link in sheet.links) if directed is None else directed
+    pairs: Pairs = {}
+    loops, parallel, both = 0, 0, 0
+    for link in sheet.links:
+        a, b = link.a, link.b
+        if a == b:
+            loops += 1
+            continue
+        if not one_way:
+            before = pairs.setdefault((b, a) if (b, a) in pairs else (a, b), [])
+            if any((other.a, other.b) == (a, b) for other in before):
+                parallel += 1
+            elif before:
+                both += 1
+            before.append(link)
+            continue
+        pairs.setdefault((a, b), []).append(link)
+        parallel += len(pairs[a, b]) > 1
+        # Add the reverse edge only if the file explicitly declares this edge undirected.
+        if not _is_directed_edge(sheet, link) and (sheet.directed is not None or link.one_way is not None):
+            pairs.setdefault((b, a), []).append(link)
+    notes = []
+    if parallel:
+        notes.append(f"{format_count(parallel, 'parallel edge')} merged with the first one")
+    if both and not sheet.both_named and not sheet.directed:
+        notes.append(f"{format_count(both, 'edge')} given in both directions taken as one")
+    if loops:
+        notes.append(f"{format_count(loops, 'self-loop')} dropped")
+    return pairs, one_way, notes
+
+
+def _is_directed_edge(sheet: GraphData, link: FileEdge) -> bool:
+    return bool(sheet.directed) if link.one_way is None else link.one_way

@@ -1,0 +1,86 @@
+"""Parse numbers in spreadsheet formats: 1234.5, 1,234.5 or, with a decimal comma, 1.234,5."""
+
+from __future__ import annotations
+
+import math
+import re
+from typing import TYPE_CHECKING
+
+from vicinal.topologies._files.graph_data import UnreadableFile
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+# This maps each decimal mark to the pattern of a number written with it. Digits may be grouped in threes, or
+# as in India (12,34,567).
+_SYNTAX = {
+    point: re.compile(
+        rf"[-+]?(([1-9]\d{{0,2}}([{group} ']\d{{3}})+|[1-9]\d?({group}\d\d)+{group}\d{{3}}|\d+)"
+        rf"([{point}]\d*)?|[{point}]\d+)([eE][-+]?\d+)?"
+    )
+    for point, group in ((".", ","), (",", r"\."))
+}
+_TYPOGRAPHY = str.maketrans("\u2212\u2013\u2019\xa0\u202f\u2009\uff0e\uff0c\uff0d", "--'   .,-")
+
+
+def _normalise_typography(text: str) -> str:
+    """Replace typographic characters, and rewrite an accounting negative such as (0.5) as -0.5."""
+    text = text.translate(_TYPOGRAPHY).strip()
+    return f"-{text[1:-1].strip()}" if text.startswith("(") and text.endswith(")") else text
+
+
+def possible_decimal_marks(text: str) -> str:
+    """Return the decimal marks with which the text can be read as a number.
+
+    The result is "." or "," if only one works, ".," if both work, and "" if the text is not a number.
+    """
+    text = _normalise_typography(text)
+    return "".join(point for point, syntax in _SYNTAX.items() if syntax.fullmatch(text))
+
+
+def detect_table_decimal_mark(cells: Iterable[tuple[str, str]], separator: str = "") -> str:
+    """Detect whether the numbers in a table use "." or "," as the decimal mark. ``cells`` holds (location,
+    text) pairs, and texts that are not numbers are ignored.
+
+    Semicolons as the separator suggest a locale with decimal commas, so 1.250 is ambiguous there.
+
+    Raises:
+        Unreadable: naming the cells that contradict each other, or the first ambiguous one.
+    """
+    first: dict[str, str] = {}
+    for place, text in cells:
+        if "," in text or "." in text:
+            marks = possible_decimal_marks(text)
+            if marks == "," and "(" in text and "." not in text and separator != ";":
+                # Text such as "(10,12)" may be a pair of integers, so allow either decimal mark.
+                marks = ".,"
+            if len(marks) == 1 or "," in text or separator == ";":
+                first.setdefault(marks, f"{text} ({place})" if place else text)
+    if "." in first and "," in first:
+        raise UnreadableFile(f"{first['.']} and {first[',']} have different decimal marks")
+    if ".," in first and not first.keys() & {".", ","}:
+        raise UnreadableFile(f"{first['.,']} can be read in two ways")
+    return "," if "," in first else "."
+
+
+def detect_decimal_mark(texts: Iterable[str]) -> str:
+    """Detect whether these numbers use ``.`` or ``,`` as the decimal mark. The other one groups thousands.
+
+    Raises:
+        ValueError: if they use both, or are ambiguous, like 1,234.
+    """
+    return detect_table_decimal_mark(("", text) for text in texts)
+
+
+def parse_number(text: str, point: str) -> float:
+    """Parse a number with the decimal mark ``point``.
+
+    Raises:
+        ValueError: if the text is not a finite number with that mark.
+    """
+    plain = _normalise_typography(text)
+    if _SYNTAX[point].fullmatch(plain):
+        value = float(re.sub("[, ']" if point == "." else "[. ']", "", plain).replace(",", "."))
+        if math.isfinite(value):
+            return value
+    raise ValueError(text)

@@ -1,0 +1,108 @@
+"""Read Pajek files.
+
+The networkx reader misreads sections after the first list of edges, drops neighbours in adjacency lists, and
+merges vertices that share a label.
+"""
+
+from __future__ import annotations
+
+import re
+from typing import TYPE_CHECKING
+
+from vicinal.topologies._files.graph_data import FileEdge, GraphData, UnreadableFile, check_node_count
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+_WORD = re.compile(r'"([^"]*)"|(\S+)')
+Lines = list[tuple[int, list[str]]]
+
+
+def read_pajek(text: str) -> GraphData:
+    """Read a Pajek network. Arcs are directed and edges are not. By default, labels name the vertices.
+
+    Raises:
+        Unreadable: naming the line.
+    """
+    sheet = GraphData(by_label=True)
+    for section, head, line, rows in _split_sections(text):
+        match section:
+            case "network" | "partition" | "vector" | "permutation":
+                continue
+            case "vertices":
+                if sheet.nodes:
+                    raise UnreadableFile(f"line {line}: a second *Vertices; only one network is read")
+                _add_vertices(sheet, head, line, rows)
+                continue
+            case "arcs" | "arcslist":
+                one_way = True
+            case "edges" | "edgeslist":
+                one_way = False
+            case "matrix":
+                one_way, rows = True, _add_matrix_arcs(sheet, rows, line)
+            case _:
+                raise UnreadableFile(f"line {line}: unsupported section *{section}")
+        for k, words in rows:
+            if len(words) < 2:
+                raise UnreadableFile(f"line {k}: one vertex, where an edge needs two")
+            if section.endswith("list"):
+                sheet.links += [FileEdge(words[0], other, None, one_way, k) for other in words[1:]]
+            else:
+                sheet.links.append(
+                    FileEdge(words[0], words[1], words[2] if len(words) > 2 else None, one_way, k)
+                )
+    if not sheet.nodes:
+        raise UnreadableFile("no *Vertices in it")
+    return sheet
+
+
+def _split_sections(text: str) -> Iterator[tuple[str, list[str], int, Lines]]:
+    """Yield each section's name, its header arguments, its line number, and its rows split into words."""
+    name, head, start, rows = "", list[str](), 0, Lines()
+    for k, line in enumerate(text.split("\n"), 1):
+        if not line.strip() or line.lstrip().startswith("%"):
+            continue
+        words = [quoted or plain for quoted, plain in _WORD.findall(line)]
+        if line.lstrip().startswith("*"):
+            if name:
+                yield name, head, start, rows
+            name, head, start, rows = words[0][1:].casefold(), words[1:], k, []
+        elif not name:
+            raise UnreadableFile(f"line {k}: {line.strip()[:40]!r} before the first section")
+        else:
+            rows.append((k, words))
+    if name:
+        yield name, head, start, rows
+
+
+def _add_vertices(sheet: GraphData, head: list[str], line: int, rows: Lines) -> None:
+    """Add the nodes of a Pajek ``*Vertices N`` section to the graph. Any of the N vertices that the section
+    does not list are named by their numbers.
+    """
+    try:
+        count = int(head[0])
+    except (IndexError, ValueError):
+        raise UnreadableFile(f"line {line}: *Vertices without their number") from None
+    check_node_count(count)
+    if len(rows) > count:
+        raise UnreadableFile(f"line {line}: {len(rows)} vertices below *Vertices {count}")
+    for _, words in rows:
+        sheet.add_node(words[0], words[1] if len(words) > 1 else None)
+    for number in map(str, range(1, count + 1) if len(rows) < count else ()):
+        if number not in sheet.nodes:
+            sheet.add_node(number)
+    if len(sheet.nodes) != count:
+        raise UnreadableFile(f"line {line}: vertices with numbers beyond *Vertices {count}")
+
+
+def _add_matrix_arcs(sheet: GraphData, rows: Lines, line: int) -> Lines:
+    """Convert the nonzero entries of an adjacency matrix to arcs."""
+    nodes = list(sheet.nodes)
+    if len(rows) != len(nodes) or any(len(words) != len(nodes) for _, words in rows):
+        raise UnreadableFile(f"line {line}: *Matrix is not {len(nodes)} x {len(nodes)}")
+    return [
+        (k, [a, b, value])
+        for a, (k, words) in zip(nodes, rows, strict=True)
+        for b, value in zip(nodes, words, strict=True)
+        if value.strip("+-0.eE")
+    ]

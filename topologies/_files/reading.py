@@ -1,0 +1,177 @@
+"""Read any graph file: check its size, decode it, detect its format, and validate its edges."""
+
+from __future__ import annotations
+
+import codecs
+import functools
+import re
+from typing import TYPE_CHECKING, Literal
+
+from vicinal.interface.errors import format_for_error, invalid
+from vicinal.topologies._files import (
+    dot,
+    gml,
+    graph_tables,
+    json_graphs,
+    matrix_market,
+    pajek,
+    sndlib,
+    table_loading,
+    xml_graphs,
+)
+from vicinal.topologies._files.graph_data import GraphData, UnreadableFile, format_count
+from vicinal.topologies._files.text_decoding import TextDecodingError
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+    from pathlib import Path
+
+_DECLARED = re.compile(rb"""<\?xml[^>]*encoding=["']([A-Za-z0-9._-]+)["']""")
+MAX_FILE_BYTES = table_loading.MAX_FILE_BYTES
+Format = Literal[
+    "graphml",
+    "gexf",
+    "sndlib",
+    "gml",
+    "pajek",
+    "json",
+    "matrix-market",
+    "edges",
+    "adjacency",
+    "matrix",
+    "dot",
+]
+
+_READERS: dict[str, Callable[[str], GraphData]] = {
+    "graphml": xml_graphs.read_xml_graph,
+    "gexf": xml_graphs.read_xml_graph,
+    "dot": dot.read_dot,
+    "gml": gml.read_gml,
+    "pajek": pajek.read_pajek,
+    "json": json_graphs.read_json_graph,
+    "matrix-market": matrix_market.read_matrix_market,
+    "edges": functools.partial(graph_tables.read_graph_table, form="edges"),
+    "adjacency": functools.partial(graph_tables.read_graph_table, form="adjacency"),
+    "matrix": functools.partial(graph_tables.read_graph_table, form="matrix"),
+}
+READERS_BY_SUFFIX: dict[str, Callable[[str], GraphData]] = {
+    ".graphml": xml_graphs.read_xml_graph,
+    ".gexf": xml_graphs.read_xml_graph,
+    ".xml": xml_graphs.read_xml_graph,
+    ".gml": gml.read_gml,
+    ".net": pajek.read_pajek,
+    ".pajek": pajek.read_pajek,
+    ".json": json_graphs.read_json_graph,
+    ".mtx": matrix_market.read_matrix_market,
+    ".edgelist": functools.partial(graph_tables.read_graph_table, form="edges", blanks=True),
+    ".adjlist": functools.partial(graph_tables.read_graph_table, form="adjacency", blanks=True),
+    ".dot": dot.read_dot,
+    ".gv": dot.read_dot,
+    ".xlsx": graph_tables.read_graph_table,
+    ".csv": graph_tables.read_graph_table,
+    ".tsv": graph_tables.read_graph_table,
+    ".txt": graph_tables.read_graph_table,
+}
+# A file that starts with one of these strings is read in that format, regardless of its suffix.
+_READERS_BY_PREFIX: tuple[tuple[str, Callable[[str], GraphData]], ...] = (
+    *((mark, xml_graphs.read_xml_graph) for mark in ("<?xml", "<!", "<graphml", "<gexf", "<network")),
+    ("{", json_graphs.read_json_graph),
+    ("*network", pajek.read_pajek),
+    ("*vertices", pajek.read_pajek),
+    ("%%matrixmarket", matrix_market.read_matrix_market),
+    ("?sndlib native", sndlib.read_sndlib),
+)
+
+
+def read_graph_file(
+    key: str,
+    name: str,
+    folder: Path,
+    kind: str | None = None,
+    encoding: str | None = None,
+    *,
+    columns: Sequence[str] | None = None,
+    worksheet: str | None = None,
+) -> GraphData:
+    """Read and validate a graph file.
+
+    Args:
+        key: the scenario table that names the file, such as ``topology``, for error messages.
+        name: the path, relative to ``folder``.
+        kind: one of ``Format``; None detects it from the file's beginning or suffix.
+        encoding: see ``vicinal.topologies._files.text_decoding.decode_text``.
+        columns: the headers of both ends and, optionally, the capacity in a table of edges.
+        worksheet: the sheet of a workbook; by default the first.
+
+    Raises:
+        Invalid: naming the file and the error.
+    """
+    path, where = folder / name, f"{key}.file"
+    suffix = path.suffix.lower()
+    if kind is None and suffix not in READERS_BY_SUFFIX:
+        expected = f"a suffix out of {', '.join(sorted(READERS_BY_SUFFIX))}, or {key}.format"
+        raise invalid(where, f"got {format_for_error(name)}", expected)
+    if not path.is_file():
+        raise invalid(where, f"got {format_for_error(name)}; there is no file {path}", "a graph file")
+    what = f"a graph in {kind or suffix} format"
+    try:
+        size = path.stat().st_size
+        if size > MAX_FILE_BYTES:
+            got = f"{format_for_error(name)} has {size / 2**20:.0f} MiB"
+            raise invalid(where, got, f"{MAX_FILE_BYTES // 2**20} MiB at most")
+        notes: list[str] = []
+        text = table_loading.load_table_text(
+            path, notes, encoding or _declared_xml_encoding(path.read_bytes()), worksheet
+        )
+        reader = _choose_reader(text, suffix, kind)
+        if columns and reader not in (
+            graph_tables.read_graph_table,
+            _READERS["edges"],
+            READERS_BY_SUFFIX[".edgelist"],
+        ):
+            raise invalid(
+                f"{key}.columns", f"given for {format_for_error(name)}", "it only with a table of edges"
+            )
+        sheet = graph_tables.read_graph_table(text, "edges", names=columns) if columns else reader(text)
+        sheet.notes += notes
+        if idle := [flow for flow, demand in sheet.demands.items() if not demand.value]:
+            sheet.demands = {flow: demand for flow, demand in sheet.demands.items() if demand.value}
+            sheet.capacity_notes.append(f"{format_count(len(idle), 'demand')} of 0 left out")
+        sheet.validate_endpoints()
+    except TextDecodingError as error:
+        expected = f'UTF-8, or its encoding as {key}.encoding, such as "cp1252" or "cp1250"'
+        raise invalid(where, f"{format_for_error(name)} could not be read ({error})", expected) from None
+    except LookupError as error:
+        raise invalid(
+            f"{key}.encoding", f"got {format_for_error(encoding)}", "an encoding that Python knows"
+        ) from error
+    except (OSError, UnreadableFile) as error:
+        raise invalid(where, f"{format_for_error(name)} could not be read ({error})", what) from None
+    return sheet
+
+
+def _declared_xml_encoding(data: bytes) -> str | None:
+    """Return the encoding in an XML declaration; None if there is none, or the file has a byte-order mark.
+
+    Raises:
+        Unreadable: if Python does not know it.
+    """
+    match = _DECLARED.match(data)
+    # Ignore a declaration that the file is UTF-16. It must be wrong, because it was readable as ASCII.
+    if match is None or match[1].lower().startswith(b"utf-16"):
+        return None
+    try:
+        return codecs.lookup(match[1].decode("ascii")).name
+    except LookupError:
+        raise UnreadableFile(f"line 1: unknown encoding {match[1].decode()}") from None
+
+
+def _choose_reader(text: str, suffix: str, kind: str | None) -> Callable[[str], GraphData]:
+    start = text[:200].lstrip().casefold()
+    if kind == "sndlib":
+        return sndlib.read_sndlib if start.startswith("?") else xml_graphs.read_xml_graph
+    if kind is not None:
+        return _READERS[kind]
+    return next(
+        (reader for mark, reader in _READERS_BY_PREFIX if start.startswith(mark)), READERS_BY_SUFFIX[suffix]
+    )

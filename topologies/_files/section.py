@@ -1,0 +1,33 @@
+"""The scenario keys that name a graph file and specify how to read it."""
+
+from __future__ import annotations
+
+from typing import Annotated, get_args
+
+from pydantic import Field
+
+from vicinal.interface.section import Section
+from vicinal.topologies._files.naming import Names  # noqa: TC001 - pydantic reads the annotations
+from vicinal.topologies._files.reading import Format
+
+
+class GraphFileSection(Section):
+    """A graph file, with a path relative to the scenario file. docs/graphs.md lists the formats."""
+
+    file: str | None = Field(default=None, min_length=1, description="the path of a graph file")
+    format: Format | None = Field(
+        default=None, description=f"one of {', '.join(get_args(Format))}; by default detected from the file"
+    )
+    encoding: str | None = Field(
+        default=None,
+        min_length=1,
+        description='an encoding such as "cp1250"; by default UTF-8, UTF-16 or cp1252 is detected',
+    )
+    names: Names | None = Field(
+        default=None,
+        description='"ids" or "labels": the source of node names; the default depends on the format',
+    )
+    columns: Annotated[tuple[str, ...], Field(strict=False, min_length=2, max_length=3)] | None = Field(
+        default=None, description="a list of column names: both ends of an edge, and optionally its capacity"
+    )
+    sheet: str | None = Field(default=None, description="the name of a worksheet; by default the first")

@@ -1,0 +1,214 @@
+"""Load a table from a text file or an Excel workbook, and find its header row. The readers of agents' data,
+ballots, edge lists and capacities all use this module.
+"""
+
+from __future__ import annotations
+
+import csv
+import io
+import re
+import unicodedata
+import warnings
+import zipfile
+from typing import TYPE_CHECKING
+
+from vicinal.interface.errors import format_for_error, format_name_list
+from vicinal.topologies._files.cells import split_into_rows
+from vicinal.topologies._files.graph_data import UnreadableFile, format_count
+from vicinal.topologies._files.naming import ASCII_REPLACEMENTS
+from vicinal.topologies._files.number_formats import possible_decimal_marks
+from vicinal.topologies._files.text_decoding import decode_text, decode_with_cp1252_fallback
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+    from pathlib import Path
+
+    from openpyxl.worksheet._read_only import ReadOnlyWorksheet
+
+    from vicinal.topologies._files.cells import Rows
+
+MAX_FILE_BYTES = 32 * 1024 * 1024
+MAX_WORKSHEET_CELLS = 4_000_000  # This is the maximum number of cells in a worksheet.
+REMARK_COLUMN_PATTERN = re.compile(r"timestamp|e-?mail( address)?|address|comments?|notes?|remarks?", re.I)
+SUMMARY_LABEL_PATTERN = re.compile(
+    r"((grand |sub)?totals?|sum|mean|average|summe|gesamt|somme|suma|totale|totaal):?", re.I
+)
+ID_COLUMN_PATTERN = re.compile(
+    r"(.+[ _-]|voter|user|student|response)?id|(.+[ _-])?(nr\.?|no\.|number)|#|index|unnamed: 0", re.I
+)
+# A date or a time of day, in any common order and with any suffix, such as "AM GMT+1".
+DATE_PATTERN = re.compile(r"(\d{4}|\d\d?)([-/.])\d\d?\2(\d{4}|\d\d?)([ T,].*)?|\d\d?:\d\d.*")
+NUMBER_WITH_UNIT_PATTERN = re.compile(rf"(?!(?:{DATE_PATTERN.pattern})\Z)\W*\d[\d.,]*(\D*|/\d+)")
+# A table's header may have two rows, as in "From,To" above "Bus,Bus". This pattern matches the second-row
+# labels of columns that hold names.
+SUBHEADING_PATTERN = re.compile(
+    r"-?|[(\[]\D*[)\]]|units?|name|id|no\.?|number|good|link|resource|bus|node", re.I
+)
+_RULE = re.compile(r"[-:|]*--[-:|]*")
+# These invisible characters are removed from input. They come from fixed-width exports and web pages, and
+# would make equal names differ.
+_INVISIBLE = dict.fromkeys((0x0000, 0x00AD, 0x200B, 0x200E, 0x200F, 0x2060, 0xFEFF))
+
+
+def normalise_name(name: str) -> str:
+    """Normalise a name for comparison, ignoring case, accents and the way in which words are separated."""
+    plain = unicodedata.normalize("NFKD", name.translate(ASCII_REPLACEMENTS)).casefold()
+    return " ".join(re.sub("[\u0300-\u036f]", "", plain).replace("_", " ").split())
+
+
+def normalise_column_name(name: str) -> str:
+    """Normalise a column name for comparison, ignoring case, accents, spaces, hyphens and a trailing unit in
+    brackets.
+    """
+    return re.sub(r"[(\[][^(\[]*[)\]]$|[ :*-]", "", normalise_name(name))
+
+
+def index_by_normalised_name(pairs: Iterable[tuple[str, str]]) -> dict[str, str]:
+    """Build a dict from (name, value) pairs, for lookups that ignore case and accents.
+
+    Names are normalised by ``normalise_name``. A normalised name with several different values is omitted.
+    """
+    found: dict[str, set[str]] = {}
+    for name, value in pairs:
+        found.setdefault(normalise_name(name), set()).add(value)
+    return {name: values.pop() for name, values in found.items() if len(values) == 1}
+
+
+def load_table_text(
+    path: Path, notes: list[str], encoding: str | None = None, sheet: str | None = None
+) -> str:
+    """Return a file's text. A worksheet is converted to CSV with one line per row.
+
+    Raises:
+        OSError, NotText, Unreadable: if the file cannot be read.
+        LookupError: if the encoding is unknown.
+    """
+    with path.open("rb") as file:
+        data = file.read(MAX_FILE_BYTES + 1)
+    if len(data) > MAX_FILE_BYTES:
+        raise UnreadableFile(f"larger than {MAX_FILE_BYTES // 2**20} MiB")
+    if data.startswith(b"\xd0\xcf\x11\xe0"):
+        raise UnreadableFile("an .xls or encrypted workbook; save it as .xlsx or CSV")
+    if data.startswith(b"PK\x03\x04"):
+        text = _convert_workbook(data, sheet, notes)
+    elif sheet is not None:
+        raise UnreadableFile(f"sheet = {format_for_error(sheet)} is given, but the file is not a workbook")
+    else:
+        text = decode_with_cp1252_fallback(data, notes) if encoding is None else decode_text(data, encoding)
+    return unicodedata.normalize("NFC", text.translate(_INVISIBLE))
+
+
+def _convert_workbook(data: bytes, sheet: str | None, notes: list[str]) -> str:
+    try:
+        import openpyxl
+    except ImportError:
+        raise UnreadableFile("a workbook needs `pip install 'vicinal[xlsx]'`; or save it as CSV") from None
+    try:
+        if sum(part.file_size for part in zipfile.ZipFile(io.BytesIO(data)).infolist()) > 8 * MAX_FILE_BYTES:
+            raise UnreadableFile(f"larger than {8 * MAX_FILE_BYTES // 2**20} MiB when unpacked")
+        with warnings.catch_warnings():
+            # openpyxl warns about styles and other features that vicinal does not read.
+            warnings.simplefilter("ignore", UserWarning)
+            values, formulas = (
+                openpyxl.load_workbook(io.BytesIO(data), read_only=True, data_only=only)
+                for only in (True, False)
+            )
+            names = [page.title for page in values.worksheets if page.sheet_state == "visible"]
+            if sheet is not None and sheet not in values.sheetnames:
+                raise UnreadableFile(f"no sheet {format_for_error(sheet)} among {format_name_list(names)}")
+            if sheet is None and len(names) > 1:
+                notes.append(
+                    f"only the first of the sheets {format_name_list(names)} is read; `sheet` selects another"
+                )
+            return _convert_sheet(values[sheet or names[0]], formulas[sheet or names[0]])
+    except UnreadableFile:
+        raise
+    except Exception as error:  # openpyxl has no common exception for damaged files
+        raise UnreadableFile(f"not a valid .xlsx workbook: {error}") from error
+
+
+def _convert_sheet(values: ReadOnlyWorksheet, formulas: ReadOnlyWorksheet) -> str:
+    # Ignore the worksheet's stored size. Some programs write a wrong one, which would cut off rows.
+    values.reset_dimensions()
+    formulas.reset_dimensions()
+    out, cells = io.StringIO(), 0
+    writer = csv.writer(out, quoting=csv.QUOTE_ALL, lineterminator="\n")
+    width = 2
+    for row, sources in zip(values.rows, formulas.rows, strict=True):
+        width = max(width, len(row))
+        cells += width
+        if cells > MAX_WORKSHEET_CELLS:
+            raise UnreadableFile(f"more than {MAX_WORKSHEET_CELLS} cells")
+        for cell, source in zip(row, sources, strict=True):
+            if source.data_type == "f" and cell.value is None and cell.data_type == "n":
+                raise UnreadableFile(
+                    f"the formula in {source.coordinate} has no result; open and save the file"
+                )
+        texts = ["" if cell.value is None else " ".join(str(cell.value).split()) for cell in row]
+        writer.writerow(texts + [""] * (width - len(row)))
+    return out.getvalue()
+
+
+def split_header_and_rows(text: str, notes: list[str], anchor: str = "agent") -> tuple[list[str], Rows, str]:
+    """Return a table's header, the rows below it and the separator. The header is empty if there is none.
+
+    The header is the first row with ``anchor`` and another name, or else the fullest above the numbers.
+
+    Raises:
+        Unreadable: naming a malformed line.
+    """
+    # Quote a first column name that starts with "#", so that the header is not taken for a comment.
+    text = re.sub(r"\A(#\w*)(?=[,;\t])", r'"\1"', text)
+    rows, separator = split_into_rows(text, blanks=False)
+    if separator == "|":  # Drop the line of dashes below the header of a Markdown table.
+        rows = [row for k, row in enumerate(rows) if k != 1 or not _RULE.fullmatch("|".join(row[1]))]
+    wide = [k for k, (_, cells) in enumerate(rows[:30]) if sum(map(bool, cells)) > 1]
+    if not wide:
+        return [], [], separator
+    data = next((k for k in wide if any(map(possible_decimal_marks, rows[k][1]))), 0)
+    widest = max((k for k in wide if k < data), key=lambda k: sum(map(bool, rows[k][1])), default=wide[0])
+    # Among the rows above the data, the header is normally the one with the most non-empty cells. But if the
+    # first row starts with an empty cell, that row is the header, and the empty cell belongs to an unnamed
+    # index column.
+    if not rows[wide[0]][1][0]:
+        widest = wide[0]
+    start = next((k for k in wide if normalise_name(anchor) in map(normalise_name, rows[k][1])), widest)
+    if (
+        start
+        and len(rows[start][1]) == 2
+        and not rows[start - 1][1][0]
+        and possible_decimal_marks(rows[start][1][1])
+    ):
+        # The row chosen as the header actually holds data, and the real header is the row above it. This
+        # happens in files that pandas wrote from a Series with an unnamed index.
+        start -= 1
+    notes += [f"line {line} is read as a title" for line, _ in rows[:start]]
+    header = rows[start][1]
+    if (
+        separator in " \t"
+        and text.startswith('"')
+        and normalise_name(anchor) not in map(normalise_name, header[:1])
+        and {len(cells) for _, cells in rows[start + 1 :]} == {len(header) + 1}
+    ):
+        header = ["", *header]  # R's write.table has no heading above the row names
+    body: Rows = []
+    for line, cells in rows[start + 1 :]:
+        if any(cells[len(header) :]):
+            raise UnreadableFile(
+                f"line {line}: got {format_count(len(cells), 'cell')} under {len(header)} names"
+            )
+        if cells == header and not all(map(possible_decimal_marks, cells)):
+            notes.append(f"line {line} repeats the header and is left out")
+        elif line < rows[data][0] and not cells[0] and not body and rows[data][1][0]:
+            notes.append(f"line {line} is read as units, which are ignored")
+        elif (
+            line < rows[data][0]
+            and not body
+            and cells[0]
+            and SUBHEADING_PATTERN.fullmatch(cells[0])
+            and len(header) == 2
+        ):
+            notes.append(f"line {line} is read as the second row of the header, and is ignored")
+        else:
+            body.append((line, cells))
+    return header, body, separator

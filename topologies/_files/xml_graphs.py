@@ -1,0 +1,206 @@
+"""Read GraphML, GEXF and SNDlib XML files.
+
+The networkx readers support neither nested nodes (yEd groups) nor a mix of directed and undirected edges.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, cast
+from xml.etree.ElementTree import Element, ParseError, XMLPullParser
+
+from vicinal.topologies._files.graph_data import FileEdge, GraphData, UnreadableFile
+from vicinal.topologies._files.sndlib import SndlibCapacityReader, parse_demand
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+_CHUNK_CHARS = 1 << 16  # characters parsed at a time, so that processed elements can be freed
+MAX_NESTING = 100  # the limit on nested elements
+
+
+def read_xml_graph(text: str) -> GraphData:
+    """Read the graph in an XML file, ignoring namespaces.
+
+    Raises:
+        Unreadable: if the XML is malformed, the format is unknown, or an edge lacks an endpoint.
+    """
+    events = _iterate_xml_events(text)
+    try:
+        _, root, _ = next(events)
+        name = _local_tag_name(root)
+        if name == "graphml":
+            return _read_graphml(events)
+        if name == "gexf":
+            return _read_gexf(events)
+        if name == "network":
+            return _read_sndlib_xml(events)
+    except ParseError as error:
+        raise UnreadableFile(f"malformed XML: {error}") from None
+    raise UnreadableFile(f"<{name}> is not a GraphML, GEXF or SNDlib root element")
+
+
+def _iterate_xml_events(text: str) -> Iterator[tuple[str, Element, list[Element]]]:
+    """Yield ("start" or "end", element, its ancestors from the root) for each parser event."""
+    parser: XMLPullParser[Element] = XMLPullParser(("start", "end"))
+    path = list[Element]()
+    for start in range(0, len(text), _CHUNK_CHARS):
+        parser.feed(text[start : start + _CHUNK_CHARS])
+        for event, element in cast("Iterator[tuple[str, Element]]", parser.read_events()):
+            if event == "start":
+                yield event, element, path
+                path.append(element)
+                if len(path) > MAX_NESTING:
+                    raise UnreadableFile(f"more than {MAX_NESTING} nested elements")
+            else:
+                path.pop()
+                yield event, element, path
+    parser.close()
+
+
+def _local_tag_name(element: Element) -> str:
+    return str(element.tag).rpartition("}")[2]
+
+
+def _required_attribute(element: Element, key: str) -> str:
+    value = element.get(key)
+    if value is None:
+        raise UnreadableFile(f"<{_local_tag_name(element)}> without {key}")
+    return value
+
+
+def _read_graphml(events: Iterator[tuple[str, Element, list[Element]]]) -> GraphData:
+    """Read GraphML, including nodes inside groups. By default, nodes are named by their ids.
+
+    yEd marks every drawing as directed, so for its files the arrowheads decide.
+    """
+    sheet, groups, keys = GraphData(directed=False), set[str](), dict[tuple[str, str], str]()
+    arrows, graphs = list[bool](), 0
+    for event, element, path in events:
+        name = _local_tag_name(element)
+        if event == "start":
+            if name == "graph":
+                holders = [outer for outer in path if _local_tag_name(outer) == "node"]
+                if holders:
+                    groups.add(_required_attribute(holders[-1], "id"))
+                else:
+                    graphs += 1
+                    sheet.directed = element.get("edgedefault") == "directed"
+            continue
+        if name == "key":
+            keys[element.get("for", "all"), element.get("id", "")] = element.get("attr.name", "")
+        elif name == "node":
+            sheet.add_node(_required_attribute(element, "id"), _graphml_node_label(element, keys))
+            element.clear()
+        elif name == "edge":
+            ends = _required_attribute(element, "source"), _required_attribute(element, "target")
+            way = {"true": True, "false": False}.get(element.get("directed", ""))
+            sheet.links.append(FileEdge(*ends, _graphml_attribute(element, keys, "capacity"), way))
+            arrows += [
+                any(head.get(end, "none") != "none" for end in ("source", "target"))
+                for head in element.iter()
+                if _local_tag_name(head) == "Arrows"
+            ]
+            element.clear()
+        elif name == "hyperedge":
+            raise UnreadableFile("a hyperedge, which joins more than two nodes")
+    if graphs != 1:
+        raise UnreadableFile(f"{graphs or 'no'} graphs in it, not one")
+    if sheet.directed and len(arrows) == len(sheet.links) > 0 and not any(arrows):
+        sheet.directed = False
+        sheet.notes.append("its lines are drawn without arrow heads, so edges go both ways")
+    sheet.remove_group_nodes(groups)
+    return sheet
+
+
+def _graphml_attribute(element: Element, keys: dict[tuple[str, str], str], wanted: str) -> str | None:
+    """Return the value of a declared GraphML attribute, matching its name case-insensitively."""
+    kind = _local_tag_name(element)
+    for data in element:
+        if _local_tag_name(data) == "data":
+            key = data.get("key", "")
+            if (keys.get((kind, key)) or keys.get(("all", key), "")).casefold() == wanted and data.text:
+                return data.text.strip()
+    return None
+
+
+def _graphml_node_label(node: Element, keys: dict[tuple[str, str], str]) -> str | None:
+    """Return a GraphML node's label, or None. Try its ``label`` attribute (networkx, Gephi), then ``name``
+    (igraph), then a ``NodeLabel`` element (yEd).
+    """
+    drawn = (part.text for part in node.iter() if _local_tag_name(part) == "NodeLabel" and part.text)
+    return (
+        _graphml_attribute(node, keys, "label") or _graphml_attribute(node, keys, "name") or next(drawn, None)
+    )
+
+
+def _read_gexf(events: Iterator[tuple[str, Element, list[Element]]]) -> GraphData:
+    """Read GEXF, including nested nodes. By default, nodes are named by their ids."""
+    sheet, groups, counts = GraphData(directed=False), set[str](), dict[str, str]()
+    titles: dict[str, str] = {}
+    for event, element, path in events:
+        name = _local_tag_name(element)
+        if event == "start":
+            if name == "graph":
+                sheet.directed = element.get("defaultedgetype", "undirected") == "directed"
+            elif name in ("nodes", "edges") and len(path) == 2 and "count" in element.attrib:
+                counts[name] = element.attrib["count"]
+            elif name == "node":
+                if holders := [outer for outer in path if _local_tag_name(outer) == "node"]:
+                    groups.add(_required_attribute(holders[-1], "id"))
+                if "pid" in element.attrib:
+                    groups.add(element.attrib["pid"])
+        elif name == "attribute" and path[-1].get("class") == "edge":
+            titles[element.get("id", "")] = element.get("title", "")
+        elif name == "node":
+            sheet.add_node(_required_attribute(element, "id"), element.get("label"))
+            element.clear()
+        elif name == "edge":
+            ends = _required_attribute(element, "source"), _required_attribute(element, "target")
+            way = {"directed": True, "undirected": False, "mutual": False}.get(element.get("type", ""))
+            carries = next(
+                (
+                    value.get("value")
+                    for value in element.iter()
+                    if _local_tag_name(value) == "attvalue"
+                    and titles.get(value.get("for", ""), "").casefold() == "capacity"
+                ),
+                None,
+            )
+            sheet.links.append(FileEdge(*ends, carries, way))
+            element.clear()
+    for what, seen in (("nodes", len(sheet.nodes)), ("edges", len(sheet.links))):
+        if counts.get(what, str(seen)) != str(seen) and not groups:
+            sheet.notes.append(f"the file declares {counts[what]} {what} but contains {seen}")
+    sheet.remove_group_nodes(groups)
+    return sheet
+
+
+def _read_sndlib_xml(events: Iterator[tuple[str, Element, list[Element]]]) -> GraphData:
+    """Read the nodes, links and demands of an SNDlib XML file."""
+    sheet, carries = GraphData(), SndlibCapacityReader()
+    for event, element, _ in events:
+        if event == "start":
+            continue
+        name = _local_tag_name(element)
+        parts = {_local_tag_name(part): (part.text or "").strip() for part in element}
+        if name == "node":
+            sheet.add_node(_required_attribute(element, "id"))
+        elif name in ("link", "demand"):
+            missing = [part for part in ("source", "target") if not parts.get(part)]
+            if missing:
+                raise UnreadableFile(f"<{name}> without {missing[0]}")
+        if name == "link":
+            installed = [part.text or "" for part in element.iterfind("{*}preInstalledModule/{*}capacity")]
+            more = [
+                part.text or "" for part in element.iterfind("{*}additionalModules/{*}addModule/{*}capacity")
+            ]
+            sheet.links.append(
+                FileEdge(parts["source"], parts["target"], carries.link_capacity(installed, more))
+            )
+        elif name == "demand":
+            numbers = parts.get("demandValue", "1"), parts.get("routingUnit", "1")
+            sheet.demands[_required_attribute(element, "id")] = parse_demand(
+                parts["source"], parts["target"], *numbers
+            )
+    carries.add_notice(sheet)
+    return sheet

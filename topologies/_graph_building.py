@@ -1,0 +1,197 @@
+"""Build and validate a scenario's graph. An edge i -> j means that i receives messages from j."""
+
+from __future__ import annotations
+
+from collections import Counter
+from typing import TYPE_CHECKING
+
+import networkx as nx
+
+from vicinal.broker.topics import LEVEL
+from vicinal.interface.errors import (
+    Invalid,
+    Problem,
+    did_you_mean,
+    format_for_error,
+    format_name_list,
+    invalid,
+)
+from vicinal.topologies._files.graph_data import format_count
+from vicinal.topologies._files.naming import assign_agent_ids as made_ids
+from vicinal.topologies._files.naming import (
+    group_edges_by_pair,
+    replace_control_characters,
+    unique_node_names,
+)
+from vicinal.topologies._files.reading import read_graph_file
+from vicinal.topologies._graphs.generators import GraphGenerator, numbered_agent_ids
+from vicinal.topologies._sections.value_types import ID_RULE
+from vicinal.topologies.model import ExplicitTopology, FileTopology
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+Edges = list[tuple[str, str]]
+# This advice is added to the error for a disconnected graph from a file, which the user may be unable to
+# edit.
+_HINTS = {"topology.file": '; topology.component = "largest" selects its largest component'}
+_UNDIRECTED_HINTS = {"topology.file": ", and topology.directed = false lets edges go both ways"}
+
+
+def build_graph(
+    topology: GraphGenerator | ExplicitTopology | FileTopology, seed: int, folder: Path
+) -> tuple[nx.DiGraph, bool]:
+    """Generate, read or copy a scenario's graph, and validate it.
+
+    Args:
+        topology: the validated section.
+        seed: the scenario's seed, used if the generator has none.
+        folder: the base for the relative path of a graph file.
+
+    Returns:
+        The graph and whether it is directed. Agents and edges are sorted, and undirected edges appear in
+        both directions. The graph attribute ``labels`` maps agents to display names that differ from their
+        ids, and ``notes`` holds notices from reading a file.
+
+    Raises:
+        Invalid: if the graph cannot be built, has fewer than 2 agents, a repeated or malformed id, an edge to
+            an unknown agent, a self-loop or a repeated edge, or is not (strongly) connected.
+    """
+    if isinstance(topology, ExplicitTopology):
+        nodes, edges, directed = list(topology.nodes), list(topology.edges), topology.directed
+        _check_nodes(nodes, "topology.nodes")
+        _check_edges(nodes, edges, directed)
+        _check_labels(topology)
+        key = "topology.edges"
+    elif isinstance(topology, FileTopology):
+        graph, directed = _read_graph_file(topology, folder)
+        _check_nodes(list(graph), "topology.file")
+        _check_connected(graph, directed, "topology.file")
+        return graph, directed
+    else:
+        own = getattr(topology, "seed", None)
+        drawn = topology.generate(seed if own is None else own)
+        nodes, directed = numbered_agent_ids(drawn.number_of_nodes()), topology.is_directed
+        edges = [(nodes[a], nodes[b]) for a, b in drawn.edges]
+        _check_nodes(nodes, "topology")
+        key = "topology"
+    both = edges if directed else edges + [(b, a) for a, b in edges]
+    graph = nx.DiGraph()
+    if isinstance(topology, ExplicitTopology) and topology.labels:
+        graph.graph["labels"] = {
+            agent: replace_control_characters(label) for agent, label in topology.labels.items()
+        }
+    graph.add_nodes_from(sorted(nodes))
+    graph.add_edges_from(sorted(set(both)))
+    _check_connected(graph, directed, key)
+    return graph, directed
+
+
+def _check_nodes(nodes: list[str], key: str) -> None:
+    problems = [
+        Problem(key, f"agent id {format_for_error(node)} is given {times} times", "distinct ids")
+        for node, times in Counter(nodes).items()
+        if times > 1
+    ]
+    problems += [
+        Problem(key, f"got the agent id {format_for_error(node)}", f"{ID_RULE} in every id")
+        for node in nodes
+        if not LEVEL.match(node)
+    ]
+    if len(nodes) < 2:
+        problems.append(Problem(key, f"got {format_count(len(nodes), 'agent')}", "at least 2"))
+    if problems:
+        raise Invalid(*problems)
+
+
+def _check_edges(nodes: list[str], edges: Edges, directed: bool) -> None:
+    known, seen, problems = set(nodes), dict[tuple[str, str], int](), list[Problem]()
+    for k, (a, b) in enumerate(edges):
+        key, got = f"topology.edges[{k}]", f"got {format_for_error([a, b])}"
+        strangers = sorted({a, b} - known)
+        same = (a, b) if directed else (min(a, b), max(a, b))
+        if strangers:
+            names = " and ".join(map(format_for_error, strangers))
+            meant = did_you_mean(strangers[0], known)
+            problems.append(
+                Problem(key, f"{got}, but {names} is not in topology.nodes", f"a pair of known ids{meant}")
+            )
+        elif a == b:
+            problems.append(Problem(key, f"{got}, a self-loop", "two different agents"))
+        elif same in seen:
+            hint = "" if directed else " (with directed = false an edge already goes both ways)"
+            problems.append(
+                Problem(key, f"{got}, the same edge as edges[{seen[same]}]", f"each edge once{hint}")
+            )
+        seen.setdefault(same, k)
+    if problems:
+        raise Invalid(*problems)
+
+
+def _check_labels(topology: ExplicitTopology) -> None:
+    if strangers := sorted(set(topology.labels) - set(topology.nodes)):
+        meant = did_you_mean(strangers[0], topology.nodes)
+        raise invalid(
+            "topology.labels",
+            f"{format_for_error(strangers[0])} is not in topology.nodes",
+            f"known ids{meant}",
+        )
+
+
+def _check_connected(graph: nx.DiGraph, directed: bool, key: str) -> None:
+    first = next(iter(graph))
+    heard = nx.descendants(graph, first) | {first}
+    cut = [agent for agent in graph if agent not in heard]
+    if not directed:
+        if cut:
+            raise invalid(
+                key,
+                f"no path between {first} and {{{format_name_list(cut)}}}",
+                "a connected graph" + _HINTS.get(key, ""),
+            )
+        return
+    listeners = nx.ancestors(graph, first) | {first}
+    deaf = [agent for agent in graph if agent not in listeners]
+    if cut or deaf:
+        pair = (first, cut) if cut else (deaf[0], [first])
+        raise invalid(
+            key,
+            f"messages from {{{format_name_list(pair[1])}}} never reach {pair[0]}",
+            "a strongly connected graph: from every agent to every other a path of edges i -> j, meaning "
+            "i listens to j" + _HINTS.get(key, "") + _UNDIRECTED_HINTS.get(key, ""),
+        )
+
+
+def _read_graph_file(topology: FileTopology, folder: Path) -> tuple[nx.DiGraph, bool]:
+    """Read a graph file, and return the graph and whether it is directed. The graph's attribute ``labels``
+    holds the agents' display names, and ``notes`` holds notices for the user.
+    """
+    sheet = read_graph_file(
+        "topology",
+        topology.file,
+        folder,
+        topology.format,
+        topology.encoding,
+        columns=topology.columns,
+        worksheet=topology.sheet,
+    )
+    pairs, directed, notes = group_edges_by_pair(sheet, topology.directed)
+    called = unique_node_names(sheet, topology.names)
+    ids = made_ids(called.values())
+    agents = {node: ids[name] for node, name in called.items()}
+    edges = [(agents[a], agents[b]) for a, b in pairs]
+    graph = nx.DiGraph()
+    graph.add_nodes_from(sorted(agents.values()))
+    graph.add_edges_from(sorted(edges if directed else [*edges, *((b, a) for a, b in edges)]))
+    if topology.component == "largest" and graph:
+        # Among components of equal size, choose the one with the smallest agent id.
+        piece = min(nx.strongly_connected_components(graph), key=lambda nodes: (-len(nodes), min(nodes)))
+        if left := len(graph) - len(piece):
+            notes.append(f"{format_count(left, 'node')} outside the largest component left out")
+            graph.remove_nodes_from([agent for agent in graph if agent not in piece])
+    texts = {
+        agents[node]: replace_control_characters(label or called[node]) for node, label in sheet.nodes.items()
+    }
+    graph.graph["labels"] = {agent: texts[agent] for agent in graph if texts[agent] != agent}
+    graph.graph["notes"] = tuple(f"{topology.file}: {note}" for note in (*sheet.notes, *notes))
+    return graph, directed

@@ -1,0 +1,116 @@
+"""Validate scenarios in which agents leave, join late or crash permanently."""
+
+from __future__ import annotations
+
+import math
+from typing import TYPE_CHECKING
+
+from vicinal.interface.errors import Invalid, Problem, format_for_error
+from vicinal.topologies.faults import CrashEvent, JoinEvent, LeaveEvent, StateLossEvent
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Iterator, Sequence
+
+    from vicinal.topologies.faults import AnyEvent
+    from vicinal.topologies.model import Scenario
+
+
+def departing_agents(events: Sequence[AnyEvent]) -> dict[str, str]:
+    """Map each agent that the events remove permanently to ``left`` or ``died``."""
+    found: dict[str, str] = {}
+    for event in events:
+        if isinstance(event, LeaveEvent):
+            found.update(dict.fromkeys(event.agents, "left"))
+        elif isinstance(event, CrashEvent) and event.downtime == math.inf:
+            for agent in event.agents:
+                found.setdefault(agent, "died")
+    return found
+
+
+def late_join_times(events: Sequence[AnyEvent]) -> dict[str, float]:
+    """Map each agent that joins late to its start time in seconds."""
+    return {agent: event.at for event in events if isinstance(event, JoinEvent) for agent in event.agents}
+
+
+def check_membership_changes(
+    spec: Scenario, agents: Sequence[str], directed: bool, leaving: Collection[str] = ("leave", "silence")
+) -> None:
+    """Reject a scenario in which agents leave, join late or crash permanently in a way that would stall the
+    run or make its result wrong.
+
+    Args:
+        spec: the validated scenario.
+        agents: all agent ids.
+        directed: whether the graph is directed.
+        leaving: the kinds of departure that the mechanism tolerates (``Mechanism.leaving``).
+
+    Raises:
+        Invalid: listing every error.
+    """
+    problems = list(_find_membership_problems(spec, agents, directed, leaving))
+    if problems:
+        raise Invalid(*problems)
+
+
+def _find_membership_problems(
+    spec: Scenario, agents: Sequence[str], directed: bool, can: Collection[str]
+) -> Iterator[Problem]:
+    events = spec.faults.event if spec.faults is not None else ()
+    leaving = departing_agents(events)
+    goes_on = spec.recovery.on_down == "continue"
+    if (goes_on or leaving) and directed:
+        # Refuse to remove agents from a directed graph. A removal can break strong connectivity, and the
+        # other agents could not detect that.
+        yield Problem(
+            "topology.directed",
+            "got true",
+            'false, because agents may be removed: recovery.on_down = "continue", a leave or a permanent '
+            "crash",
+        )
+    if leaving and "leave" not in can:
+        expected = (
+            f"no leave or permanent crash, because mechanism.name = {format_for_error(spec.mechanism.name)}"
+        )
+        yield Problem("faults.event", f"{next(iter(leaving))} is removed permanently", expected)
+    if goes_on and "silence" not in can:
+        # This mechanism must wait for an unresponsive agent, because that agent may be merely disconnected
+        # and still be using its allocation.
+        instead = "; agents may leave permanently" if "leave" in can else ""
+        yield Problem(
+            "recovery.on_down",
+            'got "continue"',
+            f'"wait", because mechanism.name = {format_for_error(spec.mechanism.name)}: '
+            "a silent agent may still be "
+            f"taking part{instead}",
+        )
+    late: dict[str, float] = {}
+    for k, event in enumerate(events):
+        key = f"faults.event[{k}]"
+        if isinstance(event, CrashEvent) and event.downtime == math.inf and not goes_on:
+            yield Problem(
+                f"{key}.down",
+                f"got {format_for_error(event.down)}",
+                'a number of seconds, because recovery.on_down = "wait": the others would wait for ever',
+            )
+        if isinstance(event, JoinEvent):
+            for m, agent in enumerate(event.agents):
+                if agent in late:
+                    yield Problem(
+                        f"{key}.agents[{m}]", f"got {format_for_error(agent)} a second time", "one join each"
+                    )
+                late[agent] = event.at
+    for k, event in enumerate(events):
+        if isinstance(event, LeaveEvent | CrashEvent | StateLossEvent):
+            for m, agent in enumerate(event.agents):
+                if agent in late and event.at <= late[agent]:
+                    yield Problem(
+                        f"faults.event[{k}].agents[{m}]",
+                        f"got {format_for_error(agent)} at {event.at:g} s",
+                        f"a time after {late[agent]:g} s, when it joins",
+                    )
+    if leaving and not set(agents) - set(leaving):
+        yield Problem("faults.event", "every agent leaves", "at least one agent to stay")
+    if late and not set(agents) - set(late):
+        yield Problem(
+            "faults.event", "every agent joins late", "at least one agent to be present from the start"
+        )

@@ -1,0 +1,1 @@
+"""Scenarios from Python objects, such as graphs and data frames."""

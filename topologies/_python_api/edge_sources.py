@@ -1,0 +1,62 @@
+"""Convert data frames of edges, lists of (node, node, weight) and adjacency matrices to networkx graphs."""
+
+from __future__ import annotations
+
+from numbers import Real
+from typing import Any
+
+import networkx as nx
+import numpy as np
+
+from vicinal.interface.errors import format_name_list
+from vicinal.topologies._files.edge_lists import (
+    detect_edge_columns,
+    find_in_service_column,
+    select_edges_in_service,
+)
+from vicinal.topologies._tables.agent_table import read_data_frame, restore_node_name
+
+
+def graph_from_edge_data(source: Any, notes: list[str]) -> nx.Graph:
+    """Return the graph that a Python object describes. A matrix is directed unless it is symmetric.
+
+    Raises:
+        networkx.NetworkXError, TypeError, ValueError: if it describes none.
+    """
+    if isinstance(source, nx.Graph):
+        return source
+    labelled = hasattr(source, "iloc") and source.ndim == 2 and set(source.columns) == set(source.index)
+    if isinstance(source, np.ndarray) and source.shape[1:] == (2,) and len(source) != 2:
+        return nx.Graph(source.tolist())
+    if labelled or isinstance(source, np.ndarray) or hasattr(source, "tocoo"):
+        graph = nx.to_networkx_graph(source.fillna(0) if labelled else source, create_using=nx.DiGraph)
+        if all(graph.has_edge(b, a) for a, b in graph.edges):
+            return nx.Graph(graph)
+        notes.append("the matrix is not symmetric, so the graph is directed: row i listens to column j")
+        return graph
+    if frame := read_data_frame(source, "source"):
+        header, records = frame
+        columns = detect_edge_columns([(1, header)])
+        if columns.row < 0 and len(header) != 2:
+            raise ValueError(f"no columns source and target among {format_name_list(header)}")
+        ends = header[columns.a], header[columns.b]
+        for place, row in records:
+            if not row.keys() >= set(ends):
+                raise ValueError(f"{place} lacks {' or '.join(ends)}")
+        edges = [tuple(restore_node_name(row[end]) for end in ends) for _, row in records]
+        if (service := find_in_service_column(header)) is not None:
+            states = [(place, row.get(header[service]), edges[k]) for k, (place, row) in enumerate(records)]
+            edges = [edges[k] for k in select_edges_in_service(states, notes)]
+        if unused := [name for k, name in enumerate(header) if name not in ends and k != service]:
+            notes.append(f"edges join {' and '.join(ends)}; not read: {format_name_list(unused)}")
+        return nx.MultiGraph(edges)
+    if isinstance(source, list | tuple | set) and source and all(map(_is_weighted, source)):
+        if len(source) == 3 and any(a == b for a, b, _ in source):
+            raise ValueError("this can be three edges or a matrix; pass a matrix as a NumPy array")
+        notes.append("the weights of the edges are not used")
+        return nx.MultiGraph([(a, b) for a, b, _ in source])
+    return nx.to_networkx_graph(source)
+
+
+def _is_weighted(edge: object) -> bool:
+    return isinstance(edge, list | tuple) and len(edge) == 3 and isinstance(edge[2], Real)

@@ -1,0 +1,53 @@
+"""Match the network links in the ``capacities`` argument of ``vicinal.run`` with the user's link names and
+graph nodes.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import TYPE_CHECKING, Any
+
+from vicinal.interface.errors import format_for_error, format_name_list
+from vicinal.topologies._files.naming import assign_agent_ids
+
+if TYPE_CHECKING:
+    from collections.abc import Hashable, Iterable
+
+
+def assign_link_ids(
+    names: Iterable[object], nodes: Mapping[str, Hashable], notes: list[str]
+) -> dict[str, str]:
+    """Map each link's name to a valid id. A link that is a node of the graph gets that node's id."""
+    given = [str(name) for name in names]
+    of_nodes = {str(node): i for i, node in nodes.items()}
+    made = assign_agent_ids([*nodes, *given])
+    ids = {name: of_nodes.get(name, made[name]) for name in given}
+    if changed := [
+        f"{format_for_error(name)} as {i}" for name, i in ids.items() if i != name and name not in of_nodes
+    ]:
+        notes.append(f"links appear under their ids: {format_name_list(changed)}")
+    return ids
+
+
+def replace_link_names_with_ids(needs: Any, ids: Mapping[str, str]) -> None:
+    """Replace link names by link ids in ``needs``, which gives the links that each agent needs. This
+    modifies ``needs`` in place.
+    """
+    for agent, own in needs.items() if isinstance(needs, dict) else ():
+        if isinstance(own, Mapping):
+            needs[agent] = {ids.get(str(name), name): amount for name, amount in own.items()}
+        elif isinstance(own, list):
+            needs[agent] = [ids.get(str(name), name) for name in own]
+
+
+def keep_adjacent_links(
+    needs: dict[str, list[str]], edges: Iterable[Iterable[str]], notes: list[str]
+) -> None:
+    """Restrict the links that each agent needs to those adjacent to it, in a graph whose nodes are agents
+    and links. This modifies ``needs`` in place.
+    """
+    pairs = set(map(frozenset, edges))
+    near = {i: [link for link in links if {i, link} in pairs] for i, links in needs.items()}
+    if near != needs:
+        needs.update(near)
+        notes.append("each agent needs the links that are its neighbours in the graph")

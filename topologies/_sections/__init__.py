@@ -1,0 +1,1 @@
+"""Value types and utility families that the scenario sections share."""

@@ -1,0 +1,85 @@
+"""Apply scenario overrides from the command line (``dotted.key=value``) or from Python."""
+
+from __future__ import annotations
+
+import tomllib
+from collections.abc import Mapping, Sequence
+from typing import TYPE_CHECKING, Any
+
+from vicinal.interface.errors import ScenarioError
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+# This maps a dotted scenario key to the command-line option that set it, for error messages.
+OverrideOrigins = dict[str, str]
+Overrides = str | Sequence[str] | Mapping[str, Any]
+
+
+def apply_overrides(data: dict[str, Any], overrides: Overrides) -> OverrideOrigins:
+    """Apply overrides such as ``environment.eta=30`` to the parsed scenario ``data``, in place and in order.
+    Missing sections are created.
+
+    Values are replaced, not merged: ``topology={generator="ring", agents=12}`` replaces the whole table.
+
+    Args:
+        data: the parsed scenario.
+        overrides: one or more ``dotted.key=value`` strings, or a mapping from dotted keys to values.
+
+    Returns:
+        The option that set each key, for error messages.
+
+    Raises:
+        ScenarioError: if an override lacks ``=`` or a key, or its path crosses a value that is not a table.
+    """
+    origin: OverrideOrigins = {}
+    for dotted, value, said in _iterate_overrides(overrides):
+        keys = tuple(key.strip() for key in dotted.split("."))
+        if not all(keys):
+            raise ScenarioError(f"{said}: expected dotted.key=value, as in environment.eta=30.0")
+        table = data
+        for depth, key in enumerate(keys[:-1]):
+            table = table.setdefault(key, {})
+            if not isinstance(table, dict):
+                raise ScenarioError(f"{said}: {'.'.join(keys[: depth + 1])} is not a table")
+        table[keys[-1]] = value
+        origin[".".join(keys)] = f"--set {'.'.join(keys)}"
+    return origin
+
+
+def _iterate_overrides(overrides: Overrides) -> Iterator[tuple[str, object, str]]:
+    """For each overridden scenario setting, yield its dotted key, its new value, and a description for error
+    messages.
+    """
+    if isinstance(overrides, Mapping):
+        for key, value in overrides.items():
+            if not isinstance(key, str):
+                raise ScenarioError(
+                    f"overrides: got the key {key!r}; expected a dotted one, as in 'environment.eta'"
+                )
+            yield key, to_builtin_types(value), f"overrides[{key!r}]"
+        return
+    for override in [overrides] if isinstance(overrides, str) else overrides:
+        key, equals, value = override.partition("=")
+        yield key if equals else "", parse_toml_value(value), f"--set {override}"
+
+
+def to_builtin_types(value: Any) -> Any:
+    """Convert a value to the built-in numbers, strings, lists and dicts that a scenario file would give."""
+    if isinstance(value, Mapping):
+        return {str(key): to_builtin_types(item) for key, item in value.items()}
+    if hasattr(value, "tolist"):  # NumPy's numbers and arrays, a pandas Series
+        value = value.tolist()
+    elif hasattr(value, "to_list"):  # a polars Series
+        value = value.to_list()
+    return [to_builtin_types(item) for item in value] if isinstance(value, list | tuple | range) else value
+
+
+def parse_toml_value(text: str) -> Any:
+    """Parse a TOML value. Invalid TOML is returned as a string, so strings need no quotes."""
+    try:
+        parsed = tomllib.loads(f"value = {text}")
+    except (tomllib.TOMLDecodeError, RecursionError):
+        return text.strip()
+    # Text with a line break may parse as several TOML keys. Treat such text as a plain string.
+    return parsed["value"] if len(parsed) == 1 else text.strip()

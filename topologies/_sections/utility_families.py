@@ -1,0 +1,250 @@
+"""The pydantic models of a scenario's ``[utilities]`` section, one for each family of utility functions.
+
+These models validate single values. Checks that need the number of goods or the curvature bound eta are in
+``vicinal.topologies._utility_sampling``.
+"""
+
+from __future__ import annotations
+
+import math
+from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Literal
+
+from pydantic import BaseModel, Discriminator, Field, PlainValidator, Tag, model_validator
+from pydantic_core import PydanticCustomError
+
+from vicinal.interface.section import Section
+from vicinal.topologies._sections.value_types import (
+    ID_RULE,
+    AgentId,
+    Parameter,
+    PerGood,
+    Seed,
+    Uniform,
+    conflicting_key_error,
+    distribution_tag,
+    to_float,
+)
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+EXPECTED_NUMBERS = "a finite number, or a list of them with one per good"
+EXPECTED_NUMBERS_OR_RANGE = f"{{ uniform = [lo, hi] }}, {EXPECTED_NUMBERS}"
+_POSITIVE = "a number > 0, or a list of them with one per good"
+
+
+def _validate_matrix(value: object) -> tuple[tuple[float, ...], ...]:
+    if (
+        not isinstance(value, list | tuple)
+        or not value
+        or not all(isinstance(r, list | tuple) for r in value)
+    ):
+        raise PydanticCustomError("matrix", "not a matrix")
+    rows = tuple(tuple(to_float(item) for item in row) for row in value)
+    if {len(row) for row in rows} != {len(rows)}:
+        raise PydanticCustomError("matrix", "not square")
+    return rows
+
+
+def _validate_custom_argument(value: object) -> object:
+    """Validate an argument of a custom class: a finite number, a string, a boolean, or a list of these."""
+    if isinstance(value, list | tuple):
+        return [_validate_custom_argument(item) for item in value]
+    if not isinstance(value, bool | int | float | str) or (
+        isinstance(value, float) and not math.isfinite(value)
+    ):
+        raise PydanticCustomError("plain", "not a plain value")
+    return value
+
+
+Matrix = Annotated[tuple[tuple[float, ...], ...], PlainValidator(_validate_matrix)]
+Plain = Annotated[Any, PlainValidator(_validate_custom_argument)]
+Argument = Annotated[
+    Annotated[Uniform, Tag("uniform")] | Annotated[Plain, Tag("fixed")], Discriminator(distribution_tag)
+]
+
+
+class QuadraticParameters(Section):
+    """The parameters of one agent's quadratic utility.
+
+    The utility is the sum over goods of theta x^2 + sigma x, where x is the amount of the good.
+    """
+
+    theta: PerGood = Field(description=EXPECTED_NUMBERS)
+    sigma: PerGood = Field(description=EXPECTED_NUMBERS)
+
+
+class QuadraticFormParameters(Section):
+    """The parameters of one agent's quadratic utility with interactions between goods.
+
+    The utility is x'Hx/2 + sigma'x, where x holds the amounts of the goods and H is ``hessian``.
+    """
+
+    hessian: Matrix = Field(description="a list of K lists of K finite numbers")
+    sigma: PerGood = Field(description=EXPECTED_NUMBERS)
+
+
+class LogCoshParameters(Section):
+    """The parameters of one agent's log-cosh utility, whose curvature peaks at the amount ``centre``.
+
+    The utility is the sum over goods of sigma x - low x^2/2 - (high - low) width^2 log cosh((x -
+    centre)/width), where x is the amount of the good.
+    """
+
+    low: PerGood = Field(description=_POSITIVE)
+    high: PerGood = Field(description=_POSITIVE)
+    sigma: PerGood = Field(description=EXPECTED_NUMBERS)
+    centre: PerGood = Field(default=0.0, description=EXPECTED_NUMBERS)
+    width: PerGood = Field(default=1.0, description=_POSITIVE)
+
+
+class UtilityFamily(Section):
+    """Base class for utility sections. Parameters are either sampled or given per agent.
+
+    Each subclass defines ``family`` and ``agents``, and lists the keys that can be sampled in ``drawn``.
+    """
+
+    seed: Seed = None
+    drawn: ClassVar[tuple[str, ...]] = ()
+
+    @model_validator(mode="after")
+    def _check_sampled_or_given(self) -> UtilityFamily:
+        for key in (*self.drawn, "seed"):
+            if getattr(self, "agents", None) is not None and (value := getattr(self, key)) is not None:
+                value = value.model_dump() if isinstance(value, Uniform) else value
+                raise conflicting_key_error(
+                    key, value, "no such key beside [utilities.agents], where nothing is drawn"
+                )
+        return self
+
+
+def _per_agent_field(parameters: str) -> str:
+    return f"one table per agent with {parameters}, named by the agent's id ({ID_RULE})"
+
+
+class QuadraticFamily(UtilityFamily):
+    """Separable quadratic utilities, as in the simulations of Sinha's thesis."""
+
+    drawn = ("theta", "sigma")
+    family: Literal["quadratic"] = Field(default="quadratic", description='"quadratic"')
+    theta: Parameter | None = Field(default=None, description=EXPECTED_NUMBERS_OR_RANGE)
+    sigma: Parameter | None = Field(default=None, description=EXPECTED_NUMBERS_OR_RANGE)
+    agents: dict[AgentId, QuadraticParameters] | None = Field(
+        default=None, description=_per_agent_field("theta and sigma")
+    )
+
+
+class QuadraticFormFamily(UtilityFamily):
+    """Quadratic utilities with interactions between goods. ``curvature`` gives the eigenvalues of each
+    agent's negated Hessian.
+    """
+
+    drawn = ("curvature", "sigma")
+    family: Literal["quadratic-form"] = Field(description='"quadratic-form"')
+    curvature: Parameter | None = Field(default=None, description=EXPECTED_NUMBERS_OR_RANGE)
+    sigma: Parameter | None = Field(default=None, description=EXPECTED_NUMBERS_OR_RANGE)
+    agents: dict[AgentId, QuadraticFormParameters] | None = Field(
+        default=None, description=_per_agent_field("hessian and sigma")
+    )
+
+
+class LogCoshFamily(UtilityFamily):
+    """Utilities with a high curvature near a target amount and a lower one away from it."""
+
+    drawn = ("low", "high", "sigma", "centre", "width")
+    family: Literal["log-cosh"] = Field(description='"log-cosh"')
+    low: Parameter | None = Field(default=None, description=EXPECTED_NUMBERS_OR_RANGE)
+    high: Parameter | None = Field(default=None, description=EXPECTED_NUMBERS_OR_RANGE)
+    sigma: Parameter | None = Field(default=None, description=EXPECTED_NUMBERS_OR_RANGE)
+    centre: Parameter | None = Field(default=None, description=EXPECTED_NUMBERS_OR_RANGE)
+    width: Parameter | None = Field(default=None, description=EXPECTED_NUMBERS_OR_RANGE)
+    agents: dict[AgentId, LogCoshParameters] | None = Field(
+        default=None, description=_per_agent_field("low, high, sigma and optionally centre, width")
+    )
+
+
+class CustomFamily(UtilityFamily):
+    """Custom utilities, given by an importable class and its arguments."""
+
+    drawn = ("parameters",)
+    family: Literal["custom"] = Field(description='"custom"')
+    class_: str = Field(
+        alias="class",
+        pattern=r"^[A-Za-z_][\w.]*:[A-Za-z_]\w*$",
+        description='"module:Class", a class with value, gradient and curvature (docs/utilities.md)',
+    )
+    parameters: dict[str, Argument] | None = Field(
+        default=None,
+        description="a table of the class's arguments: { uniform = [lo, hi] }, numbers, strings or lists",
+    )
+    agents: dict[AgentId, dict[str, Plain]] | None = Field(
+        default=None, description=_per_agent_field("the class's arguments: numbers, strings, lists of them")
+    )
+
+
+class MixedFamily(UtilityFamily):
+    """Utilities whose family is chosen separately for each agent."""
+
+    family: Literal["mixed"] = Field(description='"mixed"')
+    agents: dict[AgentId, dict[str, Any]] = Field(
+        description=_per_agent_field("family, its parameters, and class if the family is custom")
+    )
+
+
+def utility_family_tag(value: object) -> object:
+    """Return the ``family`` of a ``[utilities]`` section, by default "quadratic". Pydantic uses it to select
+    the section's model.
+    """
+    found = value.get("family", "quadratic") if isinstance(value, dict) else "quadratic"
+    return getattr(value, "family", found)
+
+
+FAMILY_SECTIONS: dict[str, type[UtilityFamily]] = {
+    "quadratic": QuadraticFamily,
+    "quadratic-form": QuadraticFormFamily,
+    "log-cosh": LogCoshFamily,
+    "custom": CustomFamily,
+    "mixed": MixedFamily,
+}
+# This maps each utility family to the model that validates one agent's parameters. A custom class defines its
+# own arguments.
+FAMILY_PARAMETER_MODELS: dict[str, type[Section]] = {
+    "quadratic": QuadraticParameters,
+    "quadratic-form": QuadraticFormParameters,
+    "log-cosh": LogCoshParameters,
+    "custom": CustomFamily,
+    "mixed": MixedFamily,
+}
+AnyFamily = QuadraticFamily | QuadraticFormFamily | LogCoshFamily | CustomFamily | MixedFamily
+AnyUtilities = Annotated[
+    Annotated[QuadraticFamily, Tag("quadratic")]
+    | Annotated[QuadraticFormFamily, Tag("quadratic-form")]
+    | Annotated[LogCoshFamily, Tag("log-cosh")]
+    | Annotated[CustomFamily, Tag("custom")]
+    | Annotated[MixedFamily, Tag("mixed")],
+    Discriminator(utility_family_tag),
+]
+
+
+class StandaloneUtilitiesSection(BaseModel):
+    """A pydantic model for validating a generated ``[utilities]`` section without the rest of a scenario.
+
+    Errors have the same key paths as in a complete scenario.
+    """
+
+    utilities: AnyUtilities
+
+
+def group_into_sections(agents: Mapping[str, Mapping[str, Any]]) -> list[dict[str, Any]]:
+    """Group the agents' utility parameters into ``[utilities]`` sections: one for each utility family, and
+    one for each custom class.
+
+    Args:
+        agents: agent -> its table, including ``family`` and, for a custom utility, ``class``.
+    """
+    found: dict[tuple[Any, Any], dict[str, Any]] = {}
+    for agent, table in agents.items():
+        named = {key: table[key] for key in ("family", "class") if key in table}
+        section = found.setdefault((named.get("family"), named.get("class")), {**named, "agents": {}})
+        section["agents"][agent] = {key: value for key, value in table.items() if key not in named}
+    return list(found.values())

@@ -1,0 +1,350 @@
+"""Read a table with one row per agent from a file, a data frame, an array or a dict."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from pydantic import ValidationError
+
+from vicinal.interface.errors import Invalid, Problem, format_for_error, format_name_list, invalid
+from vicinal.interface.suggestions import did_you_mean
+from vicinal.topologies._files.number_formats import possible_decimal_marks
+from vicinal.topologies._files.table_loading import (
+    ID_COLUMN_PATTERN,
+    SUMMARY_LABEL_PATTERN,
+    normalise_column_name,
+    normalise_name,
+)
+from vicinal.topologies._sections.overrides import to_builtin_types
+from vicinal.topologies._tables.table_file import (
+    Records,
+    TableFile,
+    check_distinct_columns,
+    find_column,
+    parse_numeric_cells,
+    read_cells,
+)
+
+if TYPE_CHECKING:
+    from collections.abc import Hashable, Sequence
+
+AGENT_COLUMN = "agent"  # the column that identifies the agent
+_INDEX = "Unnamed: index"  # A pandas frame's index is treated as an extra column with this name.
+_UNNAMED = re.compile(r"Unnamed: (index|[\d.]+)|__index_level_0__")
+AGENT_COLUMN_PATTERN = re.compile(
+    r"(agent|node|bus|voter|player|household|user|flow|good|link|item|resource)?(s|id|name)?"
+)
+
+
+@dataclass(frozen=True, slots=True)
+class AgentRow:
+    """One agent's row in the table of input data that the user supplied.
+
+    Attributes:
+        place: the location for error messages: ``row 3`` (from 0) in a frame, ``line 4`` in a file.
+        agent: the agent's name in the table.
+        said: the agent's data. For a frame or file it is column -> value, without empty cells.
+    """
+
+    place: str
+    agent: Any
+    said: Any
+
+
+def read_agent_table(
+    table: Any,
+    key: str,
+    *,
+    nodes: Mapping[str, Hashable] | None = None,
+    folder: Path = Path(),
+    notes: list[str] | None = None,
+) -> list[AgentRow]:
+    """Read a table of per-agent data from a file or a Python object, and return each row with its agent's
+    name.
+
+    Args:
+        table: a dict or pandas Series from agent to data, an array in the order of ``nodes``, a list of
+            records, a pandas, polars or Arrow-compatible frame, a path, or a dict with the key ``file``.
+        key: the table's name in error messages.
+        nodes: agent id -> node, if the graph is known.
+        folder: the base of a relative path.
+        notes: receives notices about what was left out.
+
+    Raises:
+        Invalid: if the table has an unsupported type or does not identify the agents.
+    """
+    notes = [] if notes is None else notes
+    names = {normalise_name(str(name)) for pair in (nodes or {}).items() for name in pair}
+    if isinstance(table, str | Path) or (is_file_reference(table) and "file" not in names):
+        return _read_file(_validate_file(table, key), folder, key, names, notes)
+    if isinstance(table, Mapping):
+        return [AgentRow("", agent, to_builtins_keeping_labels(said)) for agent, said in table.items()]
+    if hasattr(table, "iloc") and table.ndim == 1:
+        return [
+            AgentRow(f"row {k}", i, to_builtins_keeping_labels(x)) for k, (i, x) in enumerate(table.items())
+        ]
+    if frame := read_data_frame(table, key):
+        header, records = frame
+        if hasattr(table, "iloc") and AGENT_COLUMN not in map(normalise_name, header):
+            header.append(_INDEX)
+            for (_, row), label in zip(records, table.index.tolist(), strict=True):
+                row[_INDEX] = label
+            if table.index.name is not None:
+                return build_agent_rows(records, _INDEX, names, key, notes)
+        return build_agent_rows(
+            records, _find_agent_column(header, records, names, key, notes), names, key, notes
+        )
+    entries = to_builtin_types(table)
+    if not isinstance(entries, list):
+        expected = "a frame, an array, the path of a table, or a dict with one row per agent"
+        raise invalid(key, f"got {type(table).__name__} {format_for_error(table)}", expected)
+    if nodes is None or len(entries) != len(nodes):
+        expected = f"{len(nodes)}, one for each node" if nodes else "a table that names the agents"
+        raise invalid(key, f"got {len(entries)} rows without names", expected)
+    order = list(nodes.values())
+    if set(order) == set(range(len(order))):
+        order = list(range(len(order)))
+    else:
+        notes.append(
+            f"the rows have no names and go to {format_name_list(list(map(str, order)))}, in this order"
+        )
+    return [AgentRow(f"row {k}", order[k], entry) for k, entry in enumerate(entries)]
+
+
+def is_file_reference(table: object) -> bool:
+    """Return whether ``table`` is a reference to a file, such as ``{"file": "agents.csv"}``, and not the data
+    itself.
+    """
+    return isinstance(table, Mapping) and isinstance(table.get("file"), str | Path)
+
+
+def _validate_file(table: object, key: str) -> TableFile:
+    keys = to_builtin_types(table) if isinstance(table, Mapping) else {"file": table}
+    try:
+        return TableFile.model_validate(keys | {"file": str(keys["file"])})
+    except ValidationError as error:
+        name, fields = str(error.errors()[0]["loc"][0]), TableFile.model_fields
+        known = f"only the keys {', '.join(fields)}{did_you_mean(name, fields)}"
+        expected = str(fields[name].description) if name in fields else known
+        raise invalid(f"{key}.{name}", f"got {format_for_error(keys[name])}", expected) from None
+
+
+def _read_file(table: TableFile, folder: Path, key: str, names: set[str], notes: list[str]) -> list[AgentRow]:
+    header, records, separator = read_cells(table, folder, key, notes)
+    if key == "capacities" and any(possible_decimal_marks(name) and name != "0" for name in header):
+        raise invalid(
+            key, f"{table.file}: begins with {format_name_list(header)}", "a header such as good,capacity"
+        )
+    if table.agent is None:
+        _check_layout(table.file, header, records, names, key)
+        column = _find_agent_column(header, records, names, key, notes)
+    else:
+        column = find_column(table.agent, header, f"{key}.agent")
+    rows = build_agent_rows(records, column, names, key, notes)
+    if table.columns:
+        wanted = table.columns if isinstance(table.columns, dict) else {name: name for name in table.columns}
+        found = {new: find_column(old, header, f"{key}.columns") for new, old in wanted.items()}
+        rows = [
+            AgentRow(
+                row.place, row.agent, {new: row.said[old] for new, old in found.items() if old in row.said}
+            )
+            for row in rows
+        ]
+    parse_numeric_cells([(row.place, row.said) for row in rows], table, separator, key, notes)
+    return rows
+
+
+def _check_layout(file: str, header: Sequence[str], records: Records, names: set[str], key: str) -> None:
+    """Raise ``Invalid`` if a table lacks its header, or has the agents in columns instead of rows."""
+    first, *others = map(normalise_name, header)
+    cells = {normalise_name(cell) for _, row in records for cell in row.values()}
+    below = {normalise_name(row.get(header[0], "")) for _, row in records}
+    if first in names - below and below <= names and all(map(possible_decimal_marks, others)):
+        raise invalid(
+            key,
+            f"{file}: begins with the row of {format_for_error(header[0])}",
+            "a header such as agent,value",
+        )
+    words = {cell for cell in cells if not possible_decimal_marks(cell)}
+    if len(others) > 1 and set(others) == names & set(others) and below <= words and not words & names:
+        raise invalid(
+            key, f"{file}: has a column for each agent", "a row for each agent; transpose the table"
+        )
+
+
+def read_data_frame(table: Any, key: str) -> tuple[list[str], Records] | None:
+    """Return the column names and the rows of a data frame, a structured array or a list of dicts. Return
+    None for any other object.
+    """
+    if hasattr(table, "to_dicts"):  # polars
+        records = table.to_dicts()
+    elif hasattr(table, "iloc") and table.ndim == 2:  # pandas
+        check_distinct_columns(list(map(str, table.columns)), key)
+        records = table.to_dict("records") or [{}] * len(table)
+    elif fields := getattr(getattr(table, "dtype", None), "names", None):  # a structured array
+        records = [dict(zip(fields, row, strict=True)) for row in table.tolist()]
+    elif isinstance(table, list) and table and all(isinstance(row, Mapping) for row in table):
+        records = table
+    # A plain array or a Series has no named columns, so it is not a frame.
+    elif hasattr(table, "tolist") or hasattr(table, "to_list"):
+        return None
+    elif hasattr(table, "__arrow_c_stream__") or hasattr(table, "__dataframe__"):
+        import pyarrow
+
+        arrow = pyarrow.table(table)
+        check_distinct_columns(arrow.column_names, key)
+        records = arrow.to_pylist()
+    else:
+        return None
+    if not records:
+        raise invalid(key, "got a frame without rows", "at least one")
+    return list(dict.fromkeys(str(name) for row in records for name in row)), [
+        (
+            f"row {k}",
+            {str(name): to_builtins_keeping_labels(x) for name, x in row.items() if not _is_missing_cell(x)},
+        )
+        for k, row in enumerate(records)
+    ]
+
+
+def to_builtins_keeping_labels(value: Any) -> Any:
+    """Convert a value to built-in numbers, lists and dicts. A pandas Series with a labelled index becomes a
+    dict, so that its labels are kept.
+    """
+    if isinstance(value, Mapping):
+        return {str(name): to_builtins_keeping_labels(item) for name, item in value.items()}
+    if hasattr(value, "iloc") and value.ndim == 1 and value.index.tolist() != list(range(len(value))):
+        if not value.index.is_unique:
+            raise Invalid(
+                Problem(
+                    "Series", f"got the labels {format_for_error(value.index.tolist())}", "distinct labels"
+                )
+            )
+        return to_builtins_keeping_labels(value.to_dict())
+    return to_builtin_types(value)
+
+
+def _is_missing_cell(value: object) -> bool:
+    """Return whether a cell is missing: None, NaN, or pandas' NA or NaT."""
+    return (
+        value is None
+        or type(value).__name__ in ("NAType", "NaTType")
+        or (isinstance(value, float) and value != value)
+    )
+
+
+def restore_node_name(name: object) -> object:
+    """Undo a data frame's type conversion of a node name: 2.0 becomes 2, and a list becomes a tuple."""
+    if isinstance(name, list):
+        return tuple(name)
+    return int(name) if isinstance(name, float) and name.is_integer() else name
+
+
+def _find_agent_column(
+    header: Sequence[str], records: Records, names: set[str], key: str, notes: list[str]
+) -> str:
+    """Find the table column that holds the agents' names, and return its heading.
+
+    ``names`` are the graph's node names, normalised by ``normalise_name`` to ignore case and accents.
+    """
+    if exact := [column for column in header if normalise_name(column) == AGENT_COLUMN]:
+        check_distinct_columns([AGENT_COLUMN] * len(exact), key)
+        return exact[0]
+    cells = {
+        c: [normalise_name(str(restore_node_name(row.get(c, "")))) for _, row in records] for c in header
+    }
+    unnamed = [c for c in header if _UNNAMED.fullmatch(c) and any(cells[c])]
+    labelled = [c for c in unnamed if not all(map(possible_decimal_marks, cells[c]))]
+    usual = [
+        c
+        for c in header
+        if len(c) > 1
+        and (AGENT_COLUMN_PATTERN.fullmatch(normalise_column_name(c)) or ID_COLUMN_PATTERN.fullmatch(c))
+    ]
+    usual = [c for c in usual if c not in unnamed]
+    words = [
+        c for c in header if not any(map(possible_decimal_marks, cells[c])) and (names or len(header) == 2)
+    ]
+    for group in (labelled, usual, words, unnamed) if len(header) > 1 else ():
+        fitting = [
+            c for c in group if 2 * len(set(cells[c]) & names if names else set(cells[c])) > len(records)
+        ]
+        if any(cells[c] != cells[fitting[0]] for c in fitting):
+            got = f"each of the columns {format_name_list(fitting)} could name the rows"
+            raise invalid(key, got, f"one column {AGENT_COLUMN!r}, or its name as {key}.agent")
+        if fitting:
+            if fitting[0] not in unnamed:
+                notes.append(f"the column {fitting[0]!r} names the rows")
+            return fitting[0]
+    if _INDEX in header:
+        return _INDEX
+    raise invalid(
+        key,
+        f"{records[0][0]} has no {AGENT_COLUMN!r}, but {format_name_list(list(map(repr, header)))}",
+        f"a column {AGENT_COLUMN!r} that names every row, "
+        f"or its name as {key}.agent{did_you_mean(AGENT_COLUMN, header)}",
+    )
+
+
+def build_agent_rows(
+    records: Records, column: str, names: set[str], key: str, notes: list[str]
+) -> list[AgentRow]:
+    """Convert a table's rows to ``AgentRow`` objects, taking each agent's name from ``column``. Skip rows of
+    totals, footnotes and columns without a header.
+    """
+    rows, unnamed = [], False
+    for place, row in records:
+        first = next(iter(row.values()), "")
+        agent = row.pop(column, None)
+        row.pop(_INDEX, None)
+        said = {name: value for name, value in row.items() if not _UNNAMED.fullmatch(name)}
+        unnamed |= len(said) < len(row)
+        label = str(first if agent is None else restore_node_name(agent))
+        footnote = not said and (agent is None or (bool(names) and " " in label))
+        if normalise_name(label) not in names and (SUMMARY_LABEL_PATTERN.fullmatch(label) or footnote):
+            notes.append(f"{place} ({format_for_error(label)}) is left out")
+        elif agent is None:
+            raise invalid(key, f"{place} has no {column!r}", "a name in every row")
+        else:
+            rows.append(AgentRow(place, agent, said))
+    if not rows:
+        raise invalid(key, "got only totals and remarks", "rows of data")
+    if unnamed:
+        notes.append("columns without a name are not read")
+    return rows
+
+
+def nest_dotted_columns(said: Mapping[str, Any]) -> dict[str, Any]:
+    """Convert dotted column names to nested dicts and lists.
+
+    For example, ``theta.0`` and ``theta.1`` become the list ``theta``, one entry per good, as in a run's
+    record.
+
+    Raises:
+        ValueError: with a name that is both a column and a prefix of other columns.
+    """
+    found: dict[str, Any] = {}
+    for name, value in said.items():
+        *tables, last = name.split(".")
+        inside = found
+        for table in tables:
+            inside = inside.setdefault(table, {})
+            if not isinstance(inside, dict):
+                raise ValueError(table)
+        if last in inside:
+            raise ValueError(last)
+        inside[last] = value
+    return {name: _numbered_dicts_to_lists(value) for name, value in found.items()}
+
+
+def _numbered_dicts_to_lists(value: object) -> object:
+    """Convert dicts with the keys "0", "1", ... to lists, recursively."""
+    if not isinstance(value, dict):
+        return value
+    if value and all(str(k) in value for k in range(len(value))):
+        return [value[str(k)] for k in range(len(value))]
+    return {name: _numbered_dicts_to_lists(item) for name, item in value.items()}

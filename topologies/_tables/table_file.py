@@ -1,0 +1,149 @@
+"""Read the cells of a CSV file or a workbook with one row per agent."""
+
+from __future__ import annotations
+
+import json
+from collections import Counter
+from typing import TYPE_CHECKING, Annotated, Any, Literal
+
+from pydantic import Field
+
+from vicinal.interface.errors import format_for_error, format_name_list, invalid
+from vicinal.interface.section import Section
+from vicinal.interface.suggestions import did_you_mean
+from vicinal.topologies._files.graph_data import UnreadableFile
+from vicinal.topologies._files.number_formats import (
+    detect_table_decimal_mark,
+    parse_number,
+    possible_decimal_marks,
+)
+from vicinal.topologies._files.table_loading import (
+    ID_COLUMN_PATTERN,
+    REMARK_COLUMN_PATTERN,
+    load_table_text,
+    normalise_name,
+    split_header_and_rows,
+)
+from vicinal.topologies._files.text_decoding import TextDecodingError
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+    from pathlib import Path
+
+# Each row of a table is a pair: its location for error messages, and its non-empty cells by column name.
+Records = list[tuple[str, dict[str, Any]]]
+
+
+class TableFile(Section):
+    """A table with one row per agent, and how to read it (docs/tables.md)."""
+
+    file: str = Field(min_length=1, description="the path of a CSV file or an .xlsx workbook")
+    agent: str | None = Field(default=None, description="the name of the column that names the agents")
+    columns: Annotated[tuple[str, ...], Field(strict=False)] | dict[str, str] | None = Field(
+        default=None, description="a list of the columns to read, or a table: parameter = its column"
+    )
+    decimal: Literal[".", ","] | None = Field(default=None, description='the decimal mark, "." or ","')
+    encoding: str | None = Field(default=None, min_length=1, description='an encoding such as "cp1252"')
+    sheet: str | None = Field(default=None, description="the name of a worksheet; by default the first")
+
+
+def read_cells(table: TableFile, folder: Path, key: str, notes: list[str]) -> tuple[list[str], Records, str]:
+    """Read a CSV file or workbook, and return its header, its rows as text and the cell separator. Raise
+    ``Invalid`` if it is unreadable or has no data.
+    """
+    try:
+        text = load_table_text(folder / table.file, notes, table.encoding, table.sheet)
+        header, body, separator = split_header_and_rows(text, notes, table.agent or "agent")
+    except OSError as error:
+        raise invalid(key, f"{table.file}: {error.strerror}", "a CSV file or a workbook") from None
+    except TextDecodingError as error:
+        raise invalid(key, f"{table.file}: {error}", f'UTF-8, or {key}.encoding, such as "cp1252"') from None
+    except UnreadableFile as error:
+        raise invalid(key, f"{table.file}: {error}", "a CSV file or a workbook") from None
+    except LookupError:
+        raise invalid(
+            f"{key}.encoding", f"got {format_for_error(table.encoding)}", "a known encoding"
+        ) from None
+    if not body:
+        raise invalid(
+            key,
+            "; ".join([f"{table.file}: has no data", *notes]),
+            "a header of at least 2 columns, and rows below it",
+        )
+    # Give columns without a header the names that pandas would give them.
+    header = [name or f"Unnamed: {k}" for k, name in enumerate(header)]
+    check_distinct_columns(header, key)
+    records = [
+        (f"line {line}", {name: cell for name, cell in zip(header, cells, strict=False) if cell})
+        for line, cells in body
+    ]
+    return header, records, separator
+
+
+def check_distinct_columns(header: Sequence[str], key: str) -> None:
+    """Raise Invalid if a column name is repeated."""
+    if twice := [name for name, count in Counter(header).items() if count > 1]:
+        raise invalid(key, f"got the column {format_for_error(twice[0])} twice", "distinct column names")
+
+
+def find_column(name: str, header: Sequence[str], key: str) -> str:
+    """Return the entry of ``header`` that equals ``name``, if necessary ignoring case, accents and word
+    separators. Raise ``Invalid`` unless exactly one matches.
+    """
+    found = (
+        [name]
+        if name in header
+        else [other for other in header if normalise_name(other) == normalise_name(name)]
+    )
+    if len(found) != 1:
+        raise invalid(
+            key,
+            f"got {format_for_error(name)}",
+            f"one of {format_name_list(header)}{did_you_mean(name, header)}",
+        )
+    return found[0]
+
+
+def parse_numeric_cells(
+    records: Records, table: TableFile, separator: str, key: str, notes: list[str]
+) -> None:
+    """Parse the text cells that hold a number or a list such as ``[10, 12]``, and replace them in place.
+    Raise ``Invalid`` if a number is ambiguous or malformed.
+    """
+    cells = [(f"{place}, column {name!r}", row, name) for place, row in records for name in row]
+    remarks = {
+        n
+        for n in {n for *_, n in cells}
+        if REMARK_COLUMN_PATTERN.fullmatch(n) or ID_COLUMN_PATTERN.fullmatch(n)
+    }
+    try:
+        evidence = ((place, row[name]) for place, row, name in cells if name not in remarks)
+        point = table.decimal or detect_table_decimal_mark(evidence, separator)
+    except UnreadableFile as error:
+        expected = f'one decimal mark, which {key}.decimal = "." or "," can state; write a list as [10, 12]'
+        raise invalid(key, f"{table.file}: {error}", expected) from None
+    if point == separator and table.decimal is None:
+        notes.append("commas inside cells are read as decimal marks; write a list as [10, 12]")
+    for place, row, name in cells:
+        try:
+            if name not in remarks or point in possible_decimal_marks(row[name]):
+                row[name] = _parse_cell(row[name], point)
+        except ValueError:
+            expected = f"a finite number with the decimal mark {format_for_error(point)}"
+            raise invalid(
+                key, f"{table.file}, {place}: got {format_for_error(row[name])}", expected
+            ) from None
+
+
+def _parse_cell(cell: str, point: str) -> object:
+    if possible_decimal_marks(cell):
+        return int(cell) if cell.lstrip("+-").isdecimal() else parse_number(cell, point)
+    if not (cell.startswith("[") and cell.endswith("]")):
+        return cell
+    # If the file uses decimal commas, a list such as [1,5] is ambiguous: it could hold one number or two.
+    if point == "," and "," in cell.replace(", ", ""):
+        raise ValueError(cell)
+    try:
+        return json.loads(cell.replace("'", '"'))
+    except (ValueError, RecursionError):
+        return cell  # The brackets do not hold a valid list, so keep the cell as text.

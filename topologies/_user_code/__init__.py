@@ -1,0 +1,1 @@
+"""Loading and archiving of the user's Python modules."""

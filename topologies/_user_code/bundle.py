@@ -1,0 +1,184 @@
+"""Find the user's modules, their local imports and their data files, without running any of them."""
+
+from __future__ import annotations
+
+import ast
+import functools
+import hashlib
+import importlib.util
+import os
+import re
+import sys
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from vicinal.interface.errors import format_for_error, invalid
+from vicinal.node.protocol._user_code import is_user_file
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator
+
+_MAX_DATA_BYTES = 64 * 2**20
+# These file names are reserved for vicinal's own files in run directories, containers and workers' folders.
+# The user's files are copied to the same places, so they must have other names.
+_RESERVED_NAMES = re.compile(
+    r"(meta|resolved|result|failed|live|view|scenario|recorder|observer|part|agent-.*|host-\d+)\.json"
+    r"|scenario\.toml|(accounts|events)\.jsonl|telemetry(\.parquet)?|convergence\.png|said"
+    r"|(ca|cert|key|(broker|recorder|guest)(-key)?)\.pem|broker-(acl|passwords)"
+)
+
+
+@dataclass
+class UserCodeBundle:
+    """A snapshot of the user's Python modules and data files that a scenario needs, taken when it was loaded.
+
+    Attributes:
+        paths: name relative to the import root, such as ``tariffs/night.py`` -> the original file.
+        contents: that name -> the file's bytes.
+        modules: module name -> its file.
+        roots: the folders from which the modules are imported.
+        mentioned: data files next to a module whose names occur in its source, by relative name.
+    """
+
+    paths: dict[str, Path] = field(default_factory=dict)
+    contents: dict[str, bytes] = field(default_factory=dict)
+    modules: dict[str, Path] = field(default_factory=dict)
+    roots: list[Path] = field(default_factory=list)
+    mentioned: dict[str, Path] = field(default_factory=dict)
+
+    @property
+    def digests(self) -> dict[str, str]:
+        """The SHA-256 of each file."""
+        return {name: hashlib.sha256(data).hexdigest() for name, data in sorted(self.contents.items())}
+
+    def add_file(self, root: Path, path: Path) -> bytes:
+        """Read a file into this snapshot, under its path relative to ``root``, and return its contents."""
+        name = path.relative_to(root).as_posix()
+        try:
+            self.paths[name], self.contents[name] = path, path.read_bytes()
+        except OSError as error:
+            raise invalid("include", f"{path}: {error.strerror}", "a readable file") from None
+        return self.contents[name]
+
+    def list_edited_files(self) -> list[Path]:
+        """Return the files that have changed since they were collected."""
+        return [p for name, p in self.paths.items() if p.is_file() and p.read_bytes() != self.contents[name]]
+
+
+def collect_user_files(names: Iterable[str], folder: Path, include: Iterable[str] = ()) -> UserCodeBundle:
+    """Return a snapshot of the user's files that a scenario needs. It holds the module of each
+    ``module:name`` reference in ``names``, the local modules that they import, and the files in ``include``.
+
+    Raises:
+        Invalid: if an entry of ``include`` is missing, too large, reserved or outside the folder.
+    """
+    bundle, folder = UserCodeBundle(), folder.absolute()
+    _add_modules(bundle, [name.partition(":")[0] for name in names], folder)
+    size = 0
+    for entry in include:
+        for root, path in _expand_include_entry(entry, [folder, *bundle.roots]):
+            if (size := size + path.stat().st_size) > _MAX_DATA_BYTES:
+                raise invalid("include", f"got {format_for_error(entry)}", "at most 64 MiB of files in all")
+            bundle.add_file(root, path)
+            if path.suffix == ".py":
+                module = ".".join(path.relative_to(root).with_suffix("").parts)
+                _add_modules(bundle, [module.removesuffix(".__init__")], folder)
+    return bundle
+
+
+def _expand_include_entry(entry: str, roots: list[Path]) -> Iterator[tuple[Path, Path]]:
+    """Yield (root, file) for each file covered by one entry of the scenario's ``include`` list.
+
+    The entry names a file or a folder. The folders ``roots`` are searched for it in order.
+    """
+    relative, got = Path(entry), f"got {format_for_error(entry)}"
+    if relative.is_absolute() or ".." in relative.parts or not relative.parts:
+        raise invalid("include", got, "a relative path to a file or folder inside the scenario's folder")
+    if _RESERVED_NAMES.fullmatch(relative.parts[0]):
+        raise invalid("include", got, "another name, because vicinal writes a file of this name")
+    for root in roots:
+        start = root / relative
+        found = sorted(start.rglob("*")) if os.path.isdir(start) else [start]
+        if files := [p for p in found if os.path.isfile(p) and "__pycache__" not in p.parts]:
+            yield from ((root, path) for path in files)
+            return
+    raise invalid("include", got, f"a file, or a folder with files, in {roots[0]}")
+
+
+def _add_modules(bundle: UserCodeBundle, pending: list[str], folder: Path) -> None:
+    seen = set(bundle.modules)
+    while pending:
+        module = pending.pop(0)
+        if module in seen or not re.fullmatch(r"[\w-]+(\.[\w-]+)*", module):
+            continue
+        seen.add(module)
+        parent = module.rpartition(".")[0]
+        pending.append(parent)
+        if (found := _locate_user_module(module, folder)) is None:
+            continue
+        root, path = found
+        bundle.modules[module] = path
+        if root not in bundle.roots:
+            bundle.roots.append(root)
+        imports, strings = _scan_imports_and_paths(
+            bundle.add_file(root, path), module if path.stem == "__init__" else parent
+        )
+        pending += imports
+        folders = [path.parent, *(path.parent / s for s in strings if os.path.isdir(path.parent / s))]
+        for file in (place / s for place in folders for s in strings if "." in s):
+            if os.path.isfile(file):
+                bundle.mentioned[file.relative_to(root).as_posix()] = file
+
+
+def _locate_user_module(module: str, folder: Path) -> tuple[Path, Path] | None:
+    """Return the import root and file of a user's module, or None for an installed or missing one."""
+    top = module.partition(".")[0]
+    if top in ("vicinal", "__main__") or top in sys.stdlib_module_names:
+        return None
+    # Look up only the top-level package, which find_spec() can do without running any user code.
+    spec = (
+        getattr(sys.modules[top], "__spec__", None) if top in sys.modules else importlib.util.find_spec(top)
+    )
+    places = [] if spec is None else list(spec.submodule_search_locations or filter(None, [spec.origin]))
+    if not all(map(is_user_file, places)):
+        return None
+    for root in (folder, *(Path(place).absolute().parent for place in places)):
+        stem = root.joinpath(*module.split("."))
+        for path in (stem / "__init__.py", stem.with_suffix(".py")):
+            if os.path.isfile(path):
+                return root, path
+    return None
+
+
+@functools.lru_cache(maxsize=256)
+def _scan_imports_and_paths(source: bytes, package: str) -> tuple[list[str], list[str]]:
+    """Return the modules that a source file may import, and its string literals that may be
+    relative paths.
+    """
+    imports: list[str] = []
+    strings: set[str] = set()
+    try:
+        tree = ast.parse(source)
+    except (SyntaxError, ValueError):
+        return [], []  # Ignore the error here. It is reported when the module is imported.
+    for node in ast.walk(tree):
+        match node:
+            case ast.Import():
+                imports += [alias.name for alias in node.names]
+            case ast.ImportFrom():
+                anchor = package.rsplit(".", node.level - 1)[0] if node.level else ""
+                base = ".".join(filter(None, (anchor, node.module)))
+                imports += [base, *(f"{base}.{alias.name}" for alias in node.names)]
+            case ast.Call(
+                func=ast.Attribute(attr="import_module") | ast.Name(id="import_module"),
+                args=[ast.Constant(value=str(text))],
+            ):
+                imports.append(text)
+            case ast.Constant(value=str(text)) if re.fullmatch(r"[\w.]+:\w+", text):
+                imports.append(text.partition(":")[0])
+            case ast.Constant(value=str(text)) if (
+                re.fullmatch(r"\w[\w ./-]{0,200}", text) and ".." not in text
+            ):
+                strings.add(text)
+    return imports, sorted(strings)

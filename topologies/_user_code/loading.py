@@ -1,0 +1,220 @@
+"""Import, instantiate and test custom utilities and learning dynamics before a run."""
+
+from __future__ import annotations
+
+import contextlib
+import sys
+from contextvars import ContextVar
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from vicinal.interface import learning
+from vicinal.interface._importable import find_import_root
+from vicinal.interface.errors import Invalid, Problem, format_for_error, invalid
+from vicinal.node.protocol._user_code import format_user_error_location
+from vicinal.node.protocol.imports import extend_import_path
+from vicinal.node.utilities import Custom, UtilityError
+from vicinal.topologies._user_code.reloading import import_or_reload, record_file_state
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping, Sequence
+
+    from vicinal.topologies._sections.utility_families import CustomFamily
+    from vicinal.topologies._user_code.bundle import UserCodeBundle
+
+_skipped: ContextVar[list[str] | None] = ContextVar("skipped", default=None)
+# These scenario keys refer to user code, but the scenario can be loaded without importing that code.
+_SKIPPABLE_KEYS = ("utilities.class", "learning.dynamics", "mechanism.function")
+
+
+class CodeRequired(Exception):
+    """The scenario cannot be loaded without importing the user's code."""
+
+
+@contextlib.contextmanager
+def skip_user_imports() -> Iterator[list[str]]:
+    """Disable imports of the user's code while scenarios are loaded inside the ``with`` block. Yield a list
+    that collects the ``module:name`` of each skipped import.
+    """
+    names: list[str] = []
+    token = _skipped.set(names)
+    try:
+        yield names
+    finally:
+        _skipped.reset(token)
+
+
+def is_curvature_allowed(curvature: float, eta: float) -> bool:
+    """Return whether a utility's curvature lies in the allowed range (1/eta, eta).
+
+    The reciprocal of the curvature must do so too, because rounding can put it outside the range.
+    """
+    return 1 / eta < curvature < eta and 1 / eta < 1 / curvature < eta
+
+
+def describe_curvature_range(eta: float) -> str:
+    """Describe the valid range of curvatures, for error messages."""
+    if eta == float("inf"):
+        return "a positive curvature: utilities must be concave"
+    return f"a curvature strictly between 1/eta = {1 / eta!r} and eta = {eta!r} (environment.eta)"
+
+
+def check_custom_utilities(
+    section: CustomFamily,
+    arguments: Mapping[str, Mapping[str, Any]],
+    goods: int,
+    eta: float,
+    folder: Path | None,
+) -> dict[str, dict[str, Any]]:
+    """Check that the user's utility class works with each agent's arguments, and return each agent's utility
+    as plain data.
+
+    The format is ``{"family": "custom", "class": ..., "goods": K, "parameters": {...}}``.
+
+    Args:
+        section: the section that names the class.
+        arguments: each agent's arguments for the class.
+        goods: the number of goods, K.
+        eta: curvatures must lie strictly inside (1/eta, eta).
+        folder: the scenario's folder, which is added to the import path; None if the class is imported.
+
+    Raises:
+        Invalid: if the class cannot be imported or instantiated, or fails a test evaluation at x = 0.
+    """
+    if folder is not None:
+        import_user_class(folder, "utilities.class", section.class_)
+    specs = {
+        agent: {"family": "custom", "class": section.class_, "goods": goods, "parameters": dict(own)}
+        for agent, own in arguments.items()
+    }
+    if _skipped.get() is not None:
+        return specs
+    problems = []
+    for agent, own in arguments.items():
+        key = "utilities.parameters" if section.agents is None else f"utilities.agents.{agent}"
+        try:
+            utility = Custom.make(section.class_, own, goods)
+            utility.probe()
+        except (ValueError, UtilityError) as error:
+            problems.append(
+                _problem_from_message(key, f"agent {agent}{format_user_error_location(error)}: {error}")
+            )
+        except Exception as error:
+            # The user's code raised an exception that would also crash the agent. Report it with its type.
+            text = (
+                f"agent {agent}: {section.class_} raised {type(error).__name__}: "
+                f"{error}{format_user_error_location(error)}"
+            )
+            problems.append(Problem(key, text, "a utility that can be evaluated everywhere"))
+        else:
+            lowest, highest = (
+                float(bound) for bound in (utility.curvature[0].min(), utility.curvature[1].max())
+            )
+            if not (is_curvature_allowed(lowest, eta) and is_curvature_allowed(highest, eta)):
+                text = f"agent {agent}: {section.class_} declares curvatures from {lowest!r} to {highest!r}"
+                problems.append(Problem(key, text, describe_curvature_range(eta)))
+    if problems and section.agents is None:  # all agents have the same settings, so report one error
+        more = f" (and {len(problems) - 1} more agents likewise)" if len(problems) > 1 else ""
+        problems = [Problem(problems[0].key, f"{problems[0].got}{more}", problems[0].expected)]
+    if problems:
+        raise Invalid(*problems)
+    return specs
+
+
+def import_user_class(folder: Path, key: str, name: str) -> None:
+    """Import ``module:Class``, searching the scenario's folder too.
+
+    Raises:
+        Invalid: if it does not exist, or another module of the same name shadows it.
+    """
+    if (skipped := _skipped.get()) is not None:
+        skipped.append(name)
+        if key not in _SKIPPABLE_KEYS:
+            raise CodeRequired(name)
+        return
+    extend_import_path([str(folder.resolve())])
+    try:
+        bundle = import_or_reload(name, folder)
+    except ValueError as error:
+        raise Invalid(_problem_from_message(key, str(error))) from None
+    _check_not_shadowed(key, name, folder)
+    for module, own in bundle.modules.items():
+        _require_same_file(key, name, module, getattr(sys.modules.get(module), "__file__", None), own)
+
+
+def _require_same_file(key: str, name: str, what: str, used: str | Path | None, own: Path) -> None:
+    """Raise ``Invalid`` if Python loaded a different file in place of one of the scenario's files.
+
+    ``used`` is the loaded file, and ``own`` is the scenario's file of the same name. They are compared by
+    content.
+    """
+    if used is not None and Path(used).is_file() and Path(used).read_bytes() != own.read_bytes():
+        got = f"got {format_for_error(name)}, but Python takes {what} from {used}, not {own}"
+        raise invalid(key, got, "a module name that is not already in use, or a new process")
+
+
+def record_user_files(names: Sequence[str], bundle: UserCodeBundle) -> list[str]:
+    """Record the state of the user's code and data files, so that later edits can be detected. Return a
+    notice for each data file that is mentioned in the code but missing from the scenario's ``include``
+    list.
+    """
+    if _skipped.get() is not None:
+        return []
+    for name in dict.fromkeys(names):
+        if name.partition(":")[0] in bundle.modules and (root := find_import_root(name)) is not None:
+            for file, own in (bundle.mentioned | bundle.paths).items():
+                if root not in bundle.roots:
+                    _require_same_file("include", name, file, root / file, own)
+        record_file_state(name, bundle)
+    return [
+        f"your code mentions {file}, which is not copied to run directories, containers or workers; "
+        f'if the code reads it, add include = ["{file}"] at the top of the scenario'
+        for file in sorted(bundle.mentioned.keys() - bundle.paths.keys())
+        if not file.endswith((".py", ".toml"))
+    ]
+
+
+def check_learning_dynamics(name: str, folder: Path) -> None:
+    """Check that a learning dynamic can be imported and instantiated.
+
+    Args:
+        name: ``module:Class``, from ``learning.dynamics``.
+        folder: the scenario's folder, which is added to the import path.
+
+    Raises:
+        Invalid: if it cannot.
+    """
+    import_user_class(folder, "learning.dynamics", name)
+    if _skipped.get() is not None:
+        return
+    try:
+        learning.build(name)
+    except ValueError as error:
+        raise Invalid(_problem_from_message("learning.dynamics", str(error))) from None
+
+
+def _check_not_shadowed(key: str, name: str, folder: Path) -> None:
+    """Check that a module in the scenario's folder is not shadowed by a different one of the same name.
+
+    Installed packages and the folders of earlier scenarios take precedence. An identical file is accepted,
+    because run directories hold copies.
+
+    Raises:
+        Invalid: naming both files.
+    """
+    top = name.partition(":")[0].partition(".")[0]
+    own = next((p for p in (folder / f"{top}.py", folder / top / "__init__.py") if p.is_file()), None)
+    found = getattr(sys.modules.get(top), "__file__", None) or "built in"
+    if own is not None and not (Path(found).is_file() and Path(found).read_bytes() == own.read_bytes()):
+        raise invalid(
+            key,
+            f"got {format_for_error(name)}, but Python imports {top} from {found}, not {own}",
+            "a module name that is not already in use",
+        )
+
+
+def _problem_from_message(key: str, text: str) -> Problem:
+    """Convert an error message of the form "...; expected ..." to a ``Problem``."""
+    got, _, expected = text.rpartition("; expected ")
+    page = "utilities" if key.startswith("utilities") else "learning"
+    return Problem(key, got or text, expected if got else f"a class as docs/{page}.md describes it")

@@ -1,0 +1,222 @@
+"""Translate pydantic's validation errors into messages about the keys of a scenario file."""
+
+from __future__ import annotations
+
+import re
+from typing import TYPE_CHECKING, Any, get_args
+
+from pydantic import BaseModel
+from pydantic_core import PydanticCustomError
+
+from vicinal.interface import plugins
+from vicinal.interface._hints import suggest_mechanism
+from vicinal.interface.errors import Problem, did_you_mean, format_for_error, format_key_path
+from vicinal.topologies._graphs.generators import AnyGenerator
+from vicinal.topologies._sections.utility_families import FAMILY_PARAMETER_MODELS, FAMILY_SECTIONS
+from vicinal.topologies._sections.value_types import Uniform
+from vicinal.topologies._tables.table_file import TableFile
+from vicinal.topologies.faults import EVENTS, FaultsSection, LinkFaults, RandomFaultSchedule
+from vicinal.topologies.model import (
+    ExplicitTopology,
+    FileTopology,
+    Scenario,
+    SharedLinkTopology,
+    fill_default_plugins,
+    plugin_section_model,
+)
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+    from pydantic import ValidationError
+    from pydantic.fields import FieldInfo
+    from pydantic_core import ErrorDetails
+
+Keys = tuple[str | int, ...]
+_QUOTED = re.compile(r'"([a-z0-9-]+)"')
+
+GENERATORS: dict[str, type[BaseModel]] = {
+    get_args(model.model_fields["generator"].annotation)[0]: model for model in get_args(AnyGenerator)
+}
+
+EMPTY: Mapping[str, Any] = {}
+# This maps a scenario section to the key whose value selects the section's pydantic model.
+MODEL_SELECTOR_KEYS = {"environment": "kind", "mechanism": "name"}
+# The main key of each scenario section. An error message suggests this key if the user sets the whole section
+# to a string, as in topology = "ring".
+MAIN_KEYS = MODEL_SELECTOR_KEYS | {
+    "topology": "generator",
+    "utilities": "family",
+    "learning": "dynamics",
+    "synchrony": "mode",
+}
+
+SECTIONS: dict[str, type[BaseModel]] = {
+    name: info.annotation
+    for name, info in Scenario.model_fields.items()
+    if isinstance(info.annotation, type) and issubclass(info.annotation, BaseModel)
+} | {"faults": FaultsSection}
+
+
+def translate_validation_errors(error: ValidationError, data: Mapping[str, object] = EMPTY) -> list[Problem]:
+    """Convert pydantic's validation errors to ``Problem`` objects that name scenario keys. Unknown keys come
+    before missing ones, because a typo often explains a missing key.
+    """
+    items = sorted(error.errors(), key=lambda item: item["type"] != "extra_forbidden")
+    # The keys that the environment needs depend on the mechanism, so report an unknown mechanism first.
+    items.sort(key=lambda item: item["type"] != "unknown_name")
+    read = fill_default_plugins(data)
+    return [_translate_error(item, read) for item in items]
+
+
+def _translate_error(item: ErrorDetails, data: Mapping[str, object]) -> Problem:
+    keys, model = error_key_path(item["loc"], data)
+    info = _find_error_field(keys, model)
+    kind, value, context = item["type"], item["input"], item.get("ctx", {})
+    expected = (info.description if info is not None else None) or item["msg"]
+    got = "missing" if kind == "missing" else f"got {format_for_error(value)}"
+    if kind == "extra_forbidden":
+        known = list(fields_by_key(model)) if model is not None else []
+        got, expected = (
+            f"unknown key with value {format_for_error(value)}",
+            _describe_choices(known, str(keys[-1])),
+        )
+        if len(keys) == 1 and (nested := find_sections_with_key(str(keys[0]))):
+            expected = f"one of {', '.join(known)} (did you mean {' or '.join(nested)}?)"
+    elif len(keys) == 1 and isinstance(value, str) and keys[0] in MAIN_KEYS:
+        expected += f" (did you mean {keys[0]}.{MAIN_KEYS[str(keys[0])]} = {format_for_error(value)}?)"
+    elif kind == "unknown_name":
+        keys += (context["key"],)
+        got = f"got {format_for_error(context['tag'])}" if context["tag"] else "missing"
+        expected = _describe_choices(context["known"], str(context["tag"]))
+        if keys[0] == "mechanism" and context["tag"]:
+            expected = f"one of {', '.join(context['known'])}{suggest_mechanism(str(context['tag']))}"
+    elif kind == "union_tag_invalid" and keys[0] == "utilities":
+        keys += ("family",)
+        got, expected = (
+            f"got {format_for_error(context['tag'])}",
+            _describe_choices(list(FAMILY_SECTIONS), str(context["tag"])),
+        )
+    elif kind == "union_tag_invalid":
+        key, known = ("kind", list(EVENTS)) if keys[0] == "faults" else ("generator", list(GENERATORS))
+        keys += (key,)
+        got, expected = (
+            f"got {format_for_error(context['tag'])}",
+            _describe_choices(known, str(context["tag"])),
+        )
+    elif kind == "union_tag_not_found" and keys[0] == "faults":
+        keys += ("kind",)
+        got, expected = "missing", _describe_choices(list(EVENTS), "")
+    elif kind == "crossed":
+        keys += (context["key"],)
+        got = "missing" if context["value"] is None else f"got {format_for_error(context['value'])}"
+        expected = context["expected"]
+    elif keys == ("broker", "url"):
+        got = "got a string that is not a broker URL"  # omit the value, which may contain a password
+    if isinstance(value, str) and "did you mean" not in expected:
+        # A field's description lists its allowed values in quotes. Use those values as spelling suggestions.
+        expected += did_you_mean(value, _QUOTED.findall(expected))
+    return Problem(format_key_path(keys), got, expected)
+
+
+def find_sections_with_key(key: str) -> list[str]:
+    """Return ``section.key`` for each scenario section that accepts ``key``, in the order of the sections."""
+    known = list_settable_keys()
+    return [dotted for section in fields_by_key(Scenario) if (dotted := f"{section}.{key}") in known]
+
+
+def _describe_choices(names: Sequence[str], seen: str) -> str:
+    return f"one of {', '.join(names)}{did_you_mean(seen, names)}"
+
+
+def error_key_path(loc: Keys, data: Mapping[str, object] = EMPTY) -> tuple[Keys, type[BaseModel] | None]:
+    """Convert pydantic's error location to the key path in the scenario file. This removes the tags that
+    pydantic inserts for the variants of a union.
+
+    Args:
+        loc: the location from pydantic.
+        data: the parsed scenario, needed to select the models of some sections.
+
+    Returns:
+        The keys, and the model of the table that contains the offending key, or None if there is none.
+    """
+    if loc and loc[-1] == "[key]":  # pydantic's marker for an invalid dict key
+        loc = loc[:-1]
+    match loc:
+        case ("topology", "generated", tag, *rest):
+            return ("topology", *rest), GENERATORS.get(str(tag)) if rest else Scenario
+        case ("topology", "generated" | "explicit" | "file" as tag, *rest):
+            return ("topology", *rest), (
+                ExplicitTopology if tag == "explicit" else FileTopology
+            ) if rest else Scenario
+        case ("topology", "links", *rest):
+            return ("topology", *rest), SharedLinkTopology if rest else Scenario
+        case ("environment" | "mechanism" as section, _, *rest):
+            try:
+                inner, model = plugin_section_model(
+                    section, MODEL_SELECTOR_KEYS[section], data.get(section, {})
+                ).located(loc[1:])
+            except (PydanticCustomError, plugins.BadFamily):
+                return loc, None
+            return (section, *inner), model
+        case ("utilities", str() as tag, *rest) if tag in FAMILY_SECTIONS:
+            return _utilities_error_key_path(tag, tuple(rest))
+        case ("faults", "event", int(), str() as tag, *rest) if tag in EVENTS:
+            return ("faults", "event", loc[2], *rest), EVENTS[tag]
+        case ("faults", "link", int(), _, *_):
+            return loc, LinkFaults
+        case ("faults", "storm", _, *_):
+            return loc, RandomFaultSchedule
+        case (str() as section, _, *_) if section in SECTIONS:
+            return loc, SECTIONS[section]
+    return loc, Scenario
+
+
+def _utilities_error_key_path(family: str, rest: Keys) -> tuple[Keys, type[BaseModel]]:
+    """Convert pydantic's location of an error inside ``[utilities]`` to the key path in the scenario file.
+    Return that path and the model that defines the key.
+    """
+    match rest:
+        case ():
+            return ("utilities",), Scenario
+        case ("agents", _, _, *_):
+            return ("utilities", *rest), FAMILY_PARAMETER_MODELS[family]
+        case ("parameters", key, "uniform", *inner) if inner:
+            return ("utilities", "parameters", key, *inner), Uniform
+        case ("parameters", key, "uniform" | "fixed", *inner):
+            return ("utilities", "parameters", key, *inner), FAMILY_SECTIONS[family]
+        case (key, "uniform", *inner) if inner and key != "agents":
+            return ("utilities", key, *inner), Uniform
+        case (key, "uniform" | "fixed", *inner) if key != "agents":
+            return ("utilities", key, *inner), FAMILY_SECTIONS[family]
+    return ("utilities", *rest), FAMILY_SECTIONS[family]
+
+
+def fields_by_key(model: type[BaseModel]) -> dict[str, FieldInfo]:
+    """Return a model's fields, indexed by their names in the scenario file."""
+    return {info.alias or name: info for name, info in model.model_fields.items()}
+
+
+def list_settable_keys() -> list[str]:
+    """Return all dotted keys that ``--set`` accepts, sorted.
+
+    Sections with several models contribute the keys of all of them. Tables with user-defined names, such as
+    agents or links, are not expanded.
+    """
+    tables: dict[str, list[type[BaseModel]]] = {name: [model] for name, model in SECTIONS.items()}
+    tables["utilities"] = [*FAMILY_SECTIONS.values(), TableFile]
+    tables |= {name: list(plugins.section_models(name)) for name in MODEL_SELECTOR_KEYS}
+    tables["topology"] = [*GENERATORS.values(), ExplicitTopology, FileTopology, SharedLinkTopology]
+    found = {name for name in fields_by_key(Scenario) if name not in tables}
+    for name, every in tables.items():
+        found |= {f"{name}.{key}" for model in every for key in fields_by_key(model)}
+    return sorted(found)
+
+
+def _find_error_field(keys: Keys, model: type[BaseModel] | None) -> FieldInfo | None:
+    """Return the field of the pydantic ``model`` that a validation error refers to, or None.
+
+    This is the last entry of the error's path ``keys`` that is a field name.
+    """
+    fields = {} if model is None else fields_by_key(model)
+    return next((fields[str(key)] for key in reversed(keys) if key in fields), None)

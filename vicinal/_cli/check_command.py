@@ -1,0 +1,223 @@
+"""Arguments, output and exit code of ``vicinal check``."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import math
+import sys
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from vicinal.broker.transport import parse_url
+from vicinal.runner._record.files import read_json
+from vicinal.runner.errors import UserError
+
+if TYPE_CHECKING:
+    import argparse
+    from collections.abc import Sequence
+
+    from rich.console import Console
+    from rich.text import Text
+
+    from vicinal.runner._check.run_checks import CheckReport, Line
+    from vicinal.runner._judge.recorded_run import RecordedRun
+
+DESCRIPTION = """\
+Verify a finished run from its telemetry, the agents' final reports and its
+scenario, without trusting the stored result. Each property of the mechanism is
+printed with a verdict, the measured value, a tolerance and an explanation. The
+exit code is 1 if a check fails, and 2 if the directory cannot be checked."""
+EXAMPLES = """examples:
+  vicinal check runs/ID
+  vicinal check runs/ID --json --tolerance efficiency=1e-9
+  vicinal check runs/ID --probe
+  vicinal check runs/ID --probe --broker mqtts://HOST:8883 --ca secrets/ca.pem \\
+      --access secrets/agent-n1.json --access secrets/agent-n9.json --access secrets/recorder.json
+"""
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    """Add the arguments of ``vicinal check``."""
+    parser.add_argument("run", type=Path, metavar="RUN", help="the run's directory")
+    parser.add_argument("--json", action="store_true", help="print one JSON object instead of the table")
+    parser.add_argument(
+        "--no-code", action="store_true", help="skip the checks that run code stored with the run"
+    )
+    parser.add_argument(
+        "--tolerance",
+        action="append",
+        default=[],
+        metavar="CHECK=VALUE",
+        dest="tolerances",
+        help="override the tolerance of one check (repeatable)",
+    )
+    parser.add_argument(
+        "--probe", action="store_true", help="also test that the broker enforces the agents' permissions"
+    )
+    parser.add_argument(
+        "--broker",
+        metavar="URL",
+        help="with --probe: test this mqtt:// or mqtts:// broker instead of an embedded one",
+    )
+    parser.add_argument(
+        "--access",
+        type=Path,
+        action="append",
+        default=[],
+        metavar="FILE",
+        help="with --broker: JSON credentials of an agent process or of the recorder (repeatable)",
+    )
+    parser.add_argument(
+        "--ca", metavar="FILE", help="with --broker: CA certificate (PEM) to verify the broker with"
+    )
+
+
+def main(arguments: argparse.Namespace) -> int:
+    """Check the run and print the verdicts. Return 1 if a check fails, otherwise 0.
+
+    Raises:
+        UserError: if the directory cannot be checked or the arguments are incompatible.
+    """
+    if not arguments.probe and (arguments.broker or arguments.access or arguments.ca):
+        raise UserError("--broker, --access and --ca apply only to the broker probe; add --probe")
+    if (arguments.broker is None) != (not arguments.access) or (arguments.ca and not arguments.broker):
+        raise UserError(
+            "--broker and --access must be given together: the broker to probe, and the credentials to use"
+        )
+
+    from vicinal.runner._check.run_checks import build_check_report, run_all_checks
+    from vicinal.runner._judge.recorded_run import load_recorded_run
+    from vicinal.runner._record.stored_code import verify_archived_files
+
+    evidence = load_recorded_run(arguments.run, code=not getattr(arguments, "no_code", False))
+    verify_archived_files(arguments.run)
+    lines = run_all_checks(evidence)
+    if arguments.probe:
+        lines.append(asyncio.run(_run_permission_probe(evidence, arguments)))
+    found = build_check_report(
+        evidence, lines, parse_tolerances(arguments.tolerances, [line.name for line in lines])
+    )
+    if arguments.json:
+        sys.stdout.write(json.dumps(found.as_dict(), allow_nan=False) + "\n")
+    else:
+        from rich.console import Console
+
+        print_checks(found, Console(emoji=False))
+    return 1 if found.failed else 0
+
+
+async def _run_permission_probe(evidence: RecordedRun, arguments: argparse.Namespace) -> Line:
+    from vicinal.runner._check import permission_probe
+
+    if arguments.broker is None:
+        return await permission_probe.probe_embedded_broker(evidence.loaded, evidence.run)
+    try:
+        address = parse_url(arguments.broker, ca=arguments.ca)
+    except ValueError as error:
+        raise UserError(str(error)) from None
+    return await permission_probe.probe_running_broker(
+        evidence.loaded, address, [_read_access_file(path) for path in arguments.access]
+    )
+
+
+def _read_access_file(path: Path) -> dict[str, Any]:
+    """Read an ``--access`` file, which holds the broker credentials of an agent process or the recorder.
+
+    Raises:
+        UserError: if the file is unreadable or is not an access file.
+    """
+    told = read_json(path, "access file")
+    if not isinstance(told, dict) or not (
+        {"agents", "shared", "client", "run"} <= set(told) or "recorder" in told
+    ):
+        raise UserError(
+            f"access file {path}: expected the JSON file that `vicinal compose` writes for an agent, a "
+            "host or the recorder"
+        )
+    return told
+
+
+def parse_tolerances(given: Sequence[str], own: Sequence[str] = ()) -> dict[str, float]:
+    """Parse the ``--tolerance CHECK=VALUE`` options. CHECK names either a standard check or one of the
+    mechanism's own checks, which are listed in ``own``.
+
+    Raises:
+        UserError: if a value is invalid or a check is unknown. The message suggests the nearest name.
+    """
+    from vicinal.interface.suggestions import did_you_mean
+    from vicinal.runner._check.run_checks import CHECK_ORDER, FORMER_CHECK_NAMES
+
+    own = [*dict.fromkeys([*own, *(FORMER_CHECK_NAMES.get(name, name) for name in own)])]
+    names, found = (*CHECK_ORDER, *(name for name in own if name not in CHECK_ORDER)), {}
+    for text in given:
+        name, _, value = text.partition("=")
+        if name not in names:
+            meant = did_you_mean(name, names)
+            raise UserError(
+                f"--tolerance {text}: no check {name!r}; expected one of {', '.join(names)}{meant}"
+            )
+        try:
+            number = float(value)
+        except ValueError:
+            number = math.nan
+        if not 0.0 <= number < math.inf:
+            raise UserError(f"--tolerance {text}: expected {name}=VALUE with a number >= 0")
+        found[name] = number
+    return found
+
+
+def print_checks(found: CheckReport, console: Console) -> None:
+    """Print one table row per check, followed by a summary."""
+    from rich.table import Table
+    from rich.text import Text
+
+    plain = console.options.ascii_only
+    table = Table(box=None, pad_edge=False, padding=(0, 2, 0, 0), header_style="dim")
+    for title in ("", "check", "value", "tolerance", "reason"):
+        table.add_column(title, no_wrap=title not in ("reason", ""), min_width=2 if not title else None)
+    for line in found.lines:
+        reason = (
+            line.reason if line.flaw is None else f"{line.flaw}. {line.reason[:1].upper()}{line.reason[1:]}"
+        )
+        table.add_row(
+            _verdict_mark(line, plain),
+            Text(line.name),
+            Text(_format_number(line.number)),
+            Text(_format_number(line.tolerance)),
+            Text(reason if line.verdict in ("pass", "fail") else f"{line.verdict}: {reason}", style="dim"),
+        )
+    console.print(
+        f"\n{found.scenario}: checks of run {found.run}", style="bold", markup=False, highlight=False
+    )
+    console.print(table)
+    if found.measurements:
+        console.print("\nmeasurements (no tolerance applies)", style="dim")
+    for line in found.measurements:
+        console.print(Text.assemble(f"    {line.name}: {line.text}  ", (line.reason, "dim")))
+    held = sum(line.verdict == "pass" for line in found.lines)
+    rest = len(found.lines) - held - len(found.failed)
+    words = f"\n{held} checks pass, {rest} without a verdict"
+    if rest:
+        words += f" ({', '.join(line.name for line in found.lines if line.verdict not in ('pass', 'fail'))})"
+    words += f", {len(found.failed)} FAIL: {', '.join(found.failed)}" if found.failed else ""
+    console.print(words, markup=False, highlight=False)
+
+
+def _format_number(value: float | None) -> str:
+    if value is None:
+        return ""
+    return f"{value:g}" if value in (0.0, 1.0) or 0.1 <= abs(value) < 1.0 else f"{value:.2e}"
+
+
+def _verdict_mark(line: Line, plain: bool) -> Text:
+    from rich.text import Text
+
+    match line.verdict:
+        case "pass":
+            return Text("ok" if plain else "✓", style="green")
+        case "fail":
+            return Text("NO" if plain else "✗", style="bold red")
+        case "not checked":
+            return Text("?", style="yellow")
+    return Text("-", style="dim")

@@ -1,0 +1,138 @@
+"""The command line of ``vicinal compose``."""
+
+from __future__ import annotations
+
+import shlex
+import shutil
+import sys
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from vicinal.runner._show.page.port import DEFAULT_PAGE_PORT as PAGE_PORT
+
+if TYPE_CHECKING:
+    import argparse
+
+    from vicinal.topologies import LoadedScenario
+
+DESCRIPTION = """\
+Generate a Docker Compose project for a scenario: Mosquitto with TLS, a user
+per agent with permissions derived from the graph, a container per agent (or
+host), and a recorder that evaluates the run. Running the command again for the
+same directory generates new passwords, keys and a new run id. Certificates are
+signed by a project-specific authority whose private key is discarded."""
+EXAMPLES = """examples:
+  vicinal compose star-9 --out star                    # one container per agent
+  vicinal compose binary-tree-31 --out tree --hosts 2  # all agents in two containers
+  vicinal compose star-9 --out star --guest password   # `vicinal run --broker` may use the broker, too
+  vicinal compose star-9 --out star --page             # add a live view at http://127.0.0.1:8230/
+  sh star/play.sh                                      # start, print the result, shut down
+
+Build the images once with `make images` in a source checkout, or pass --build CHECKOUT.
+"""
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    """Add the options of ``vicinal compose``, except the common scenario arguments."""
+    add_deployment_arguments(parser, "containers")
+    parser.add_argument(
+        "--build", metavar="CHECKOUT", help="build the images from this checkout; a path relative to DIR"
+    )
+    parser.add_argument(
+        "--guest",
+        choices=("password", "certificate"),
+        help="publish broker port 8884 on localhost for a guest user with access to all topics except "
+        "this run's",
+    )
+    parser.add_argument(
+        "--page", action="store_true", help="add a web page that shows the run, on localhost only"
+    )
+    parser.add_argument(
+        "--self-contained",
+        action="store_true",
+        help="generate the secrets in a container at every start, so that a copy of DIR runs with "
+        "`docker compose up`; the scenario must be in DIR",
+    )
+
+
+def add_deployment_arguments(parser: argparse.ArgumentParser, carriers: str) -> None:
+    """Add the options shared by ``vicinal compose`` and ``vicinal deploy``."""
+    parser.add_argument("--out", type=Path, required=True, metavar="DIR", help="output directory")
+    parser.add_argument(
+        "--hosts",
+        type=int,
+        metavar="H",
+        help=f"distribute the agents over H {carriers} (default: one per agent)",
+    )
+    parser.add_argument(
+        "--images",
+        default="vicinal",
+        metavar="NAME",
+        help="use the images NAME-agent and NAME-recorder (default: vicinal)",
+    )
+    parser.add_argument(
+        "--broker-image",
+        metavar="IMAGE",
+        help="Mosquitto 2 image to use instead of the pinned eclipse-mosquitto",
+    )
+    parser.add_argument(
+        "--days",
+        type=int,
+        default=365,
+        metavar="D",
+        help="the certificates are valid for D days (default: 365)",
+    )
+    parser.add_argument(
+        "--memory",
+        action="append",
+        default=[],
+        metavar="SIZE",
+        help=f"memory limit of the agents' {carriers}, such as 512M or 2G; recorder=SIZE and broker=SIZE "
+        "set the other limits (may be repeated)",
+    )
+
+
+def print_warning(text: str) -> None:
+    sys.stderr.write(f"warning: {text}\n")
+
+
+def write_compose_project(loaded: LoadedScenario, arguments: argparse.Namespace) -> int:
+    """Write the Docker Compose project and print how to start it."""
+    from vicinal.runner._deploy.compose.project import (
+        ComposeOptions,
+        write_project,
+        write_self_contained_project,
+    )
+    from vicinal.topologies import draw
+
+    options = ComposeOptions(
+        arguments.out,
+        arguments.hosts,
+        arguments.build,
+        arguments.images,
+        arguments.guest,
+        arguments.days,
+        arguments.page,
+        arguments.broker_image,
+        getattr(arguments, "memory", ()),
+    )
+    if getattr(arguments, "self_contained", False):
+        plan, run = (
+            write_self_contained_project(loaded, options, arguments.overrides, arguments.seed, print_warning),
+            "",
+        )
+        start = f"cd {shlex.quote(str(options.out))} && docker compose up"
+    else:
+        project = write_project(loaded, options, print_warning)
+        plan, run = project.plan, f"; run {project.run}"
+        start = f"sh {shlex.quote(str(project.out / 'play.sh'))}"
+    carried = f"{len(loaded.agents)} agents in {len(plan.seats)} containers"
+    others = ", a broker, a recorder and a page" if arguments.page else ", a broker and a recorder"
+    width = shutil.get_terminal_size((100, 24)).columns
+    sys.stdout.write(
+        f"{draw(loaded.graph, loaded.directed, width=width)}\n\n"
+        f"{options.out}: {carried}{others}{run}\n    {start}\n"
+    )
+    if arguments.page:
+        sys.stdout.write(f"    http://127.0.0.1:{PAGE_PORT}/ shows the run live\n")
+    return 0

@@ -1,0 +1,150 @@
+"""``vicinal cut`` and ``vicinal heal``: cut and restore links in a running network."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+import sys
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from vicinal.runner._launch import link_cuts
+from vicinal.runner.errors import UserError
+
+if TYPE_CHECKING:
+    import argparse
+
+DESCRIPTION = """\
+Cut or restore the link between two neighbours in an active run or Compose
+project. While the link is cut they receive no messages from each other, and
+react as the scenario's `recovery.on_down` specifies."""
+EXAMPLES = """examples:
+  vicinal cut a03 a07               # in the most recent run in runs/
+  vicinal heal a03 a07
+  vicinal heal                      # restore all links
+  vicinal cut a03 a07 --run er-31   # in the Compose project in the directory er-31
+"""
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    """Add the arguments that select the link and the run."""
+    parser.add_argument("agents", nargs="*", metavar="AGENT", help="the ids of two neighbouring agents")
+    parser.add_argument(
+        "--run",
+        type=Path,
+        default=Path("runs"),
+        metavar="DIR",
+        help="a run directory, a directory of runs, or a Compose project (default: runs)",
+    )
+
+
+def cut_link(arguments: argparse.Namespace) -> int:
+    """Cut the link between the two agents named on the command line, so that it carries no messages."""
+    return _change_cut_links(arguments.run, arguments.agents, severed=True)
+
+
+def heal_links(arguments: argparse.Namespace) -> int:
+    """Restore the cut link between the two given agents, or all cut links if no agents are given."""
+    return _change_cut_links(arguments.run, arguments.agents, severed=False)
+
+
+def _change_cut_links(place: Path, agents: list[str], *, severed: bool) -> int:
+    if len(set(agents)) != 2 and (agents or severed):
+        raise UserError(f"got {' '.join(agents) or 'no agents'}; expected two neighbouring agents")
+    project = (place / "compose.yaml").exists()
+    where = place if project else _find_live_run(place)
+    neighbours = _read_neighbours(where, project)
+    for agent in agents:
+        if agent not in neighbours:
+            raise UserError(
+                f"{where}: has no agent {agent!r}; expected one of {_abbreviate_names(sorted(neighbours))}"
+            )
+    if agents and agents[1] not in neighbours[agents[0]]:
+        raise UserError(
+            f"{where}: {agents[0]} and {agents[1]} are not neighbours; expected {agents[0]} and one of "
+            f"{_abbreviate_names(sorted(neighbours[agents[0]]))}"
+        )
+    before = link_cuts.read_cut_links(where)
+    link = (min(agents), max(agents)) if agents else None
+    after = [one for one in before if one != link] if agents else []
+    if severed and link is not None:
+        after.append(link)
+    try:
+        link_cuts.write_cut_links(where, after)
+    except OSError as error:
+        raise UserError(
+            f"{where / link_cuts.CUTS_FILE_NAME}: cannot be written: {error.strerror or error}"
+        ) from None
+    if project:
+        _write_cuts_to_containers(where, {agent for one in (*before, *after) for agent in one}, after)
+    sys.stdout.write(
+        f"{where}: cut links: {_abbreviate_names([f'{i} to {j}' for i, j in sorted(after)]) or 'none'}\n"
+    )
+    return 0
+
+
+def _find_live_run(place: Path) -> Path:
+    from vicinal.runner._record.run_folder import resolve_newest_run
+    from vicinal.runner._show.page.scene import read_live_info
+
+    run = resolve_newest_run(place)
+    if not (run / "meta.json").exists():
+        raise UserError(f"{place}: contains no run; pass the directory of an active run with --run")
+    if any((run / name).exists() for name in ("result.json", "failed.json")):
+        raise UserError(f"{run}: has ended; links can be changed only in an active run")
+    if read_live_info(run) is None:
+        raise UserError(f"{run}: its runner is not running; links can be changed only in an active run")
+    return run
+
+
+def _read_neighbours(where: Path, project: bool) -> dict[str, set[str]]:
+    """Return each agent's neighbours, ignoring edge direction."""
+    from vicinal.runner._deploy.compose import setup_settings
+    from vicinal.topologies import load_scenario
+
+    if project and (where / setup_settings.SETUP_FILE).exists():
+        loaded, _ = setup_settings.SetupSettings.read(where).load_scenario_and_plan(where)
+    else:
+        loaded = load_scenario(where / ("secrets/scenario.json" if project else "resolved.json"))
+    graph = loaded.graph
+    return {i: {*graph.successors(i), *graph.predecessors(i)} for i in loaded.agents}
+
+
+def _write_cuts_to_containers(project: Path, agents: set[str], links: link_cuts.Links) -> None:
+    """Write the list of cut links into the containers of these agents."""
+    from vicinal.runner._deploy.compose.services import CUTS_FILE
+
+    command = ["docker", "compose", "--project-directory", str(project), "exec", "-T"]
+    for service in sorted({_service_of_agent(project, agent) for agent in agents}):
+        ended = subprocess.run(
+            [*command, service, "sh", "-c", f"cat > {CUTS_FILE}"],
+            input=json.dumps(links).encode(),
+            capture_output=True,
+            check=False,
+        )
+        if ended.returncode:
+            said = ended.stderr.decode(errors="replace").strip().splitlines() or ["no reason given"]
+            raise UserError(
+                f"{service}: cannot update the container ({said[-1]}); check that the project is running"
+            )
+
+
+def _service_of_agent(project: Path, agent: str) -> str:
+    """Return the name of the Compose service that runs an agent."""
+    from vicinal.runner._deploy.compose import setup_settings
+
+    if (project / setup_settings.SETUP_FILE).exists():
+        _, plan = setup_settings.SetupSettings.read(project).load_scenario_and_plan(project)
+        for seat in plan.seats:
+            if agent in seat.agents:
+                return seat.service
+    if (project / "secrets" / f"agent-{agent}.json").exists():
+        return f"agent-{agent}"
+    for path in (project / "secrets").glob("host-*.json"):
+        if any(entry["part"]["agent"] == agent for entry in json.loads(path.read_bytes())["agents"]):
+            return path.stem
+    raise UserError(f"{project}: no container hosts {agent}; regenerate the project with `vicinal compose`")
+
+
+def _abbreviate_names(names: list[str]) -> str:
+    return ", ".join(names[:8]) + (" ..." if len(names) > 8 else "")

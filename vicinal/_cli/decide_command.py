@@ -1,0 +1,123 @@
+"""``vicinal decide``: vote, assign or match from files of preferences, without a scenario file."""
+
+from __future__ import annotations
+
+import argparse
+import json
+import re
+import sys
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from vicinal._cli import run_command
+from vicinal.runner.errors import UserError
+
+if TYPE_CHECKING:
+    from vicinal.topologies import LoadedScenario
+
+DESCRIPTION = """\
+Read preferences from a PrefLib file, a spreadsheet or a form's export, and
+print the winner (vote), each agent's item (assign) or the pairs (match).
+Agents bid equal budgets of tokens; the result is drawn from the lottery that
+their bids produce. All agents run in this process."""
+EXAMPLES = """examples:
+  vicinal decide vote lunch.soc
+  vicinal decide assign form.csv --capacity 2 --capacity Morning=4
+  vicinal decide assign projects.soi --only-ranked
+  vicinal decide match mentors.csv students.csv --forbid Ada Ben
+"""
+_INAPPLICABLE_OPTIONS = {
+    "vote": ("capacity", "forbid", "only_ranked"),
+    "assign": (),
+    "match": ("capacity", "columns"),
+}
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    """Add the arguments of ``vicinal decide``."""
+    add = parser.add_argument
+    add("decision", choices=tuple(_INAPPLICABLE_OPTIONS), help="the kind of decision")
+    add("files", type=Path, nargs="+", metavar="FILE", help="the preferences; match takes a table per side")
+    add(
+        "--capacity",
+        action="append",
+        default=[],
+        metavar="[ITEM=]N",
+        help="places in every item, or in one (repeatable; default: equal, and enough for all)",
+    )
+    add(
+        "--forbid",
+        action="append",
+        nargs=2,
+        default=[],
+        metavar="NAME",
+        help="never give this agent this item or partner (repeatable)",
+    )
+    add("--only-ranked", action="store_true", help="forbid everything that an agent did not rank")
+    add("--cells", choices=("scores", "ranks"), help="whether a table's highest number is best, or 1")
+    add("--ranks", metavar="SCORES", help="scores of the ranks: linear (default), harmonic, or like 5,3,1")
+    add("--columns", nargs="+", metavar="NAME", help="the columns that hold scores or ranks")
+    add("--decimal", choices=(".", ","), metavar="MARK", help="decimal mark, . or , (default: detected)")
+    add("--encoding", metavar="NAME", help="character encoding, such as cp1250 (default: detected)")
+    add("--sheet", metavar="NAME", help="worksheet of an .xlsx workbook (default: the first)")
+    add(
+        "--set",
+        action="append",
+        default=[],
+        metavar="KEY=VALUE",
+        dest="overrides",
+        help="override a key of the scenario: --set mechanism.rounds=500 (repeatable)",
+    )
+    add("--seed", type=int, metavar="S", help="seed of the draw (default: 0)")
+    add("--out", type=Path, metavar="DIR", help="run directory (default: runs/<run id>)")
+    add("--json", action="store_true", help="print one JSON object instead of the table")
+    add("--quiet", action="store_true", help="do not show progress")
+
+
+def main(arguments: argparse.Namespace) -> int:
+    """Run the vote, assignment or matching, and return the exit code. Execution and output are those of
+    ``vicinal run --lockstep --agents``.
+    """
+    loaded = build_scenario(arguments)
+    for note in loaded.notes:
+        sys.stderr.write(f"note: {note}\n")
+    parser = argparse.ArgumentParser()
+    run_command.add_arguments(parser)
+    return run_command.run_scenario(loaded, parser.parse_args(["--lockstep", "--agents"], arguments))
+
+
+def build_scenario(arguments: argparse.Namespace) -> LoadedScenario:
+    """Build the scenario for the given files and options.
+
+    Raises:
+        UserError: if a file or option is invalid.
+    """
+    from vicinal.interface import plugins
+    from vicinal.interface.errors import ScenarioError
+    from vicinal.topologies._sections.overrides import apply_overrides
+    from vicinal.topologies.scenario import as_scenario_errors, resolve_scenario
+
+    decision, files = arguments.decision, arguments.files
+    if len(files) != (2 if decision == "match" else 1):
+        expected = "two files, one for each side" if decision == "match" else "one file"
+        raise UserError(f"decide {decision}: expected {expected}; got {len(files)}")
+    for option in _INAPPLICABLE_OPTIONS[decision]:
+        if getattr(arguments, option):
+            raise UserError(f"--{option.replace('_', '-')} does not apply to decide {decision}")
+    place, notes = Path(f"decide {decision}"), list[str]()
+    try:
+        with as_scenario_errors(place, {}, {}):
+            data = plugins.load_decision_builder(decision)(arguments, notes)
+        data["title"] = f"{decision.capitalize()}: {', '.join(path.name for path in files)}"
+        data["name"] = f"decide-{decision}"
+        if arguments.seed is not None:
+            data["seed"] = arguments.seed
+        origin = apply_overrides(data, arguments.overrides)
+        loaded = resolve_scenario(place, json.dumps(data, default=str), data, origin)
+    except ScenarioError as error:
+        # The error names keys of a scenario file, but the user gave command-line options. Replace each key
+        # with the corresponding option.
+        text = re.sub(r"environment\.(columns|decimal|encoding)( = \[\.\.\.\]| =)?", r"--\1", str(error))
+        raise UserError(text.replace("environment.file: ", "")) from None
+    loaded.graph.graph["notes"] = (*notes, *loaded.notes)
+    return loaded

@@ -1,0 +1,356 @@
+"""The command line of ``vicinal deviate``."""
+
+from __future__ import annotations
+
+import argparse
+import json
+import sys
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from vicinal.runner import _load_scenario as given
+from vicinal.runner._launch.platform_support import require_posix
+from vicinal.runner.errors import RunFailed, UserError
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Mapping
+
+    from rich.console import Console
+
+    from vicinal.interface.strategies import Strategy
+    from vicinal.runner._deviate.experiment import DeviateOptions, DeviationPoint, DeviationReport
+    from vicinal.topologies import LoadedScenario
+
+DESCRIPTION = """\
+Let one or more agents deviate from the prescribed strategy, and measure all
+agents' gains by their true utilities. Each size of deviation is evaluated in
+two ways. With the others fixed at their equilibrium messages, honesty should
+be best; the exit code is 1 if it is not. With the others still learning, a
+persistent deviator may gain. See docs/deviate.md."""
+EXAMPLES = """examples:
+  vicinal deviate star-9 --agent a02 --strategy shift                 # the default sizes
+  vicinal deviate network-corn-5 --agent a3 --strategy exaggerate --size 0.7
+  vicinal deviate public-tree-31 --agent a07 --strategy scale --sizes 0.2:2:10 --out scaled
+  vicinal deviate star-9 --agent a02 --strategy mine:Hesitant --size 0.5    # a class in mine.py
+
+strategies (each mechanism supports a subset):
+"""
+EXECUTION_CHOICES = ("lockstep", "virtual", "broker")
+# The maximum number of values in a ``--sizes`` range. A longer range is probably a typing error.
+MAX_SIZES = 200
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    """Add the options of ``vicinal deviate``, except the common scenario arguments."""
+    parser.add_argument(
+        "--agent",
+        action="append",
+        required=True,
+        metavar="ID",
+        dest="agents",
+        help="the deviating agent (repeatable)",
+    )
+    parser.add_argument(
+        "--strategy", required=True, metavar="NAME", help="a strategy listed below, or module:Class"
+    )
+    which = parser.add_mutually_exclusive_group()
+    which.add_argument(
+        "--size", type=float, metavar="X", help="one size of deviation to compare with honesty"
+    )
+    which.add_argument("--sizes", metavar="A:B:K", help="K sizes from A to B, or a list A,B,C")
+    parser.add_argument(
+        "--draw", type=int, default=0, metavar="S", help="seed for randomised strategies (default: 0)"
+    )
+    parser.add_argument(
+        "--rounds",
+        type=int,
+        metavar="R",
+        help="maximum rounds per run (default: 4 times those of the honest run + 100)",
+    )
+    parser.add_argument(
+        "--over",
+        choices=EXECUTION_CHOICES,
+        default="lockstep",
+        help="how messages are delivered (default: lockstep)",
+    )
+    parser.add_argument(
+        "--out", type=Path, metavar="DIR", help="output directory (default: runs/deviate-...)"
+    )
+    parser.add_argument("--json", action="store_true", help="print one JSON object instead of the table")
+    parser.add_argument("--quiet", action="store_true", help="do not show progress")
+
+
+class StrategyHelpFormatter(argparse.RawDescriptionHelpFormatter):
+    """A help formatter that lists the strategies on demand, because loading them imports NumPy."""
+
+    def format_help(self) -> str:
+        text = super().format_help()
+        # argparse also calls this method to print the usage line with an error message. Add the list of
+        # strategies only to the full help.
+        if not text.endswith(EXAMPLES):
+            return text
+        from vicinal.interface import plugins
+        from vicinal.interface.strategies import STRATEGIES
+
+        lines, every = [], dict(STRATEGIES)
+        for family in map(plugins.load_mechanism, plugins.mechanism_names()):
+            if (model := family.plugin_hooks.deviations) is not None:
+                every |= model.strategies
+        for name, kind in every.items():
+            what = " ".join((kind.__doc__ or "").split("\n\n")[0].split()).replace("``", "")
+            filled = argparse.HelpFormatter._fill_text(self, f"{name}: {what}", self._width, "  ")
+            lines.append(filled)
+        return text + "\n".join(lines) + "\n"
+
+
+def main(arguments: argparse.Namespace) -> int:
+    """Run the deviation experiment, then print and plot its results. Return 1 if an agent gains by deviating
+    while all other agents' messages stay fixed, otherwise 0.
+
+    Raises:
+        UserError: if the scenario, an agent, the strategy or a size is invalid.
+    """
+    if arguments.over == "broker":
+        require_posix("--over broker")
+    from rich.console import Console
+
+    from vicinal.node.protocol.imports import extend_import_path
+    from vicinal.runner._deviate import figure
+    from vicinal.runner._deviate.experiment import measure_deviation_gains
+    from vicinal.runner._deviate.trial import ExperimentSetup
+    from vicinal.runner._record import directory
+    from vicinal.runner._show.figures.canvas import warn_unless_matplotlib
+
+    loaded = given.load_user_scenario(arguments.scenario, arguments.overrides, arguments.seed)
+    extend_import_path([str(loaded.path.parent.resolve()), str(Path.cwd())])
+    wish = options_from_arguments(loaded, arguments)
+    errors = Console(stderr=True, emoji=False)
+    drawn = loaded.spec.record.plot and warn_unless_matplotlib(errors)
+    run = directory.new_run_id(f"deviate-{loaded.spec.name}")
+    out = directory.create_run_directory(arguments.out, run)
+    directory.write_scenario_and_metadata(
+        out, loaded, run, {"deviate": wish.strategy, "agents": list(wish.agents)}
+    )
+    stage = ExperimentSetup.of(loaded, arguments.over, out if arguments.over == "broker" else None)
+    told = (lambda text: None) if arguments.quiet or arguments.json else _line(errors)
+    try:
+        report = measure_deviation_gains(stage, wish, told)
+    except RunFailed as error:
+        directory.write_json(out / "failed.json", {"error": str(error)})
+        raise
+    directory.write_json(out / "deviation.json", report.as_dict())
+    if drawn:
+        figure.plot_deviation_gains(report, out / "deviation.png")
+    if arguments.json:
+        plain = {**report.as_dict(), "directory": str(out)}
+        sys.stdout.write(json.dumps(plain, allow_nan=False, ensure_ascii=False) + "\n")
+    else:
+        print_deviation_report(report, out, Console(emoji=False))
+    return 0 if report.honesty_is_best_response else 1
+
+
+def _line(errors: Console) -> Callable[[str], None]:
+    return lambda text: errors.print(text, style="dim", markup=False, highlight=False)
+
+
+def options_from_arguments(loaded: LoadedScenario, arguments: argparse.Namespace) -> DeviateOptions:
+    """Validate the arguments and return the experiment's options.
+
+    Raises:
+        UserError: if an argument is invalid. The message suggests the nearest valid name.
+    """
+    from vicinal.interface.errors import format_name_list
+    from vicinal.interface.suggestions import did_you_mean
+    from vicinal.runner._deviate.experiment import DeviateOptions
+
+    lies = loaded.family.plugin_hooks.deviations
+    if lies is None:
+        raise UserError(
+            f"{loaded.path}: {loaded.spec.mechanism.name} has no payoffs; expected a scenario that allocates"
+        )
+    kind = resolve_strategy_class(arguments.strategy, lies.strategies)
+    for agent in arguments.agents:
+        if agent not in loaded.agents:
+            near = format_name_list(loaded.agents) + did_you_mean(agent, loaded.agents)
+            raise UserError(f"--agent {agent}: no such agent in {loaded.path}; expected one of {near}")
+    if loaded.spec.synchrony.mode == "free":
+        raise UserError(f'{loaded.path}: synchrony.mode = "free"; expected "rounds" for deviators')
+    if arguments.rounds is not None and arguments.rounds < 1:
+        raise UserError(f"--rounds {arguments.rounds}: expected a whole number >= 1")
+    if arguments.over == "broker" and loaded.spec.broker.url is not None:
+        raise UserError("--over broker: starts an embedded broker; remove broker.url from the scenario")
+    sizes = parse_deviation_sizes(arguments, kind)
+    for size in sizes:
+        try:
+            kind(size, arguments.draw)
+        except ValueError as error:
+            raise UserError(f"--strategy {arguments.strategy}: {error}") from None
+    return DeviateOptions(
+        tuple(sorted(set(arguments.agents))), arguments.strategy, sizes, arguments.draw, arguments.rounds
+    )
+
+
+def resolve_strategy_class(name: str, known: Mapping[str, type[Strategy]] | None = None) -> type[Strategy]:
+    """Return the strategy class for one of the mechanism's strategy names or for ``module:Class``.
+
+    Raises:
+        UserError: if the strategy is unknown. The message suggests the nearest name.
+    """
+    from vicinal.interface.strategies import STRATEGIES, strategy_class
+    from vicinal.interface.suggestions import did_you_mean
+
+    known = STRATEGIES if known is None else known
+    if name in known:
+        return known[name]
+    if ":" not in name:
+        near = f"one of {', '.join(known)} or module:Class{did_you_mean(name, known)}"
+        raise UserError(f"--strategy {name}: no such strategy; expected {near}")
+    try:
+        return strategy_class(name)
+    except ValueError as error:
+        raise UserError(f"--strategy {error}") from None
+
+
+def parse_deviation_sizes(arguments: argparse.Namespace, kind: type[Strategy]) -> tuple[float, ...]:
+    """Return the deviation sizes to test, in ascending order. A size is the parameter that sets how far a
+    strategy departs from honest behaviour.
+
+    If the strategy is honest at some size, that size is always included.
+
+    Raises:
+        UserError: if ``--sizes`` cannot be parsed.
+    """
+    text: str | None = arguments.sizes
+    if arguments.size is not None:
+        sizes = [float(arguments.size)]
+    elif text is None:
+        sizes = list(kind.sizes)
+    else:
+        try:
+            sizes = _parse_range(text) if ":" in text else [float(part) for part in text.split(",")]
+        except ValueError:
+            expected = f"A:B:K with 1 <= K <= {MAX_SIZES}, or numbers A,B,C"
+            raise UserError(f"--sizes {text}: expected {expected}") from None
+    if kind.honest is not None:
+        sizes.append(kind.honest)
+    # Avoid testing honest behaviour twice. One deviation size corresponds to honest behaviour, and a
+    # ``--sizes`` range may contain that size with a rounding error. Drop such near-duplicates.
+    rounding = 1e-9 * max(map(abs, sizes)) if text is not None and ":" in text else 0.0
+    near = [s for s in sizes if kind.honest is None or s == kind.honest or abs(s - kind.honest) > rounding]
+    return tuple(sorted(set(near)))
+
+
+def _parse_range(text: str) -> list[float]:
+    first, last, count = text.split(":")
+    low, high, number = float(first), float(last), int(count)
+    if not 1 <= number <= MAX_SIZES or not abs(low) + abs(high) < float("inf"):
+        raise ValueError(text)
+    return [low + (high - low) * k / max(1, number - 1) for k in range(number)]
+
+
+def print_deviation_report(report: DeviationReport, out: Path, console: Console) -> None:
+    """Print the agents' payoff gains from deviating, the experiment's conclusions and its output
+    directory.
+    """
+    from vicinal.runner._deviate.experiment import abbreviate_agent_ids
+    from vicinal.runner._show.result_table import create_titled_table
+
+    who = abbreviate_agent_ids(report.agents)
+    table = create_titled_table(
+        f"{report.scenario}: {who} plays {report.strategy} ({report.mechanism})", console
+    )
+    for name in _columns(report):
+        # In a narrow terminal, wrap the allocation instead of cutting digits off every column.
+        table.add_column(name, justify="right", no_wrap=name != "gets", overflow="fold")
+    for point in report.points:
+        table.add_row(*_row(report, point), style="bold" if point.size == report.honest_size else None)
+    console.print(table)
+    honest = sum(report.honest.payoffs[i] for i in report.agents)
+    paid = any(tax for point in report.points for tax in point.learning.taxes.values())
+    money = ", in money" if paid else ""
+    console.print(
+        f"fixed, learning: gain of {who} over honesty{money}, with the others fixed at the equilibrium "
+        f"or still learning{'; naive: under naive price iteration' if report.naive else ''}.\nThe "
+        "remaining columns describe the learning run: total gain of the others, allocation and "
+        f"payment of {who}, welfare, and {report.honest.unit} run. The honest payoff is {honest:.6g}.",
+        style="dim",
+        highlight=False,
+    )
+    for how in dict.fromkeys(p.learning.how for p in report.points if not p.learning.rest):
+        console.print(f"* {how}", style="dim", highlight=False, markup=False)
+    for line in format_conclusions(report):
+        console.print(line, highlight=False, markup=False, soft_wrap=True)
+    drawn = "figure and numbers" if (out / "deviation.png").exists() else "numbers"
+    console.print(f"{drawn}: {out}", soft_wrap=True, highlight=False, markup=False)
+
+
+def _columns(report: DeviationReport) -> list[str]:
+    naive = ["naive"] if report.naive else []
+    return ["size", "fixed", "learning", *naive, "others", "gets", "pays", "welfare", report.honest.unit]
+
+
+def _row(report: DeviationReport, point: DeviationPoint) -> list[str]:
+    ended = point.learning
+    naive = [_format_signed(sum(point.naive.values()))] if report.naive else []
+    got = [x for i in report.agents for x in ended.allocation.get(i, [])]
+    paid = [ended.taxes[i] for i in report.agents if i in ended.taxes]
+    return [
+        f"{point.size:g}",
+        _format_signed(sum(point.held.values())),
+        _format_signed(report.total_gain(point.gains)),
+        *naive,
+        _format_signed(report.total_gain(point.gains, deviators=False)),
+        ",".join(f"{x:.3g}" for x in got[:3]) + (",..." if len(got) > 3 else "") if got else "-",
+        f"{sum(paid):.3g}" if paid else "-",
+        "-" if ended.welfare is None else f"{ended.welfare:.5g}",
+        "diverges" if ended.welfare is None else f"{ended.rounds}{'' if ended.rest else ' *'}",
+    ]
+
+
+def _format_signed(value: float | None) -> str:
+    return "-" if value is None else f"{value:+.3g}"
+
+
+def format_conclusions(report: DeviationReport) -> list[str]:
+    """Return the experiment's conclusions as lines of text."""
+    idle = [f"{p.size:g}" for p in report.points if not p.changes_report and p.size != report.honest_size]
+    subject = "this size changes" if len(idle) == 1 else "these sizes change"
+    lines = [f"no deviation: {subject} no report: {', '.join(idle)}"] if idle else []
+    if not report.effective_deviations and report.honesty_is_best_response:
+        return [*lines, "no verdict:   every run was honest; try another size, strategy or agent"]
+    gain, agent, size = report.best_unilateral_deviation
+    if not report.honesty_is_best_response:
+        held = f"{agent} gains {gain:.4g} at size {size:g}: this is not an equilibrium"
+    elif report.honest_size is None:
+        gain, size = max((p.held[i], p.size) for p in report.effective_deviations for i in report.agents)
+        held = f"no deviator gains; the smallest loss is {-gain:.4g}, at size {size:g}"
+    else:
+        held = f"no deviator gains at any of {'the other' if idle else 'these'} sizes; honesty is best"
+    lines.append(f"others fixed: {held}")
+    known = [(total, p) for p in report.points if (total := report.total_gain(p.gains)) is not None]
+    if known:
+        total, best = max(known, key=lambda pair: pair[0])
+        lines.append(f"others learn: {_describe_best_gain(report, total, best)}")
+    if report.naive:
+        best = max(report.points, key=lambda p: sum(p.naive.values()))
+        of = sum(report.naive.values())
+        total = sum(best.naive.values())
+        lines.append(
+            f"naive:        size {best.size:g} gains {total:.4g}{_format_percentage(total, of, report.scale)}"
+        )
+    return lines
+
+
+def _describe_best_gain(report: DeviationReport, total: float, best: DeviationPoint) -> str:
+    if total <= 1e-6 * report.scale:
+        return "no size gains"
+    honest = sum(report.honest.payoffs[i] for i in report.agents)
+    return (
+        f"size {best.size:g} gains {total:.4g}{_format_percentage(total, honest, report.scale)}: "
+        "an agent that "
+        "misreports from the start shifts the equilibrium the others reach"
+    )
+
+
+def _format_percentage(gain: float, honest: float, scale: float) -> str:
+    return f" ({100.0 * gain / honest:+.1f} %)" if honest > 1e-9 * scale else ""

@@ -1,0 +1,154 @@
+"""The command line of ``vicinal doctor``."""
+
+from __future__ import annotations
+
+import json
+import sys
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from vicinal.broker._system.portability import NEEDS_POSIX, is_posix
+from vicinal.runner._doctor.diagnosis import Diagnosis
+from vicinal.runner.errors import UserError
+
+if TYPE_CHECKING:
+    import argparse
+
+    from vicinal.topologies import LoadedScenario
+
+DESCRIPTION = """\
+Check whether this machine can run a network of agents: package versions,
+broker, loopback, directories, resource limits, disk and clock. Each problem is
+printed with a remedy. The exit code is 1 if a requirement is not met."""
+EXAMPLES = """examples:
+  vicinal doctor                              # for 31 agents, one process each
+  vicinal doctor summary-tree-1023 --hosts 2  # for this scenario, in two processes
+  vicinal doctor --json
+"""
+DEFAULT_AGENT_COUNT = 31  # default number of agents to check for, as in `make demo`
+_MARKS = {"ok": ("✓", "ok", "green"), "poor": ("!", "!", "yellow"), "absent": ("–", "--", "dim")}
+_BROKEN = ("✗", "!!", "red")
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    """Add the arguments of ``vicinal doctor``."""
+    parser.add_argument(
+        "scenario",
+        metavar="SCENARIO",
+        nargs="?",
+        help="check for this scenario's agents, broker and port (default: 31 agents)",
+    )
+    parser.add_argument(
+        "--hosts", type=int, metavar="H", help="number of agent processes (default: one per agent)"
+    )
+    parser.add_argument(
+        "--runs",
+        type=Path,
+        default=Path("runs"),
+        metavar="DIR",
+        help="parent of the run directories (default: runs)",
+    )
+    parser.add_argument("--json", action="store_true", help="print one JSON object instead of the table")
+
+
+def main(arguments: argparse.Namespace, loaded: LoadedScenario | None = None) -> int:
+    """Run and print all diagnostics. Return 1 if a requirement is not met, otherwise 0.
+
+    Args:
+        arguments: the parsed command line.
+        loaded: the ``LoadedScenario`` to check for, or None.
+    """
+    findings = run_diagnostics(arguments.runs, arguments.hosts, loaded)
+    broken = [finding for finding in findings if finding.verdict == "broken"]
+    if arguments.json:
+        report = {"broken": len(broken), "findings": [finding.as_dict() for finding in findings]}
+        sys.stdout.write(json.dumps(report) + "\n")
+    else:
+        _print_diagnoses(findings)
+    if broken:
+        sys.stderr.write(f"vicinal: broken: {', '.join(finding.name for finding in broken)}\n")
+    return 1 if broken else 0
+
+
+def run_diagnostics(runs: Path, hosts: int | None, loaded: LoadedScenario | None = None) -> list[Diagnosis]:
+    """Run all diagnostics and return their results in display order.
+
+    Args:
+        runs: the parent of the run directories.
+        hosts: the number of agent processes, or None for one per agent.
+        loaded: the ``LoadedScenario`` to check for, or None.
+    Raises:
+        UserError: if ``hosts`` is not between 1 and the number of agents.
+    """
+    import tempfile
+
+    from vicinal.runner._doctor import machine_checks, software_checks
+
+    agents = len(loaded.agents) if loaded is not None else DEFAULT_AGENT_COUNT
+    broker = loaded.spec.broker if loaded is not None else None
+    if hosts is not None and not 1 <= hosts <= agents:
+        raise UserError(f"hosts = {hosts}: expected 1 to {agents}, the number of agents")
+    if not is_posix():
+        return [
+            software_checks.check_python_version(),
+            *software_checks.check_packages(),
+            Diagnosis(
+                "processes",
+                "absent",
+                f"running agents as processes {NEEDS_POSIX}",
+                "use --virtual or --lockstep",
+            ),
+            machine_checks.check_folder_writable("run directories", runs, "--out or --runs"),
+        ]
+    count = agents if hosts is None else hosts
+    shared = broker is not None and broker.connections == "host"
+    own = broker is None or broker.url is None  # external brokers are not checked
+    stores = Path(tempfile.gettempdir())
+    return [
+        software_checks.check_python_version(),
+        *software_checks.check_packages(),
+        machine_checks.check_loopback(),
+        *(
+            [machine_checks.check_port_free(broker.port)]
+            if own and broker is not None and broker.port
+            else []
+        ),
+        *(
+            [machine_checks.check_embedded_broker(broker.server if broker is not None else "nats")]
+            if own
+            else []
+        ),
+        machine_checks.check_open_file_limit(count if shared else agents, count),
+        machine_checks.check_process_limit(count),
+        machine_checks.check_folder_writable("run directories", runs, "--out or --runs"),
+        machine_checks.check_folder_writable("stores of agents", stores, "TMPDIR"),
+        machine_checks.check_disk_sync_time(stores),
+        machine_checks.check_clock_resolution(),
+        *software_checks.check_optional_programs(),
+    ]
+
+
+def _print_diagnoses(findings: list[Diagnosis]) -> None:
+    from rich.console import Console
+    from rich.table import Table
+
+    console = Console(emoji=False)
+    if not console.is_terminal:
+        console = Console(width=max(console.width, 110), emoji=False)
+    plain = (console.encoding or "").lower() not in ("utf-8", "utf8")
+    table = Table(box=None, show_header=False, pad_edge=False)
+    for _ in range(4):
+        table.add_column(overflow="fold")
+    for finding in findings:
+        sign, letters, style = _MARKS.get(finding.verdict, _BROKEN)
+        table.add_row(
+            f"[{style}]{letters if plain else sign}[/]",
+            *map(_escape_markup, (finding.name, finding.found, finding.todo)),
+        )
+    console.print(table)
+
+
+def _escape_markup(text: str) -> str:
+    from rich.markup import escape
+
+    return escape(text)

@@ -1,0 +1,390 @@
+"""Entry point of the command line. Commands import heavy modules lazily to keep ``--help`` fast."""
+
+from __future__ import annotations
+
+import argparse
+import json
+import os.path
+import sys
+from functools import partial
+from importlib.metadata import version
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from vicinal._cli import check_command as check
+from vicinal._cli import (
+    completion_command,
+    cut_command,
+    decide_command,
+    export_command,
+    new_command,
+    record_command,
+    run_command,
+    standard_streams,
+)
+from vicinal._cli import compose_command as compose
+from vicinal._cli import deploy_command as deploy
+from vicinal._cli import deviate_command as deviate
+from vicinal._cli import doctor_command as doctor
+from vicinal._cli import page_command as page
+from vicinal._cli import plot_command as figures
+from vicinal._cli import sweep_command as sweep
+from vicinal._cli.exit_handling import (
+    EXIT_FAILED,
+    EXIT_INTERRUPTED,
+    EXIT_OK,
+    EXIT_USER,
+    await_until_signal,
+    ensure_interrupts_exit,
+    print_error,
+    raise_on_sigterm,
+    restore_interrupt_handler,
+)
+from vicinal._cli.parser import SuggestingParser, add_examples
+from vicinal._cli.scenario_arguments import add_scenario_arguments, scenario_from_arguments
+from vicinal._cli.standing import agent_command, ledger_command, network_command
+from vicinal.broker._system.memory import is_out_of_memory, release_frames
+from vicinal.runner import _load_scenario as given
+from vicinal.runner._launch.platform_support import require_posix
+from vicinal.runner._record.code_consent import stored_code_policy
+from vicinal.runner._record.run_folder import resolve_newest_run
+from vicinal.runner.errors import Interrupted, RunFailed, UserError
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+
+def main(argv: Sequence[str] | None = None) -> int:
+    """Parse the command line, run the command, and return the exit code.
+
+    The code is 0 on success, 1 if the run or one of its checks failed, 2 for a user error or unwritable
+    standard output, and 130 after Ctrl-C.
+    """
+    with standard_streams.guard_standard_streams():
+        code = EXIT_OK
+        try:
+            standard_streams.flush_stdout()  # detect a closed standard output before doing any work
+            try:
+                code = _dispatch_command(argv)
+            finally:  # flush the output even when argparse raises SystemExit after --help
+                standard_streams.flush_stdout()
+        except standard_streams.StdoutWriteError as error:
+            return print_error(f"standard output: {error}", EXIT_USER)
+        except standard_streams.StdoutPipeClosed:
+            pass  # a reader such as head or less closed the pipe, which is not an error
+        return code
+
+
+def _dispatch_command(argv: Sequence[str] | None) -> int:
+    arguments = _build_parser().parse_args(argv)
+    try:
+        with (
+            raise_on_sigterm(),
+            ensure_interrupts_exit(),
+            stored_code_policy(no_code=getattr(arguments, "no_code", None)),
+        ):
+            code: int = arguments.command(arguments)
+        return code
+    except UserError as error:
+        return print_error(error, EXIT_USER)
+    except RunFailed as error:
+        return print_error(error, EXIT_FAILED)
+    except (Interrupted, KeyboardInterrupt) as error:
+        return print_error(str(error) or "interrupted", EXIT_INTERRUPTED)
+    except Exception as error:
+        if not is_out_of_memory(error):
+            raise
+        release_frames(error)
+        return print_error("out of memory; see docs/limits.md", EXIT_FAILED)
+    finally:
+        # When called from Python, the process outlives the command, so restore its signal handling.
+        if argv is not None:
+            restore_interrupt_handler()
+
+
+def _build_parser() -> argparse.ArgumentParser:
+    parser = SuggestingParser(
+        prog="vicinal",
+        description="Run allocation mechanisms and consensus among strategic agents that exchange\nMQTT "
+        "messages only with their neighbours in a graph.",
+    )
+    parser.add_argument("--version", action="version", version=f"vicinal {version('vicinal')}")
+    commands = parser.add_subparsers(title="commands", required=True, metavar="COMMAND")
+
+    _add_command(
+        commands,
+        "run",
+        "run a scenario and evaluate its outcome",
+        run_command,
+        run_command.main,
+        scenario=True,
+    )
+    _add_command(
+        commands,
+        "decide",
+        "vote, assign or match from a file of preferences",
+        decide_command,
+        decide_command.main,
+    )
+    recording = "record and evaluate a run whose agents are started separately"
+    _add_command(commands, "record", recording, record_command, record_command.main, scenario=True)
+    _add_command(commands, "check", "verify a finished run from its stored data", check, _run_check)
+    compose_help = "generate a Docker Compose project for a scenario"
+    _add_command(commands, "compose", compose_help, compose, _run_compose, scenario=True)
+    deploying = _add_command(
+        commands, "deploy", "generate Kubernetes manifests for a scenario", deploy, _run_deploy
+    )
+    add_scenario_arguments(deploying)
+    _add_command(commands, "cut", "cut a link in a running network", cut_command, cut_command.cut_link)
+    _add_command(
+        commands, "heal", "restore one or all links that were cut", cut_command, cut_command.heal_links
+    )
+    _add_command(commands, "page", "show a run in a browser, live or replayed", page, _run_page)
+    _add_command(
+        commands,
+        "network",
+        "set up and operate a network that stays up",
+        network_command,
+        network_command.main,
+    )
+    _add_command(
+        commands, "agent", "run one owner's agent in such a network", agent_command, agent_command.main
+    )
+    _add_command(
+        commands,
+        "ledger",
+        "show and compare the agents' shares and payments",
+        ledger_command,
+        ledger_command.main,
+    )
+
+    simulate = commands.add_parser(
+        "simulate", help="test mechanisms under random faults", description=_SIMULATE_DESCRIPTION
+    )
+    simulate.add_argument(
+        "scenario", metavar="SCENARIO", nargs="*", help="scenarios to simulate (default: random instances)"
+    )
+    simulate.add_argument(
+        "--seeds", default="0-99", metavar="A-B", help="inclusive range of seeds (default: 0-99)"
+    )
+    simulate.add_argument("--jobs", type=int, default=1, metavar="J", help="worker processes (default: 1)")
+    simulate.add_argument(
+        "--set",
+        action="append",
+        default=[],
+        metavar="KEY=VALUE",
+        dest="overrides",
+        help="override a key of the given scenarios (repeatable)",
+    )
+    simulate.add_argument("--json", action="store_true", help="print one JSON object")
+    simulate.add_argument("--quiet", action="store_true", help="do not show progress")
+    simulate.add_argument("--trace", action="store_true", help="print each seed's case and trace hash")
+    simulate.set_defaults(command=_run_simulate)
+
+    reproduce = commands.add_parser(
+        "reproduce", help="recompute published figures", description=_REPRODUCE_DESCRIPTION
+    )
+    reproduce.add_argument(
+        "what",
+        metavar="NAME",
+        help="the reproduction to run, such as chapter4 (Table 1 and Figures 12-15 of the thesis); an "
+        "unknown name lists all",
+    )
+    reproduce.add_argument(
+        "--seeds",
+        metavar="A-B",
+        help="seeds of the instances (default: depends on NAME; the medians of chapter4 need 0-4)",
+    )
+    reproduce.add_argument("--quick", action="store_true", help="skip the longest run")
+    reproduce.add_argument(
+        "--over",
+        choices=("broker",),
+        help="run one curve over the embedded broker instead (not supported by every reproduction)",
+    )
+    reproduce.add_argument(
+        "--from",
+        type=Path,
+        metavar="DIR",
+        dest="from_",
+        help="report on the runs stored in DIR instead of running them",
+    )
+    reproduce.add_argument(
+        "--out", type=Path, metavar="DIR", help="output directory (default: runs/NAME-<time>)"
+    )
+    reproduce.add_argument("--jobs", type=int, default=2, metavar="J", help="worker processes (default: 2)")
+    reproduce.add_argument("--json", action="store_true", help="print one JSON object instead of the table")
+    reproduce.add_argument("--quiet", action="store_true", help="do not show progress")
+    reproduce.set_defaults(command=_run_reproduce)
+
+    _add_command(commands, "plot", "plot finished runs or a sweep", figures, _run_plot)
+    _add_command(
+        commands,
+        "export",
+        "write the results of a run or a sweep as CSV",
+        export_command,
+        export_command.main,
+    )
+    deviating = _add_command(
+        commands,
+        "deviate",
+        "measure an agent's gain or loss from misreporting",
+        deviate,
+        deviate.main,
+        scenario=True,
+    )
+    deviating.formatter_class = deviate.StrategyHelpFormatter
+    _add_command(
+        commands,
+        "sweep",
+        "run a scenario over a grid of parameters and seeds",
+        sweep,
+        sweep.main,
+        scenario=True,
+    )
+    _add_command(commands, "doctor", "check whether this machine can run agents", doctor, _run_doctor)
+    completing = partial(completion_command.main, parser=_build_parser)
+    _add_command(commands, "completion", "print a shell completion script", completion_command, completing)
+
+    _add_command(commands, "new", "write a commented scenario to start from", new_command, new_command.main)
+    schema = commands.add_parser("schema", help="print the JSON schema of scenario files, for editors")
+    schema.set_defaults(command=new_command.print_schema)
+
+    scenarios = commands.add_parser("scenarios", help="list the bundled scenarios")
+    scenarios.set_defaults(command=_list_scenarios)
+
+    show = commands.add_parser(
+        "show", help="print a resolved scenario with its graph, or the result of a run"
+    )
+    add_scenario_arguments(show)
+    show.add_argument("--json", action="store_true", help="print the resolved scenario as JSON")
+    show.set_defaults(command=_run_show)
+    add_examples(parser)
+    return parser
+
+
+def _add_command(
+    commands: Any,
+    name: str,
+    summary: str,
+    module: Any,
+    main: Callable[[argparse.Namespace], int],
+    *,
+    scenario: bool = False,
+) -> argparse.ArgumentParser:
+    """Add a command whose module defines ``DESCRIPTION``, ``EXAMPLES`` and ``add_arguments``."""
+    parser: argparse.ArgumentParser = commands.add_parser(
+        name,
+        help=summary,
+        description=module.DESCRIPTION,
+        epilog=module.EXAMPLES,
+        formatter_class=argparse.RawDescriptionHelpFormatter,
+    )
+    if scenario:
+        add_scenario_arguments(parser)
+    module.add_arguments(parser)
+    parser.set_defaults(command=main)
+    return parser
+
+
+_SIMULATE_DESCRIPTION = """\
+For each seed, generate a network, a mechanism and a random fault schedule, and
+run them in virtual time. Check that the result equals that of a sequential run
+bit for bit, that no agent stops early, and that the run ends once the faults
+have ceased. The exit code is 1 if a seed fails; the seed is enough to replay
+it."""
+
+
+_REPRODUCE_DESCRIPTION = """\
+Rerun the numerical experiments of a publication with vicinal's agents, record
+them, plot the figures, and compare each published value with the recomputed
+one. The exit code is 1 if a value differs and the difference is not a known
+one."""
+
+
+def _run_compose(arguments: argparse.Namespace) -> int:
+    require_posix("vicinal compose")
+    return compose.write_compose_project(scenario_from_arguments(arguments), arguments)
+
+
+def _run_deploy(arguments: argparse.Namespace) -> int:
+    require_posix("vicinal deploy")
+    return deploy.write_kubernetes_manifests(scenario_from_arguments(arguments), arguments)
+
+
+def _resolve_newest_run(path: Path) -> Path:
+    """If ``path`` is a folder of runs, return its newest run directory and name that run on stderr. Otherwise
+    return ``path`` unchanged.
+    """
+    found = resolve_newest_run(path) if os.access(path, os.X_OK) else path
+    if found != path:
+        sys.stderr.write(f"note: using the newest run, {found}\n")
+    return found
+
+
+def _run_check(arguments: argparse.Namespace) -> int:
+    if arguments.probe:
+        require_posix("--probe")
+    arguments.run = _resolve_newest_run(arguments.run)
+    return check.main(arguments)
+
+
+def _run_plot(arguments: argparse.Namespace) -> int:
+    if any(os.path.isfile(path / "sweep.json") for path in arguments.runs):
+        return sweep.plot_stored_sweep(arguments)
+    arguments.runs = [_resolve_newest_run(path) for path in arguments.runs]
+    return figures.main(arguments)
+
+
+def _run_page(arguments: argparse.Namespace) -> int:
+    return page.serve_page(arguments, await_until_signal)
+
+
+def _run_doctor(arguments: argparse.Namespace) -> int:
+    arguments.overrides, arguments.seed = [], None
+    return doctor.main(
+        arguments, scenario_from_arguments(arguments) if arguments.scenario is not None else None
+    )
+
+
+def _run_simulate(arguments: argparse.Namespace) -> int:
+    from vicinal._cli.simulate_command import main as simulate
+
+    return simulate(arguments)
+
+
+def _run_reproduce(arguments: argparse.Namespace) -> int:
+    from vicinal._cli.reproduce.command import main as reproduce
+
+    return reproduce(arguments)
+
+
+def _list_scenarios(arguments: argparse.Namespace) -> int:
+    from vicinal.topologies import bundled
+
+    rows = bundled()
+    width = max(len(name) for name, _, _ in rows)
+    for name, title, _ in rows:
+        sys.stdout.write(f"{name:<{width}}  {title}\n")
+    return EXIT_OK
+
+
+def _run_show(arguments: argparse.Namespace) -> int:
+    if given.is_run_directory(arguments.scenario):
+        from vicinal._cli.show_command import print_stored_run
+
+        print_stored_run(arguments)
+        return EXIT_OK
+    loaded = scenario_from_arguments(arguments)
+    if arguments.json:
+        sys.stdout.write(json.dumps(loaded.resolved(), indent=2, allow_nan=False) + "\n")
+        return EXIT_OK
+    import shutil
+
+    from vicinal._cli.show_command import format_scenario
+
+    sys.stdout.write(format_scenario(loaded, shutil.get_terminal_size((100, 24)).columns))
+    return EXIT_OK
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,131 @@
+"""Exit codes, error messages and signal handling for commands."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import os
+import signal
+import sys
+import threading
+from typing import TYPE_CHECKING, TypeVar
+
+from vicinal.broker._system.portability import is_posix
+from vicinal.runner.errors import Interrupted
+
+if TYPE_CHECKING:
+    from collections.abc import Coroutine, Iterator
+
+EXIT_OK, EXIT_FAILED, EXIT_USER, EXIT_INTERRUPTED = 0, 1, 2, 130
+_SIGNAL_OF = {KeyboardInterrupt: signal.SIGINT, Interrupted: signal.SIGTERM}
+T = TypeVar("T")
+
+
+def print_error(error: object, code: int) -> int:
+    """Print an error to standard error and return ``code``."""
+    sys.stderr.write(f"vicinal: {error}\n")
+    return code
+
+
+@contextlib.contextmanager
+def raise_on_sigterm() -> Iterator[None]:
+    """Turn SIGTERM into an exception, so that the command cleans up as it does after Ctrl-C."""
+
+    def end(number: int, frame: object) -> None:
+        raise Interrupted(f"ended by {signal.Signals(number).name}")
+
+    ours = threading.current_thread() is threading.main_thread()
+    if not ours or signal.getsignal(signal.SIGTERM) is not signal.SIG_DFL:
+        yield
+        return
+    signal.signal(signal.SIGTERM, end)
+    try:
+        yield
+    finally:
+        signal.signal(signal.SIGTERM, signal.SIG_DFL)
+
+
+@contextlib.contextmanager
+def ensure_interrupts_exit() -> Iterator[None]:
+    """Make sure that an interrupt such as Ctrl-C ends the command, even where Python would discard the
+    resulting exception or wrap it in another.
+
+    Python wraps exceptions raised during class creation, and discards those raised in finalizers and some
+    library callbacks. A command spends most of its first second in such code.
+    """
+    before, again = sys.unraisablehook, list[threading.Timer]()
+
+    def dropped(what: sys.UnraisableHookArgs) -> None:
+        if what.exc_type not in _SIGNAL_OF:
+            before(what)
+            return
+        # Python has discarded the exception of an interrupt such as Ctrl-C, so send the signal again. Delay
+        # it until this hook has returned, or the new exception would be discarded too.
+        again.append(threading.Timer(0.05, _signal_self, (_SIGNAL_OF[what.exc_type],)))
+        again[-1].start()
+
+    sys.unraisablehook = dropped
+    try:
+        yield
+    except RuntimeError as error:
+        if isinstance(error.__cause__, KeyboardInterrupt | Interrupted):
+            raise error.__cause__ from None
+        raise
+    finally:
+        sys.unraisablehook = before
+        for timer in again:
+            timer.cancel()
+
+
+def _signal_self(number: int) -> None:
+    if is_posix():
+        os.kill(os.getpid(), number)
+    else:  # on Windows, os.kill ends the process without running a handler
+        signal.raise_signal(number)
+
+
+def _ignore_repeated_interrupt(number: int, frame: object) -> None:
+    """Ignore a repeated Ctrl-C while the command is exiting."""
+
+
+def restore_interrupt_handler() -> None:
+    """Restore the default Ctrl-C handler for a program that continues after an interrupted command."""
+    if signal.getsignal(signal.SIGINT) is _ignore_repeated_interrupt:
+        signal.signal(signal.SIGINT, signal.default_int_handler)
+
+
+async def await_until_signal(work: Coroutine[object, None, T]) -> T:
+    """Await ``work`` and return its result, cancelling it on SIGINT, SIGTERM or SIGHUP.
+
+    Raises:
+        Interrupted: if a signal cancelled the work.
+    """
+    task = asyncio.current_task()
+    assert task is not None
+    loop = asyncio.get_running_loop()
+    stopped_by: list[str] = []
+
+    def stop(number: int, frame: object) -> None:
+        # The first signal starts an orderly shutdown. Later signals must not interrupt the clean-up.
+        if not stopped_by:
+            stopped_by.append(signal.Signals(number).name)
+            loop.call_soon_threadsafe(task.cancel)
+
+    # Use signal.signal, because loop.add_signal_handler is unsafe during shutdown. Its handlers rely on the
+    # event loop's wakeup socket, and the loop closes that socket before it removes them.
+    before = {
+        number: signal.signal(number, stop)
+        for number in (signal.SIGINT, signal.SIGTERM, *([signal.SIGHUP] if is_posix() else []))
+        if signal.getsignal(number) is not signal.SIG_IGN  # keep ignored signals ignored, as under nohup
+    }
+    try:
+        return await work
+    except asyncio.CancelledError:
+        if not stopped_by:
+            raise
+        if signal.SIGINT in before:
+            before[signal.SIGINT] = _ignore_repeated_interrupt
+        raise Interrupted(f"ended by {stopped_by[0]}; every process has been stopped") from None
+    finally:
+        for number, handler in before.items():
+            signal.signal(number, handler)

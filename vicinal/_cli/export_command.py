@@ -1,0 +1,85 @@
+"""``vicinal export``: write the results of a run or a sweep as CSV."""
+
+from __future__ import annotations
+
+import os
+import sys
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from vicinal.runner.errors import UserError
+
+if TYPE_CHECKING:
+    import argparse
+
+DESCRIPTION = """\
+Write a run's outcome, links or record, or the runs of a sweep, as CSV.
+Numbers keep full precision. Text that a spreadsheet would evaluate as a
+formula gets a leading apostrophe."""
+EXAMPLES = """examples:
+  vicinal export runs/RUN --out outcome.csv     # who gets what and who pays what
+  vicinal export runs/RUN --table links
+  vicinal export runs/RUN --table record        # every recorded measurement
+  vicinal export runs/SWEEP
+"""
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    """Add the arguments of ``vicinal export``."""
+    parser.add_argument("run", metavar="RUN", type=Path, help="the directory of a run or a sweep")
+    parser.add_argument(
+        "--table", choices=("agents", "links", "record"), help="the table of a run (default: agents)"
+    )
+    parser.add_argument("--out", type=Path, metavar="FILE", help="output file (default: standard output)")
+
+
+def main(arguments: argparse.Namespace) -> int:
+    """Write the selected table of a run or a parameter sweep as CSV, to ``--out`` or standard output.
+
+    Raises:
+        UserError: if the directory has no such table, or the file cannot be written.
+    """
+    from vicinal.runner._show.csv_export import write_csv
+    from vicinal.runner._show.figures.plotted_run import open_runs
+
+    if (sweep := arguments.run / "sweep.parquet").is_file():
+        if arguments.table:
+            raise UserError(f"--table {arguments.table}: {arguments.run} is a sweep with one table; omit it")
+        text = write_csv(_read_sweep(sweep), arguments.out)
+    elif arguments.table == "record":
+        text = write_csv(_read_record(arguments.run), arguments.out)
+    else:
+        (run,) = open_runs([arguments.run])
+        if not run.ended:
+            raise UserError(f"{arguments.run}: the run has no result; use --table record")
+        text = run.result.to_csv(arguments.out, of="link" if arguments.table == "links" else "agent")
+    text = text.replace(os.linesep, "\n")  # on Windows, standard output would turn CR LF into CR CR LF
+    sys.stdout.write(text if arguments.out is None else f"{arguments.out}\n")
+    return 0
+
+
+def _read_sweep(path: Path) -> dict[str, list[object]]:
+    import pyarrow.parquet as pq
+
+    try:
+        return dict(pq.ParquetFile(path).read().to_pydict())
+    except (OSError, ValueError) as error:
+        raise UserError(f"{path}: not a valid Parquet file: {error}") from None
+
+
+def _read_record(directory: Path) -> dict[str, list[object]]:
+    from vicinal.runner._record import parquet
+    from vicinal.runner._record.directory import read_meta
+
+    read_meta(directory)
+    record = parquet.read_record(directory)
+    if record.unreadable:
+        raise UserError(f"{record.unreadable[0]}: not a valid Parquet record")
+    return {
+        "agent": [record.agents[k] for k in record.agent],
+        "epoch": record.epoch.tolist(),
+        "round": record.round.tolist(),
+        "time": record.time.tolist(),
+        "name": [record.names[k] for k in record.name],
+        "value": record.value.tolist(),
+    }

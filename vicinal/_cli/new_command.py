@@ -1,0 +1,82 @@
+"""``vicinal new`` and ``vicinal schema``: help with writing scenario files."""
+
+from __future__ import annotations
+
+import json
+import shlex
+import sys
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from vicinal.runner._record.files import write_file_atomically
+from vicinal.runner.errors import UserError
+
+if TYPE_CHECKING:
+    import argparse
+
+DESCRIPTION = """\
+Write a scenario that runs as it is, with a comment on every key. The schema
+vicinal.schema.json is written beside it, so that editors can complete and check
+keys. Without FILE, print the scenario."""
+EXAMPLES = """examples:
+  vicinal new street.toml
+  vicinal new vote.toml --mechanism apex-voting
+"""
+SCHEMA_FILE = "vicinal.schema.json"
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    """Add the arguments of ``vicinal new``."""
+    parser.add_argument("file", type=Path, nargs="?", metavar="FILE", help="the TOML file to create")
+    parser.add_argument("--mechanism", metavar="NAME", help="the mechanism to run (default: private-goods)")
+
+
+def main(arguments: argparse.Namespace) -> int:
+    """Write a template scenario for the chosen mechanism. Raise UserError if the file already exists or the
+    mechanism has no template.
+    """
+    from vicinal.interface import plugins
+    from vicinal.topologies import ScenarioError
+    from vicinal.topologies._authoring.template import build_template
+
+    path = arguments.file
+    mechanism = arguments.mechanism or (
+        str(path) if str(path) in plugins.mechanism_names() else plugins.DEFAULT_PLUGIN_NAME
+    )
+    try:
+        text = build_template(mechanism)
+    except ScenarioError as error:
+        raise UserError(str(error)) from None
+    if path is None:
+        sys.stdout.write(text)
+        return 0
+    if not path.name or path.suffix not in ("", ".toml"):
+        raise UserError(f"{path}: expected the name of a .toml file")
+    path = path.with_suffix(".toml")
+    try:
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.touch(exist_ok=False)
+        try:
+            write_file_atomically(path, f"#:schema ./{SCHEMA_FILE}\n{text}".encode())
+            write_file_atomically(path.with_name(SCHEMA_FILE), _format_schema().encode())
+        except OSError:
+            path.unlink()
+            raise
+    except OSError as error:
+        raise UserError(f"{error.filename or path}: {error.strerror}; choose another name") from None
+    sys.stdout.write(
+        f"wrote {path} ({mechanism}) and {SCHEMA_FILE}\nnext: vicinal run {shlex.quote(str(path))}\n"
+    )
+    return 0
+
+
+def print_schema(arguments: argparse.Namespace) -> int:
+    """Print the JSON schema of scenario files."""
+    sys.stdout.write(_format_schema())
+    return 0
+
+
+def _format_schema() -> str:
+    from vicinal.topologies._authoring.schema import build_schema
+
+    return json.dumps(build_schema(), indent=1) + "\n"

@@ -1,0 +1,131 @@
+"""Usage examples for ``--help``, and an argument parser that suggests corrections for typing errors."""
+
+from __future__ import annotations
+
+import argparse
+import os.path
+import re
+import sys
+from typing import TYPE_CHECKING, Any, NoReturn
+
+from vicinal.interface.suggestions import closest_name, did_you_mean
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping
+
+MAIN_EXAMPLES = """examples:
+  vicinal doctor                     # check the installation
+  vicinal scenarios                  # list the bundled scenarios
+  vicinal run star-9                 # run nine agents over an embedded MQTT broker
+  vicinal plot runs/RUN              # plot the convergence of that run
+  vicinal new mine.toml              # start a scenario of your own
+  vicinal COMMAND --help
+"""
+# Usage examples for ``--help``. These are for the commands that do not define examples in their own module.
+EXAMPLES: Mapping[str, str] = {
+    "show": """examples:
+  vicinal show directed-8
+  vicinal show runs/RUN
+  vicinal show my-scenario.toml --set environment.eta=10.0 --json
+""",
+    "schema": """examples:
+  vicinal schema
+""",
+    "scenarios": """examples:
+  vicinal scenarios
+  vicinal scenarios | grep network
+""",
+    "simulate": """examples:
+  vicinal simulate --seeds 0-99 --jobs 2      # 100 random networks, each with random faults
+  vicinal simulate --seeds 42-42 --trace      # replay one seed and print its case
+  vicinal simulate star-9 --seeds 0-9         # one scenario under ten fault schedules
+""",
+    "reproduce": """examples:
+  vicinal reproduce chapter4 --quick                            # without the longest run
+  vicinal reproduce chapter4 --seeds 0-4 --out runs/chapter4    # medians of five instances
+  vicinal reproduce chapter4 --from runs/chapter4               # report on stored runs
+""",
+}
+
+
+class SuggestingParser(argparse.ArgumentParser):
+    """A parser that suggests the nearest match for an unknown command, choice or option."""
+
+    def __init__(self, *args: Any, **options: Any) -> None:
+        super().__init__(*args, **options)
+        # Make argparse read ``-1:1:5`` and ``-1,0,1`` as values instead of options. This is safe because no
+        # option name starts with a digit.
+        self._negative_number_matcher = re.compile(r"-\.?\d")
+
+    def parse_args(self, args: Any = None, namespace: Any = None) -> Any:
+        """Parse the arguments. Suggestions for an unknown option come from the chosen command only."""
+        words = list(sys.argv[1:] if args is None else args)
+        parsed, unknown = self.parse_known_args(words, namespace)
+        # ``--agents`` takes no value, so newer versions of argparse read the 20 in ``run NAME --agents 20``
+        # as a second scenario. Report such numbers as unrecognised arguments.
+        unknown += [
+            word for word in getattr(parsed, "more", ()) if word.isdigit() and not os.path.exists(word)
+        ]
+        if unknown:
+            chosen = next((word for word in words if not word.startswith("-")), None)
+            command = next(
+                (each for each in _walk_parsers(self) if each.prog == f"{self.prog} {chosen}"), self
+            )
+            self.error(
+                "unrecognized arguments: "
+                f"{' '.join(unknown)}{_suggest_option(self, command, words, unknown[0])}"
+            )
+        return parsed
+
+    def error(self, message: str) -> NoReturn:
+        """Print the usage and the error, then exit with code 2."""
+        choice = re.search(r"invalid choice: '?([^' ]+)'? \(choose from (.*)\)", message)
+        if choice is not None:
+            message += did_you_mean(choice[1], re.findall(r"[\w.-]+", choice[2]))
+        super().error(message)
+
+
+def _suggest_option(
+    program: SuggestingParser, command: argparse.ArgumentParser, words: list[str], unknown: str
+) -> str:
+    """Return a hint for an unknown option, or for a value after an option that takes none."""
+    place = len(words) - 1 - words[::-1].index(unknown) if unknown in words else 0
+    place -= not unknown.startswith("-")
+    option, _, value = words[place].partition("=")
+    if not option.startswith("--"):
+        return ""
+    own = command._option_string_actions
+    if "--set" in own:
+        from vicinal.topologies._validation_errors import MAIN_KEYS, find_sections_with_key
+
+        key = option[2:].replace("-", "_")
+        keys = [f"{key}.{MAIN_KEYS[key]}"] if key in MAIN_KEYS else find_sections_with_key(key)
+        value = value or "".join(words[place + 1 : place + 2])
+        if keys and value and not value.startswith("--"):
+            return f" (did you mean --set {keys[0]}={value}?)"
+    if option in own:
+        return ""
+    others = [each.prog for each in _walk_parsers(program) if option in each._option_string_actions]
+    if others:
+        return f" ({option} is an option of {', '.join(others)})"
+    # Look for an option with a similar name. Strip the leading dashes first, because that common prefix would
+    # make all short names look alike.
+    near = closest_name(option[2:], [name[2:] for name in own if name.startswith("--")])
+    return f" (did you mean --{near}?)" if near else ""
+
+
+def _walk_parsers(parser: argparse.ArgumentParser) -> Iterator[argparse.ArgumentParser]:
+    """Yield the parser and all its subparsers."""
+    yield parser
+    for action in parser._actions:
+        if isinstance(action, argparse._SubParsersAction):
+            for command in action.choices.values():
+                yield from _walk_parsers(command)
+
+
+def add_examples(parser: argparse.ArgumentParser) -> None:
+    """Append examples to the main help and to each command's help that has none."""
+    for each in _walk_parsers(parser):
+        examples = MAIN_EXAMPLES if each is parser else EXAMPLES.get(each.prog.split()[-1])
+        if each.epilog is None and examples is not None:
+            each.epilog, each.formatter_class = examples, argparse.RawDescriptionHelpFormatter

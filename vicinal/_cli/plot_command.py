@@ -1,0 +1,136 @@
+"""The command line of ``vicinal plot``."""
+
+from __future__ import annotations
+
+import re
+import sys
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from vicinal.runner.errors import UserError
+
+if TYPE_CHECKING:
+    import argparse
+
+FORMATS = ("png", "svg", "pdf")
+DESCRIPTION = """Plot recorded runs. A single run gets one line per agent, or quantile bands if it has more
+than 60 agents. Several runs get one line each and a legend. Lines differ in lightness and dash pattern, so
+figures work in greyscale and for colour-blind readers."""
+EXAMPLES = """examples:
+  vicinal plot runs/RUN                                       # redraw the run's overview
+  vicinal plot runs/RUN --what convergence,prices,taxes --out run.svg
+  vicinal plot runs/A runs/B runs/C --out compared.png        # compare runs in one figure
+  vicinal plot runs/A runs/B --what messages                  # error against message count
+  vicinal plot runs/RUN --what allocations --agents a00,a07   # two agents only
+  vicinal plot runs/RUN --what loads:cable,prices:cable       # one shared limit over the periods
+  vicinal plot runs/RUN --what graph --nodes prices
+  vicinal plot runs/A runs/B --out f.pdf --width column --font serif --font-size 8 --no-title   # for a paper
+"""
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    """Add the arguments of ``vicinal plot`` to the parser."""
+    parser.add_argument("runs", metavar="RUN", nargs="+", type=Path, help="a run directory")
+    parser.add_argument(
+        "--no-code", action="store_true", help="refuse an older run that cannot be shown without its code"
+    )
+    parser.add_argument(
+        "--what",
+        action="append",
+        metavar="WHAT,...",
+        help="panels to draw: outcome, convergence, messages, graph, or a quantity of the run, such as "
+        "prices, allocations, taxes, residuals, loads or estimates (default: an overview)",
+    )
+    parser.add_argument(
+        "--out",
+        type=Path,
+        metavar="FILE",
+        help="output file (default: WHAT.png in RUN, or in the current directory for several runs)",
+    )
+    parser.add_argument(
+        "--format", metavar="png|svg|pdf", help="file format (default: from the file name, else png)"
+    )
+    parser.add_argument("--agents", action="append", metavar="ID,...", help="plot only these agents")
+    parser.add_argument(
+        "--nodes",
+        default="allocations",
+        metavar="WHAT",
+        help="quantity shown on the graph's nodes, such as allocations, prices or taxes",
+    )
+    parser.add_argument(
+        "--width",
+        metavar="INCHES",
+        help="figure width (default: 8.6), or column (3.5) or page (7.16) for a two-column paper",
+    )
+    parser.add_argument("--font", metavar="NAME", help="font family, such as serif or Arial")
+    parser.add_argument("--font-size", type=float, metavar="POINTS", help="font size (default: 9.5)")
+    parser.add_argument("--no-title", action="store_true", help="omit the figure's title")
+
+
+def main(arguments: argparse.Namespace) -> int:
+    """Plot the runs and print the path of the figure.
+
+    Raises:
+        UserError: if a run is unreadable, a quantity is unknown, the file cannot be written or matplotlib is
+            missing.
+    """
+    from vicinal.runner._show.figures import figure, graph
+    from vicinal.runner._show.figures.canvas import PlotUnavailable, make_figure_style
+    from vicinal.runner._show.figures.plotted_run import open_runs
+
+    kind = select_output_format(arguments)
+    try:
+        look = make_figure_style(
+            arguments.width, arguments.font, arguments.font_size, headline=not arguments.no_title, option="--"
+        )
+    except PlotUnavailable as error:
+        raise UserError(str(error)) from None
+    what = split_comma_options(arguments.what)
+    runs = open_runs(arguments.runs)
+    for name in what:
+        figure.require_drawable_panel(name, runs)
+    graph.final_values(runs[0], arguments.nodes)
+    if not what:
+        what = figure.default_panel_names(runs)
+    out = arguments.out
+    if out is None:
+        name = "convergence" if not arguments.what else re.sub(r"[:/\\]", "-", "-".join(what))
+        out = (arguments.runs[0] if len(runs) == 1 else Path()) / f"{name}.{kind}"
+    elif not out.suffix:
+        out = out.with_name(f"{out.name}.{kind}")
+    try:
+        agents = split_comma_options(arguments.agents)
+        figure.draw_and_save_figure(runs, what, out, agents=agents, nodes=arguments.nodes, look=look)
+    except PlotUnavailable as error:
+        raise UserError(str(error)) from None
+    except OSError as error:
+        raise UserError(f"{out}: cannot be written: {error.strerror or error}") from None
+    sys.stdout.write(f"{out}\n")
+    return 0
+
+
+def select_output_format(arguments: argparse.Namespace) -> str:
+    """Return the output format selected by ``--format`` or the suffix of ``--out``.
+
+    Raises:
+        UserError: if the format is unsupported or the two options disagree.
+    """
+    from vicinal.interface.suggestions import did_you_mean
+
+    suffix = arguments.out.suffix[1:].lower() if arguments.out is not None else ""
+    for option, name in (("--format", arguments.format), ("--out", suffix)):
+        if name and name not in FORMATS:
+            where = arguments.out if option == "--out" else name
+            raise UserError(f"{option} {where}: expected {', '.join(FORMATS)}{did_you_mean(name, FORMATS)}")
+    if arguments.format and suffix and arguments.format != suffix:
+        raise UserError(
+            f"--format {arguments.format}: {arguments.out} has a different suffix; change it or omit --format"
+        )
+    return str(arguments.format or suffix or FORMATS[0])
+
+
+def split_comma_options(given: list[str] | None) -> list[str]:
+    """Flatten a repeatable, comma-separated option into a list without duplicates, keeping the order."""
+    return list(
+        dict.fromkeys(name.strip() for text in given or () for name in text.split(",") if name.strip())
+    )

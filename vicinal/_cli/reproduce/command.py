@@ -1,0 +1,135 @@
+"""Rerun a publication's experiments, or load stored runs of them. Plot the results and compare them with the
+published values.
+"""
+
+from __future__ import annotations
+
+import json
+import sys
+import time
+from dataclasses import asdict
+from typing import TYPE_CHECKING, Any
+
+from vicinal._cli.simulate_command import MAX_JOBS
+from vicinal.interface import plugins
+from vicinal.interface.reproduction import ReproduceOptions
+from vicinal.interface.suggestions import did_you_mean
+from vicinal.runner._launch.platform_support import require_posix
+from vicinal.runner._record import directory
+from vicinal.runner._record.parquet import RecordError
+from vicinal.runner._show.figures.canvas import warn_unless_matplotlib
+from vicinal.runner._show.progress_counter import ProgressCounter
+from vicinal.runner.errors import RunFailed, UserError
+
+if TYPE_CHECKING:
+    import argparse
+    from collections.abc import Sequence
+    from pathlib import Path
+
+    from rich.console import Console
+
+    from vicinal.interface.reproduction import Claim
+
+TABLE_FILE = "table.json"
+_STYLES = {"same": "green", "differs": "red", "open": "dim"}
+_MARKS = {"same": ("✓", "ok"), "differs": ("✗", "!!"), "open": ("–", "--")}
+
+
+def main(arguments: argparse.Namespace) -> int:
+    """Rerun or load a publication's experiments, and compare the results with the published values. Return 0
+    if they match apart from known discrepancies, otherwise 1.
+
+    Raises:
+        UserError: if the options are invalid or incompatible.
+        RunFailed: if a run fails.
+    """
+    if arguments.over == "broker":
+        require_posix("--over broker")
+    from rich.console import Console
+
+    name, known = arguments.what, plugins.reproductions()
+    if name not in known:
+        raise UserError(f"{name}: expected one of {', '.join(known)}{did_you_mean(name, known)}")
+    found, errors = plugins.reproduction(name), Console(stderr=True, emoji=False)
+
+    def print_progress(text: str) -> None:
+        errors.print(text, markup=False, highlight=False)
+
+    there = warn_unless_matplotlib(errors)
+    if arguments.from_ is not None:
+        if arguments.out is not None or arguments.over is not None or arguments.quick:
+            raise UserError("--from reads stored runs and cannot be combined with --out, --over or --quick")
+        where: Path = arguments.from_
+        if not where.is_dir():
+            raise UserError(f"{where}: expected a directory written by `vicinal reproduce`")
+    else:
+        if not 1 <= arguments.jobs <= MAX_JOBS:
+            raise UserError(f"--jobs {arguments.jobs}: expected 1 to {MAX_JOBS}")
+        run = f"{name}-{time.strftime('%Y%m%d-%H%M%S')}"
+        where = directory.create_run_directory(arguments.out, run)
+        began = time.monotonic()
+        wish = ReproduceOptions(
+            where,
+            arguments.seeds,
+            arguments.quick,
+            arguments.over,
+            arguments.jobs,
+            arguments.quiet,
+            print_progress,
+        )
+        if not wish.quiet:
+            print_progress(f"running {name}; writing to {where}")
+        with ProgressCounter(errors, f"running {name}", quiet=wish.quiet or getattr(found, "bars", False)):
+            found.play(wish)
+        if not wish.quiet:
+            print_progress(f"finished in {time.monotonic() - began:.0f} s")
+    try:
+        with ProgressCounter(errors, "evaluating and plotting", quiet=arguments.quiet):
+            claims, drawn = found.report(
+                where, lambda text: print_progress(f"warning: {text}") if there else None
+            )
+        directory.write_json(where / TABLE_FILE, [asdict(claim) for claim in claims])
+    except (RecordError, OSError) as error:
+        raise RunFailed(str(error)) from error
+    if arguments.json:
+        plain = {
+            "directory": str(where),
+            "figures": [str(path) for path in drawn],
+            "lines": [asdict(claim) for claim in claims],
+        }
+        sys.stdout.write(json.dumps(plain, allow_nan=False, ensure_ascii=False) + "\n")
+    else:
+        print_comparison(claims, drawn, Console(emoji=False))
+    return 1 if any(claim.verdict == "differs" and not claim.known for claim in claims) else 0
+
+
+def print_comparison(lines: Sequence[Claim], drawn: Sequence[Path], console: Console) -> None:
+    """Print the table of published and recomputed values, followed by the paths of the figures."""
+    from rich import box
+    from rich.table import Table
+    from rich.text import Text
+
+    plain = console.options.ascii_only
+    table = Table(box=box.ASCII if plain else box.SIMPLE_HEAD, pad_edge=False)
+    for title in ("", "claim", "published", "ours", "verdict"):
+        table.add_column(title)
+    notes: dict[str, int] = {}
+    last = ""
+    for line in lines:
+        where = line.where if line.where != last else ""
+        if where and last:
+            table.add_section()
+        last = line.where
+        number = f" ({notes.setdefault(line.note, len(notes) + 1)})" if line.note else ""
+        mark, style = _MARKS[line.verdict][plain], _STYLES[line.verdict]
+        verdict = Text(f"{mark} {line.verdict}{number}", style=style)
+        table.add_row(where, Text(line.claim), Text(line.published), Text(line.ours), verdict)
+    console.print(table)
+    for note, k in notes.items():
+        console.print(f"({k}) {note}", style="dim", highlight=False, markup=False)
+    counts: dict[str, Any] = {word: sum(line.verdict == word for line in lines) for word in _MARKS}
+    console.print(
+        f"\n{counts['same']} same, {counts['differs']} differ, {counts['open']} open", highlight=False
+    )
+    for path in drawn:
+        console.print(f"figure: {path}", soft_wrap=True, highlight=False, markup=False)

@@ -1,0 +1,267 @@
+"""``vicinal run``: run scenarios and evaluate their outcomes."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import json
+import sys
+from dataclasses import replace
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from vicinal._cli import page_command as page
+from vicinal._cli import standard_streams
+from vicinal._cli.exit_handling import EXIT_FAILED, EXIT_OK, await_until_signal, print_error
+from vicinal._cli.scenario_arguments import scenario_from_arguments
+from vicinal.runner._launch import fork_server, open_files
+from vicinal.runner._launch.platform_support import require_fork_support, require_posix
+from vicinal.runner._show.page.port import DEFAULT_PAGE_PORT
+from vicinal.runner.errors import UserError
+
+if TYPE_CHECKING:
+    import argparse
+    from collections.abc import Callable
+
+    from rich.console import Console
+
+    from vicinal.runner._judge.result import Result
+    from vicinal.topologies import LoadedScenario
+
+DESCRIPTION = """\
+Start each agent of a scenario in its own process, connected through an
+embedded MQTT broker. Wait until the agents agree to stop, then compare the
+outcome with the centrally computed solution. The exit code is 0 only if all
+checks pass."""
+EXAMPLES = """examples:
+  vicinal run binary-tree-31                                # 31 processes over an embedded broker
+  vicinal run binary-tree-31 --hosts 2                      # two processes
+  vicinal run binary-tree-31 --virtual --seed 7             # one process, virtual time
+  vicinal run star-9 --set stopping.tolerance=1e-9 --json
+  vicinal run star-9 --set topology.agents=12 --out runs/star-12 --agents
+  vicinal run garage.toml --inputs day.csv --virtual        # study a standing network
+  vicinal run my-scenario.toml --broker mqtts://broker.example.org --ca ca.pem
+"""
+# If a run has at most this many agents, their processes are forked before the scenario is fully validated, so
+# that the run starts sooner.
+_MAX_PREFORKED = 64
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    """Add the options of ``vicinal run``, except the common scenario arguments."""
+    parser.add_argument(
+        "more", metavar="SCENARIO", nargs="*", help="further scenarios, run one after another"
+    )
+    parser.add_argument(
+        "--out",
+        type=Path,
+        metavar="DIR",
+        help="run directory (default: runs/<run id>); several scenarios get one subdirectory each",
+    )
+    parser.add_argument("--json", action="store_true", help="print one JSON object instead of the table")
+    parser.add_argument(
+        "--broker",
+        metavar="URL",
+        help="use this broker: mqtt://[USER:PASSWORD@]HOST[:PORT], mqtts:// for TLS",
+    )
+    parser.add_argument("--ca", metavar="FILE", help="CA certificate (PEM) to verify a TLS broker with")
+    parser.add_argument("--cert", metavar="FILE", help="client certificate (PEM) for a TLS broker")
+    parser.add_argument("--key", metavar="FILE", help="private key (PEM) for --cert")
+    parser.add_argument("--hosts", type=int, metavar="H", help="distribute the agents over H processes")
+    parser.add_argument(
+        "--workers", metavar="URL", help="run on the workers of this Dask scheduler: dask://HOST:PORT"
+    )
+    parser.add_argument(
+        "--listen",
+        metavar="ADDRESS",
+        help="with --workers: the address of this machine at which workers reach the broker, or "
+        "'workers' to start a broker server on each worker machine",
+    )
+    parser.add_argument("--page", action="store_true", help="show the run in a browser, until Ctrl-C")
+    parser.add_argument(
+        "--port",
+        type=int,
+        default=DEFAULT_PAGE_PORT,
+        metavar="P",
+        help=f"port for --page (default: {DEFAULT_PAGE_PORT}; 0: any free port)",
+    )
+    parser.add_argument(
+        "--virtual", action="store_true", help="run in one process, on a simulated network in virtual time"
+    )
+    parser.add_argument(
+        "--inputs",
+        type=Path,
+        metavar="TABLE",
+        help="with --virtual: study a standing network over this table of times, agents and inputs",
+    )
+    parser.add_argument(
+        "--lockstep",
+        action="store_true",
+        help="run in one process without a network (fastest for many agents)",
+    )
+    parser.add_argument(
+        "--agents", action="store_true", help="print every agent's outcome in full, with the optimum"
+    )
+    parser.add_argument(
+        "--details", action="store_true", help="also print the mechanism's internal constants"
+    )
+    parser.add_argument("--quiet", action="store_true", help="do not show progress")
+    parser.add_argument(
+        "--unguaranteed", action="store_true", help="run even if convergence is not guaranteed"
+    )
+
+
+def main(arguments: argparse.Namespace) -> int:
+    """Run each given scenario, print its result, and return the exit code.
+
+    Raises:
+        UserError: if a scenario or option is invalid.
+        RunFailed: if a run does not finish.
+    """
+    if getattr(arguments, "inputs", None) is not None and not arguments.more:
+        from vicinal._cli.standing import study_command
+
+        return study_command.main(arguments)
+    if not (arguments.virtual or arguments.lockstep):
+        require_fork_support()
+    if arguments.page:
+        require_posix("--page", "open the run with `vicinal page` instead")
+    if arguments.more:
+        if arguments.page:
+            raise UserError("--page: expected one scenario; vicinal page RUNS shows several runs")
+        from vicinal._cli.run_several import run_each_scenario
+
+        return run_each_scenario(arguments, main)
+    if not arguments.quiet:  # give feedback before the slow imports needed to load a scenario
+        sys.stderr.write(f"starting: {arguments.scenario}\n")
+        sys.stderr.flush()
+    forks = not (arguments.virtual or arguments.lockstep or arguments.workers)
+    with fork_server.prestart_fork_server() if forks else contextlib.nullcontext() as server:
+        from vicinal.runner import _limits
+
+        with _limits.enforce_limits_on_load(_limits.ExecutionMode.from_options(arguments)):
+            loaded = scenario_from_arguments(arguments)
+        if server is not None:
+            _prefork_agent_processes(server, loaded, arguments)
+        if arguments.unguaranteed:
+            loaded = _allow_unguaranteed(loaded)
+        if arguments.page:
+            return page.run_with_page(
+                arguments, str(loaded.spec.name), lambda: run_scenario(loaded, arguments), print_error
+            )
+        return run_scenario(loaded, arguments)
+
+
+def _prefork_agent_processes(
+    server: fork_server.ForkServer, loaded: LoadedScenario, arguments: argparse.Namespace
+) -> None:
+    """Speed up the start of a run by having the fork server create the agents' processes in advance.
+
+    The server then imports the agents' modules while this process imports the launcher.
+    """
+    from vicinal.broker.mqtt import adapter_module_name
+    from vicinal.interface.registry import protocol_path
+
+    spec, agents = loaded.spec, len(loaded.agents)
+    life = protocol_path(loaded.contract(), free=spec.synchrony.mode == "free")
+    server.configure([life.partition(":")[0], adapter_module_name(spec.broker.client)])
+    # Fork the agents' processes in advance only with the embedded broker. An external broker must pass a
+    # delivery test before any agent process starts.
+    if agents <= _MAX_PREFORKED and arguments.hosts is None and not (arguments.broker or spec.broker.url):
+        open_files.raise_open_file_limit(agents, agents)
+        server.control_sockets(agents)
+
+
+def run_scenario(loaded: LoadedScenario, arguments: argparse.Namespace) -> int:
+    from rich.console import Console
+
+    from vicinal.runner._show.progress import RunProgressDisplay
+    from vicinal.runner.api import run_async, save_run_plot
+
+    errors = Console(stderr=True, emoji=False)
+    stepped = {"virtual": "in one process, over a virtual network", "lockstep": "in one process, in lockstep"}
+    together = next((text for mode, text in stepped.items() if getattr(arguments, mode)), None)
+    with RunProgressDisplay(errors, loaded.agents, quiet=arguments.quiet, together=together) as progress:
+        options: dict[str, Any] = {
+            "out": arguments.out,
+            "broker": arguments.broker,
+            "ca": arguments.ca,
+            "cert": arguments.cert,
+            "key": arguments.key,
+            "hosts": arguments.hosts,
+            "virtual": arguments.virtual,
+            "lockstep": arguments.lockstep,
+            "plot": False,  # plot only after the result is printed, since plotting takes a second
+            "watch": progress.update,
+            "warn": make_warning_printer(errors),
+        }
+        running = _dask_run_or_none(loaded, arguments, options) or run_async(loaded, **options)
+        result = asyncio.run(await_until_signal(running))
+    code = print_run_result(result, arguments)
+    if (
+        picture := save_run_plot(loaded, result, make_warning_printer(errors))
+    ) is not None and not arguments.json:
+        sys.stdout.write(f"plot: {picture}\n")
+    return code
+
+
+def _dask_run_or_none(loaded: Any, arguments: argparse.Namespace, options: dict[str, Any]) -> Any:
+    """Return a coroutine that runs the scenario on Dask workers, or None without ``--workers``."""
+    if arguments.workers is None:
+        if arguments.listen is not None:
+            raise UserError(f"--listen {arguments.listen}: requires --workers")
+        return None
+    if arguments.virtual or arguments.lockstep:
+        raise UserError("--workers cannot be combined with --virtual or --lockstep, which run in one process")
+    from vicinal.runner._deploy.dask.run import run_on_workers
+    from vicinal.runner.api import Options
+
+    return run_on_workers(loaded, arguments.workers, arguments.listen, Options(**options))
+
+
+def _allow_unguaranteed(loaded: LoadedScenario) -> LoadedScenario:
+    """Return the scenario with ``mechanism.unguaranteed`` set, which permits a run without a guarantee of
+    convergence. If the mechanism has no such option, warn and return the scenario unchanged.
+    """
+    mechanism = loaded.spec.mechanism
+    if "unguaranteed" not in type(mechanism).model_fields:
+        said = f"{mechanism.name} needs no proof of convergence"
+        sys.stderr.write(f"warning: --unguaranteed changes nothing: {said}\n")
+        return loaded
+    own = {"mechanism": mechanism.model_copy(update={"unguaranteed": True})}
+    return replace(loaded, spec=loaded.spec.model_copy(update=own))
+
+
+def make_warning_printer(errors: Console) -> Callable[[str], None]:
+    """Return a function that prints a warning to the given console."""
+    return lambda text: errors.print(f"warning: {text}", markup=False, highlight=False)
+
+
+def print_run_result(result: Result, arguments: argparse.Namespace, called: Path | None = None) -> int:
+    """Print a run's result and return the exit code, which is 0 if all checks passed.
+
+    Args:
+        result: the run's result.
+        arguments: the parsed command line, whose ``json`` and ``agents`` select the format.
+        called: a path to print instead of the actual run directory.
+    """
+    # Ignore a closed output pipe, so that the exit code still says whether the checks passed.
+    with contextlib.suppress(standard_streams.StdoutPipeClosed):
+        if arguments.json:
+            place = {"run_dir": str(called)} if called is not None else {}
+            sys.stdout.write(json.dumps({**result.as_dict(), **place}, allow_nan=False) + "\n")
+        else:
+            from rich.console import Console
+
+            from vicinal.runner._show.result_table import print_result
+
+            details = getattr(arguments, "details", True)  # only ``vicinal run`` has --details
+            print_result(
+                result, Console(emoji=False), agents=arguments.agents, called=called, details=details
+            )
+        standard_streams.flush_stdout()
+    if result.verdict.startswith("infeasible: "):
+        return print_error(f"the problem is {result.verdict}", EXIT_FAILED)
+    if not result.has_passed():
+        return print_error(f"the run failed its checks: {result.verdict}", EXIT_FAILED)
+    return EXIT_OK

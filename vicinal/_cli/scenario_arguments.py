@@ -1,0 +1,40 @@
+"""The command-line arguments that select a scenario."""
+
+from __future__ import annotations
+
+import sys
+from typing import TYPE_CHECKING
+
+from vicinal.runner._load_scenario import load_user_scenario
+
+if TYPE_CHECKING:
+    import argparse
+
+    from vicinal.topologies import LoadedScenario
+
+
+def add_scenario_arguments(parser: argparse.ArgumentParser) -> None:
+    """Add the arguments SCENARIO, --set and --seed."""
+    parser.add_argument("scenario", metavar="SCENARIO", help="a scenario file, or the name of a bundled one")
+    parser.add_argument(
+        "--set",
+        action="append",
+        default=[],
+        metavar="KEY=VALUE",
+        dest="overrides",
+        help="override a key of the scenario: --set stopping.tolerance=1e-8 (may be repeated)",
+    )
+    parser.add_argument("--seed", type=int, metavar="S", help="override the scenario's seed")
+
+
+def scenario_from_arguments(arguments: argparse.Namespace) -> LoadedScenario:
+    """Load the scenario named on the command line, and print any notices from loading it to standard error.
+
+    Raises:
+        UserError: with one line per error in the scenario.
+    """
+    loaded = load_user_scenario(arguments.scenario, arguments.overrides, arguments.seed)
+    if not getattr(arguments, "quiet", False):
+        for note in loaded.notes:
+            sys.stderr.write(f"note: {note}\n")
+    return loaded

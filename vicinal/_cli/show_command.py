@@ -1,0 +1,114 @@
+"""Format a scenario and its graph as text, for ``vicinal show``."""
+
+from __future__ import annotations
+
+import json
+import sys
+from typing import TYPE_CHECKING
+
+from vicinal.runner.errors import UserError
+from vicinal.topologies import draw
+from vicinal.topologies._authoring.toml_format import format_entry
+from vicinal.topologies._files.naming import replace_control_characters
+
+if TYPE_CHECKING:
+    import argparse
+
+    from vicinal.topologies import LoadedScenario
+
+# The maximum number of agents whose private inputs are listed. ``--json`` prints all agents.
+_MAX_PRIVATE_INPUTS_SHOWN = 40
+
+
+def format_scenario(loaded: LoadedScenario, width: int = 100) -> str:
+    """Format the resolved scenario's sections, the agents' private inputs and the graph."""
+    resolved = loaded.resolved()
+    lines = [
+        str(resolved["name"]),
+        replace_control_characters(str(resolved.get("title", ""))),
+        f"{loaded.path}",
+        f"hash {loaded.hash[:16]}",
+    ]
+    lines = [line for line in lines if line]
+    for key, value in [*resolved["environment"].items()]:
+        if isinstance(value, dict) and value.keys() == loaded.utilities.keys():
+            del resolved["environment"][key]  # per-agent values are printed with each agent below
+    for section in (
+        "environment",
+        "mechanism",
+        "learning",
+        "synchrony",
+        "stopping",
+        "broker",
+        "recovery",
+        "record",
+    ):
+        if section != "learning" or loaded.family.takes_learning:
+            lines += ["", f"[{section}]", *_format_section(resolved[section])]
+    lines += _format_precheck(loaded)
+    private = {
+        i: loaded.environment.describe_private_input(loaded.utilities[i])
+        for i in loaded.agents[:_MAX_PRIVATE_INPUTS_SHOWN]
+    }
+    lines += [
+        "",
+        *dict.fromkeys(title for title, _ in private.values()),
+    ]  # Show each distinct heading once. Different kinds of agent have different headings.
+    for agent, (_, own) in private.items():
+        called = f"  ({loaded.labels[agent]})" if agent in loaded.labels else ""
+        lines.append(
+            f"  {agent}{called}  {'  '.join(f'{key} {_format_value(value)}' for key, value in own.items())}"
+        )
+    if len(loaded.agents) > _MAX_PRIVATE_INPUTS_SHOWN:
+        lines.append(f"  ... and {len(loaded.agents) - _MAX_PRIVATE_INPUTS_SHOWN} more (--json prints all)")
+    return "\n".join([*lines, "", draw(loaded.graph, loaded.directed, width=width), ""])
+
+
+def print_stored_run(arguments: argparse.Namespace) -> None:
+    """Print the stored result of a run."""
+    from rich.console import Console
+
+    from vicinal.runner._show.result_table import print_result
+    from vicinal.runner.api import open_run
+
+    if arguments.overrides or arguments.seed is not None:
+        raise UserError(
+            f"--set and --seed cannot change a run; its scenario is {arguments.scenario}/resolved.json"
+        )
+    result = open_run(arguments.scenario)
+    if arguments.json:
+        sys.stdout.write(json.dumps(result.as_dict(), allow_nan=False) + "\n")
+    else:
+        print_result(result, Console(emoji=False), agents=True)
+
+
+def _format_precheck(loaded: LoadedScenario) -> list[str]:
+    """Format what the mechanism predicts about a scenario before running it, such as a reason why it cannot
+    run. Return no lines if the mechanism has no such pre-run check; most have none.
+    """
+    seen = loaded.family.precheck_game(loaded.game(), thorough=True)
+    if seen is None:
+        return []
+    if seen.refuse is not None:
+        return ["", f"[forecast]  cannot run: {seen.refuse}"]
+    if list(seen.facts) == [""]:
+        return ["", f"[forecast]  {seen.facts['']}"]
+    return ["", f"[forecast]  {seen.title}", *(f"  {name} = {fact}" for name, fact in seen.facts.items())]
+
+
+def _format_section(section: dict[str, object]) -> list[str]:
+    return [
+        f"  {line}"
+        for key, value in section.items()
+        if value is not None
+        for line in format_entry(key, value)
+    ]
+
+
+def _format_value(value: object) -> str:
+    """Format floats in fixed-width columns, matrices row by row, and other values with ``str``."""
+    if isinstance(value, list) and value and isinstance(value[0], list):
+        return "; ".join(map(_format_value, value))
+    if isinstance(value, list):
+        return " ".join(map(_format_value, value))
+    return f"{value:9.4f}" if isinstance(value, float) else str(value)

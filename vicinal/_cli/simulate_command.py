@@ -1,0 +1,113 @@
+"""Argument handling and output of ``vicinal simulate``."""
+
+from __future__ import annotations
+
+import json
+import sys
+import time
+from typing import TYPE_CHECKING
+
+from rich.console import Console
+
+from vicinal.runner import _load_scenario as given
+from vicinal.runner._load_scenario import parse_seed_range
+from vicinal.runner._show.progress_counter import ProgressCounter
+from vicinal.runner._simulate.run_cases import SeedResult, SeedTally, simulate_seeds
+from vicinal.runner.errors import UserError
+
+if TYPE_CHECKING:
+    import argparse
+    from collections.abc import Sequence
+
+    from vicinal.topologies import LoadedScenario
+
+MAX_JOBS = 256
+
+
+def main(arguments: argparse.Namespace) -> int:
+    """Simulate the requested seeds, print the results, and return the exit code.
+
+    Raises:
+        UserError: if the seeds, job count or scenarios are invalid.
+    """
+    seeds = parse_seed_range(arguments.seeds)
+    if not 1 <= arguments.jobs <= MAX_JOBS:
+        raise UserError(f"--jobs {arguments.jobs}: expected 1 to {MAX_JOBS}")
+    scenarios = [_load_scenario(source, arguments.overrides) for source in arguments.scenario]
+    if arguments.overrides and not scenarios:
+        raise UserError(f"--set {arguments.overrides[0]}: needs a scenario to change")
+    started, tally = time.monotonic(), SeedTally()
+    with ProgressCounter(
+        Console(stderr=True, emoji=False), "seeds", len(seeds), quiet=arguments.quiet
+    ) as count:
+        for verdict in simulate_seeds(seeds, arguments.jobs, scenarios):
+            tally.add(verdict)
+            count.advance(f"{len(tally.failed)} failed" if tally.failed else "")
+            if arguments.json or not (arguments.trace or verdict.violations):
+                continue
+            with count.hidden_bar():
+                if arguments.trace:
+                    sys.stdout.write(f"seed {verdict.seed}\n{verdict.drawn}\n  trace {verdict.trace}\n")
+                if verdict.violations:
+                    sys.stdout.write(format_failed_seed(verdict, arguments.scenario, arguments.overrides))
+                sys.stdout.flush()
+    seconds = time.monotonic() - started
+    if arguments.json:
+        sys.stdout.write(json.dumps({**tally.as_dict(), "wall_seconds": seconds}, allow_nan=False) + "\n")
+    else:
+        sys.stdout.write(format_tally(tally, seconds))
+    return 1 if tally.failed else 0
+
+
+def replay_command(seed: int, sources: Sequence[str] = (), overrides: Sequence[str] = ()) -> str:
+    """Return the shell command that replays one seed."""
+    options = "".join(f" --set '{override}'" for override in overrides)
+    return " ".join(["vicinal simulate", *sources, f"--seeds {seed} --trace"]) + options
+
+
+def format_failed_seed(
+    verdict: SeedResult, sources: Sequence[str] = (), overrides: Sequence[str] = ()
+) -> str:
+    """Format the report of a failed seed: the violated invariants, the generated parameters, the hash of the
+    trace, and the command that replays the seed.
+    """
+    lines = [f"seed {verdict.seed} FAILED, {verdict.instance}"]
+    lines += [f"  ! {violation}" for violation in verdict.violations]
+    lines += [verdict.drawn, f"  trace {verdict.trace}"]
+    lines += [
+        f"  faults ceased at {verdict.quiet:.3f} s, the run ended or was abandoned at {verdict.ended:.3f} s"
+    ]
+    return "\n".join([*lines, f"  replay: {replay_command(verdict.seed, sources, overrides)}", ""])
+
+
+def format_tally(tally: SeedTally, seconds: float) -> str:
+    """Format a short summary of all simulated seeds."""
+
+    def counts(counter: dict[str, int]) -> str:
+        return ", ".join(f"{key} {count}" for key, count in sorted(counter.items()))
+
+    lines = [
+        f"{tally.seeds} seeds, {len(tally.failed)} failed",
+        f"  cases    {counts(tally.instances)}",
+        f"  faults   {counts(tally.faults) or 'message faults only'}; {tally.epochs} new epochs",
+        f"  time     {tally.virtual_seconds:.0f} virtual s, {tally.steps:,} steps in {seconds:.1f} s",
+        f"  CPU      {tally.cpu_seconds:.1f} s; slowest seed {tally.slowest[1]}, {tally.slowest[0]:.1f} s",
+        f"  liveness at worst {100 * tally.tightest[0]:.0f} % of the bound (seed {tally.tightest[1]})",
+    ]
+    if tally.failed:
+        lines.append(f"  failed   {' '.join(str(v.seed) for v in sorted(tally.failed, key=_seed))}")
+    return "\n".join([*lines, ""])
+
+
+def _seed(verdict: SeedResult) -> int:
+    return verdict.seed
+
+
+def _load_scenario(source: str, overrides: Sequence[str]) -> LoadedScenario:
+    loaded = given.load_user_scenario(source, overrides)
+    spec = loaded.spec
+    if spec.faults is not None and spec.faults.until is None and spec.faults.has_random_link_faults:
+        raise UserError(
+            f"{source}: faults.until: missing; set the time at which the faults end, to check liveness"
+        )
+    return loaded

@@ -1,0 +1,116 @@
+"""Handle write errors on a command's standard output and standard error.
+
+Standard output carries the result, so a failed write is reported as a one-line error. Standard error carries
+only progress and diagnostics, so the command continues if writing to it fails.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import sys
+from typing import TYPE_CHECKING, TextIO, cast
+
+from vicinal._cli.ascii_fallback import replace_unencodable
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+
+# The two exceptions below must not derive from OSError: the rich library exits on that error, and argparse
+# silently ignores it.
+class StdoutWriteError(Exception):
+    """Standard output cannot be written. The message gives the cause."""
+
+
+class StdoutPipeClosed(Exception):
+    """The reader of standard output has closed the pipe."""
+
+
+@contextlib.contextmanager
+def guard_standard_streams() -> Iterator[None]:
+    """Replace ``sys.stdout`` and ``sys.stderr`` with wrappers that handle write errors, until the context
+    exits.
+
+    A failed write to standard output raises ``StdoutWriteError``, or ``StdoutPipeClosed`` for a closed pipe.
+    A failed write to standard error is ignored.
+    """
+    output, errors = cast("TextIO | None", sys.stdout), cast("TextIO | None", sys.stderr)
+    with contextlib.ExitStack() as stack:
+        if errors is None:
+            errors = stack.enter_context(open(os.devnull, "w", encoding="utf-8"))
+        stack.callback(setattr, sys, "stderr", sys.stderr)
+        sys.stderr = cast("TextIO", _LossyStream(errors))
+        if output is not None:
+            stack.callback(setattr, sys, "stdout", sys.stdout)
+            sys.stdout = cast("TextIO", _RaisingStream(output))
+        yield
+
+
+def flush_stdout() -> None:
+    """Flush standard output now, since a failure at interpreter exit could only print a traceback.
+
+    Raises:
+        OutputLost, ReaderLeft: if it cannot be written.
+    """
+    if cast("TextIO | None", sys.stdout) is None:
+        raise StdoutWriteError("it is closed")
+    sys.stdout.flush()
+
+
+def _redirect_to_null(stream: TextIO) -> None:
+    """Redirect a stream to the null device, so that flushing it at exit cannot fail again."""
+    # fileno() raises ValueError if the stream has no file descriptor, which happens in tests.
+    with contextlib.suppress(OSError, ValueError):
+        nowhere = os.open(os.devnull, os.O_WRONLY)
+        try:
+            os.dup2(nowhere, stream.fileno())
+        finally:
+            os.close(nowhere)
+
+
+class _GuardedStream:
+    """A text stream wrapper that handles write errors and delegates all other operations."""
+
+    def __init__(self, stream: TextIO) -> None:
+        self._stream = stream
+
+    def write(self, text: str) -> int:
+        try:
+            try:
+                return self._stream.write(text)
+            except UnicodeEncodeError as error:
+                # Take the encoding from the stream if possible. UnicodeEncodeError reports every Windows code
+                # page as "charmap", which does not identify it.
+                self._stream.write(replace_unencodable(text, self._stream.encoding or error.encoding))
+                return len(text)
+        except OSError as error:
+            self._on_write_error(error)
+            return len(text)
+
+    def flush(self) -> None:
+        try:
+            self._stream.flush()
+        except OSError as error:
+            self._on_write_error(error)
+
+    def _on_write_error(self, error: OSError) -> None:
+        """Discard buffered and future output after a write error."""
+        _redirect_to_null(self._stream)
+
+    def __getattr__(self, name: str) -> object:
+        return getattr(self._stream, name)
+
+
+class _LossyStream(_GuardedStream):
+    """A stream that silently discards output after a write error."""
+
+
+class _RaisingStream(_GuardedStream):
+    """A stream that raises ``StdoutPipeClosed`` or ``StdoutWriteError`` on a write error."""
+
+    def _on_write_error(self, error: OSError) -> None:
+        super()._on_write_error(error)
+        if isinstance(error, BrokenPipeError):
+            raise StdoutPipeClosed from error
+        raise StdoutWriteError(error.strerror or str(error)) from error

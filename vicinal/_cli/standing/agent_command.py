@@ -1,0 +1,100 @@
+"""``vicinal agent``: run one member of a standing network."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import gc
+import json
+import logging
+import sys
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from vicinal._cli.exit_handling import EXIT_OK, await_until_signal
+from vicinal._cli.standard_streams import StdoutWriteError
+from vicinal.runner.errors import Interrupted
+
+if TYPE_CHECKING:
+    import argparse
+
+DESCRIPTION = """\
+Run one member of a standing network until Ctrl-C or SIGTERM, which end it with
+exit code 0. Print each decision as a line of JSON, and problems on standard
+error. The network file is reloaded when it changes."""
+EXAMPLES = """examples:
+  vicinal agent network.toml --credentials b.login --input b.toml --state b/
+  vicinal agent network.toml --credentials b.login --input b.toml --state b/ \\
+      --device --home-broker mqtt://127.0.0.1:1884 --home-credentials home.login
+"""
+_log = logging.getLogger("vicinal.agent")
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    """Add the arguments of ``vicinal agent``."""
+    add = parser.add_argument
+    add("network", type=Path, metavar="FILE", help="the public network file")
+    add("--credentials", type=Path, metavar="FILE", required=True, help="the agent's login file")
+    add("--input", type=Path, metavar="FILE", required=True, help="the private input file")
+    add("--state", type=Path, metavar="DIR", required=True, help="the folder for the ledger")
+    add(
+        "--device",
+        action="store_true",
+        help="a device follows the schedule: vote for a lower limit only after its acknowledgement",
+    )
+    add("--home-broker", metavar="URL", help="use this broker for the owner's topics")
+    add("--home-credentials", type=Path, metavar="FILE", help="a login file for the home broker")
+    add("--home-ca", type=Path, metavar="FILE", help="the certificate authority of the home broker")
+    add("--quiet", action="store_true", help="do not print decisions")
+
+
+def main(arguments: argparse.Namespace) -> int:
+    """Run the agent until a signal stops it."""
+    from vicinal.node._process.control_socket import uvloop_factory
+
+    handler, level = logging.StreamHandler(), _log.level
+    handler.setFormatter(logging.Formatter("%(asctime)s %(message)s", "%Y-%m-%d %H:%M:%S"))
+    _log.addHandler(handler)
+    _log.setLevel(logging.INFO)
+    try:
+        with contextlib.suppress(Interrupted), asyncio.Runner(loop_factory=uvloop_factory()) as runner:
+            runner.run(await_until_signal(_run_agent(arguments)))
+    finally:
+        _log.removeHandler(handler)
+        _log.setLevel(level)
+    return EXIT_OK
+
+
+async def _run_agent(arguments: argparse.Namespace) -> None:
+    from vicinal._standing.service.api import join
+    from vicinal._standing.service.owner_messages import decision_to_json
+
+    async with join(
+        arguments.network,
+        credentials=arguments.credentials,
+        input=arguments.input,
+        state=arguments.state,
+        device=arguments.device,
+        home_broker=arguments.home_broker,
+        home_credentials=arguments.home_credentials,
+        home_ca=arguments.home_ca,
+    ) as agent:
+        # vicinal's commands run the garbage collector rarely, so this long-running process would grow by many
+        # megabytes. Run a full collection after each decision instead. To make that cheap, first exempt the
+        # imported modules from collection.
+        gc.freeze()
+        async for decision in agent.decisions():
+            if not arguments.quiet:
+                _print_line(json.dumps(decision_to_json(decision)))
+            gc.collect()
+
+
+def _print_line(line: str) -> None:
+    """Print a line and flush it. If the write fails, for example on a full disk, log a warning and keep
+    the agent running.
+    """
+    try:
+        sys.stdout.write(f"{line}\n")
+        sys.stdout.flush()
+    except StdoutWriteError as error:
+        _log.warning("standard output: %s; decisions are no longer printed", error)

@@ -1,0 +1,110 @@
+"""``vicinal network``: set up a standing network, run its broker and change its members."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import sys
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from vicinal._cli.exit_handling import EXIT_OK, await_until_signal
+from vicinal.runner._launch.platform_support import require_posix
+from vicinal.runner.errors import Interrupted
+
+if TYPE_CHECKING:
+    import argparse
+
+DESCRIPTION = """\
+Operate a standing network, in which each owner runs one agent with a private
+input and the agents decide every interval. The operator's folder holds the
+public network file, all logins and the broker's configuration."""
+EXAMPLES = """examples:
+  vicinal network init garage.toml --out garage/
+  vicinal network broker garage/
+  vicinal network add garage/ f --neighbours a c
+  vicinal network share garage/ a=0 f=8            # move a fallback share
+  vicinal network remove garage/ a
+  vicinal network update garage/ edited.toml       # other edges or rules
+"""
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    """Add the subcommands of ``vicinal network``."""
+    actions = parser.add_subparsers(title="actions", required=True, metavar="ACTION", dest="action")
+
+    def action(name: str, summary: str) -> argparse.ArgumentParser:
+        made = actions.add_parser(name, help=summary, description=f"{summary.capitalize()}.")
+        if name != "init":
+            made.add_argument("folder", type=Path, metavar="DIR", help="the folder made by network init")
+        return made
+
+    add = action("init", "create logins and a broker configuration for a network file").add_argument
+    add("file", type=Path, metavar="FILE", help="the network file")
+    add("--out", type=Path, metavar="DIR", required=True, help="the folder to create")
+    add(
+        "--listen", metavar="ADDRESS", default="127.0.0.1", help="the broker's interface (default: 127.0.0.1)"
+    )
+    add(
+        "--cert", type=Path, metavar="FILE", help="the broker's certificate (default for mqtts: generate one)"
+    )
+    add("--key", type=Path, metavar="FILE", help="the private key of --cert")
+
+    add = action("broker", "run the network's broker, and reload it when members change").add_argument
+    add("--server", choices=("nats", "mosquitto"), help="the server program (default: broker.server)")
+    add("--listen", metavar="ADDRESS", help="the interface to listen on (default: as given to init)")
+
+    add = action("add", "admit a member, with a fallback share of 0").add_argument
+    add("member", metavar="NAME", help="the new member")
+    add("--neighbours", "--neighbors", nargs="+", metavar="NAME", required=True, help="its neighbours")
+
+    add = action("share", "change fallback shares").add_argument
+    add("shares", nargs="+", metavar="NAME=SHARE", help="a number, or [1,2] for several resources")
+
+    remove = action("remove", "remove a member that has given up its fallback share")
+    remove.add_argument("member", metavar="NAME", help="the member to remove")
+    remove.add_argument(
+        "--connect", nargs=2, action="append", default=[], metavar="NAME", help="add an edge (repeatable)"
+    )
+
+    update = action("update", "replace the network file with an edited copy")
+    update.add_argument("file", type=Path, metavar="FILE", help="the edited copy")
+    for each in (remove, update):
+        each.add_argument(
+            "--device-off",
+            action="store_true",
+            help="the removed member's device is disconnected, so its agent need not give up the share",
+        )
+
+
+def main(arguments: argparse.Namespace) -> int:
+    """Run one action of ``vicinal network``."""
+    require_posix("vicinal network")
+    from vicinal._standing.operator import broker_supervisor, create_folder, membership_changes
+
+    if arguments.action == "init":
+        _print(
+            create_folder.create_network_folder(
+                arguments.file, arguments.out, arguments.listen, arguments.cert, arguments.key
+            )
+        )
+    elif arguments.action == "broker":
+        with contextlib.suppress(Interrupted):
+            asyncio.run(
+                await_until_signal(
+                    broker_supervisor.serve_network_broker(
+                        arguments.folder, arguments.server, arguments.listen, _note
+                    )
+                )
+            )
+    else:
+        _print(membership_changes.apply_change(arguments))
+    return EXIT_OK
+
+
+def _print(lines: list[str]) -> None:
+    sys.stdout.write("".join(f"{line}\n" for line in lines))
+
+
+def _note(line: str) -> None:
+    sys.stderr.write(f"{line}\n")

@@ -1,0 +1,110 @@
+"""Format the summary of a study for a terminal."""
+
+from __future__ import annotations
+
+from datetime import datetime
+from typing import TYPE_CHECKING, Any
+
+from vicinal.runner._show.outcome_text import OutcomeText, replace_control_characters
+from vicinal.runner._show.result_table import align_cells
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping, Sequence
+
+    from vicinal._standing.study.summary import StudySummary
+
+_MAX_MEMBERS, _MAX_OUTCOMES = 40, 6
+_UNCONFIRMED = ("unconfirmed", "fallback", "offline")
+
+
+def format_summary(summary: StudySummary, *, everybody: bool) -> str:
+    """Format a simulation's summary as text: the outcome for each member, the outcome for each resource,
+    and the results of the checks.
+
+    Args:
+        everybody: whether to list all members and outcomes of a large network.
+    """
+    start, end = (datetime.fromisoformat(summary[key]) for key in ("start", "end"))
+    clock = "%Y-%m-%d %H:%M:%S" if start.second or end.second else "%Y-%m-%d %H:%M"
+    count = summary["decisions"]
+    decisions = f"{count:,} decision{'s' * (count != 1)}, one every {summary['interval']:g} s"
+    lines = [f"{summary['network']}: {decisions}, from {start:{clock}} to {end:{clock}} ({start.tzname()})"]
+    members = dict(list(summary["members"].items())[: None if everybody else _MAX_MEMBERS])
+    several = len(summary["resources"]) > 1
+    if summary["resources"]:
+        lines += _format_rows(list(_limit_rows(members, several=several)))
+    else:
+        lines += _format_rows(list(_outcome_rows(members, None if everybody else _MAX_OUTCOMES)))
+    if omitted := len(summary["members"]) - len(members):
+        lines.append(f"    and {omitted:,} more members; --agents prints all")
+    resources = [
+        {"resource": name, **{key.replace("_", " "): value for key, value in figures.items()}}
+        for name, figures in summary["resources"].items()
+    ]
+    lines += ["", *_format_rows(resources)] if resources else []
+    lines += ["", "checks"]
+    lines += [
+        f"{'✓' if check['passed'] else '✗'}   {check['name']:<9}  {replace_control_characters(check['text'])}"
+        for check in summary["checks"]
+    ]
+    return "".join(f"{line}\n" for line in lines)
+
+
+def _limit_rows(members: Mapping[str, Any], *, several: bool) -> Iterator[dict[str, Any]]:
+    """Yield a row for each member and each resource that it uses."""
+    for member, own in members.items():
+        first = {"pays": own["due"], "shortfall": own.get("shortfall"), **_count_decisions(members, member)}
+        for resource, figures in own["resources"].items() or [("", {})]:
+            named = {key.replace("_", " "): value for key, value in figures.items()}
+            share = {"fallback share": named.pop("fallback", None)}
+            yield {"member": member, "resource": resource if several else None, **share, **named, **first}
+            first = {}
+
+
+def _outcome_rows(members: Mapping[str, Any], most: int | None) -> Iterator[dict[str, Any]]:
+    """Yield a table row for each member, with the mean of each outcome quantity. If ``most`` is given,
+    include only that many quantities, choosing those of largest magnitude.
+    """
+    sizes: dict[str, float] = {}
+    for own in members.values():
+        for name, mean in own["mean_outcome"].items():
+            sizes[name] = sizes.get(name, 0.0) + abs(mean)
+    largest = sorted(sizes, key=sizes.__getitem__, reverse=True)[:most]
+    paying = any(own["due"] for own in members.values())
+    for member, own in members.items():
+        means = {f"mean {name}": own["mean_outcome"].get(name) for name in sizes if name in largest}
+        pays = own["due"] if paying else None
+        yield {"member": member, **means, "pays": pays, **_count_decisions(members, member)}
+
+
+def _count_decisions(members: Mapping[str, Any], member: str) -> dict[str, int]:
+    """Count a member's decisions by status. A status other than "confirmed" is included only if at least
+    one member has a decision with that status.
+    """
+    statuses = [key for key in _UNCONFIRMED if any(own[key] for own in members.values())]
+    return {key: members[member][key] for key in ("confirmed", *statuses)}
+
+
+def _format_rows(rows: Sequence[Mapping[str, object]]) -> list[str]:
+    """Format rows as an aligned table whose headings are the first row's keys. Omit empty columns."""
+    header = [key for key in rows[0] if any(row.get(key) is not None for row in rows)]
+    table = OutcomeText(
+        common=[],
+        header=list(map(replace_control_characters, header)),
+        numeric=[key not in ("member", "resource") for key in header],
+        rows=[[_format_cell(row.get(key)) for key in header] for row in rows],
+        omitted=0,
+    )
+    return [f"    {line}" for line in align_cells(table)]
+
+
+def _format_cell(value: object) -> str:
+    if isinstance(value, float):
+        return f"{value + 0.0:.6g}"  # adding 0.0 turns -0.0 into 0.0
+    return (
+        ""
+        if value is None
+        else f"{value:,}"
+        if isinstance(value, int)
+        else replace_control_characters(str(value))
+    )

@@ -1,0 +1,292 @@
+"""The command line of ``vicinal sweep``."""
+
+from __future__ import annotations
+
+import json
+import math
+import sys
+from dataclasses import asdict
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from vicinal.broker._system.processors import count_usable_processors
+from vicinal.runner._sweep.options import DEFAULT_METRICS, MAX_JOBS, SEEDS_IRRELEVANT_NOTICE
+from vicinal.runner.errors import UserError
+
+if TYPE_CHECKING:
+    import argparse
+    from collections.abc import Mapping, Sequence
+
+    from rich.console import Console
+
+    from vicinal.runner._sweep.statistics import MeanEstimate, ParameterGroup
+
+
+DESCRIPTION = """\
+Run a scenario for every combination of parameters and every seed, in parallel.
+Write one Parquet row per run, then print and plot means with 95 % confidence
+intervals. Repeat the command to resume an interrupted sweep. A run that raises
+an error is recorded and the sweep continues. The exit code is 1 if any run
+raised an error or failed its checks."""
+EXAMPLES = """examples:
+  vicinal sweep binary-tree-31 --grid environment.eta=10.0,25.0 --seeds 0-19
+  vicinal sweep summary-tree-31 --grid topology.agents=31,127 --grid mechanism.variant=anchored,weighted \\
+      --seeds 0-9 --lockstep --jobs 2 --metric play_rounds --metric messages
+  vicinal sweep consensus-ratio-er-31 --seeds 0-99 --interval bootstrap --out averages
+"""
+MAX_METRICS = 6
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    """Add the options of ``vicinal sweep``, except the common scenario arguments."""
+    parser.add_argument(
+        "--grid",
+        action="append",
+        default=[],
+        metavar="KEY=V,V,...",
+        help="values for one scenario key; repeat the option to run all combinations",
+    )
+    parser.add_argument(
+        "--seeds", default="0-9", metavar="A-B", help="inclusive range of seeds (default: 0-9)"
+    )
+    parser.add_argument("--jobs", type=int, metavar="N", help="worker processes (default: one per processor)")
+    parser.add_argument(
+        "--lockstep", action="store_true", help="run without a network: faster, but does not count bytes"
+    )
+    parser.add_argument(
+        "--metric",
+        action="append",
+        dest="metrics",
+        metavar="NAME",
+        help=(
+            f"metric to print and plot (repeatable; default: {', '.join(DEFAULT_METRICS)}); "
+            "the Parquet file contains all metrics"
+        ),
+    )
+    parser.add_argument(
+        "--interval",
+        default="student",
+        metavar="KIND",
+        help="confidence interval: student (default) or bootstrap",
+    )
+    parser.add_argument(
+        "--out",
+        type=Path,
+        metavar="DIR",
+        help="directory to write to or resume from (default: runs/sweep-...)",
+    )
+    parser.add_argument("--again", action="store_true", help="retry the runs that raised an error")
+    parser.add_argument("--json", action="store_true", help="print one JSON object instead of the table")
+    parser.add_argument("--quiet", action="store_true", help="do not show progress")
+
+
+def main(arguments: argparse.Namespace) -> int:
+    """Execute the sweep's unfinished runs, then print and plot the summary. Return 1 if a run failed,
+    otherwise 0.
+
+    Raises:
+        UserError: if the grid, seeds, metrics or directory are invalid.
+    """
+    from rich.console import Console
+
+    from vicinal.runner._load_scenario import parse_seed_range
+    from vicinal.runner._show.figures.canvas import warn_unless_matplotlib
+    from vicinal.runner._sweep import grid as grids
+    from vicinal.runner._sweep.cell import SweepPlan
+    from vicinal.runner._sweep.prepared_sweep import prepare_sweep
+
+    jobs = worker_count(arguments)
+    if arguments.seed is not None:
+        raise UserError(f"--seed {arguments.seed}: a sweep takes a range of seeds; use --seeds A-B")
+    seeds = parse_seed_range(arguments.seeds)
+    grid = grids.parse_grid(arguments.grid, arguments.scenario, arguments.overrides)
+    plan = SweepPlan(arguments.scenario, tuple(arguments.overrides), arguments.lockstep)
+    sweep = prepare_sweep(plan, grid, seeds, arguments.out)
+    loaded, alike = sweep.loaded, sweep.alike
+    metrics = select_metrics(arguments, loaded.family.measures)
+    errors = Console(stderr=True, emoji=False)
+    drawn = loaded.spec.record.plot and warn_unless_matplotlib(errors)
+
+    def say(text: str) -> None:
+        errors.print(text, markup=False, highlight=False, soft_wrap=True)
+
+    if "-" not in arguments.seeds and (seed := seeds[0]) > 1 and not arguments.quiet:
+        say(f"note: --seeds {seed} runs that one seed; for {seed} seeds, use --seeds 0-{seed - 1}")
+    if alike:
+        say(f"warning: {SEEDS_IRRELEVANT_NOTICE}")
+    rows, result = sweep.run(
+        jobs, again=arguments.again, progress=not arguments.quiet, warn=lambda text: say(f"warning: {text}")
+    )
+    rows = [{**dict.fromkeys(metrics), **row} for row in rows]
+    return _report_summary(
+        arguments, str(loaded.spec.name), rows, list(grid), metrics, result, drawn=drawn, alike=alike
+    )
+
+
+def plot_stored_sweep(arguments: argparse.Namespace) -> int:
+    """Plot a stored sweep for ``vicinal plot``. The option ``--what`` selects the metrics to plot."""
+    from vicinal._cli.plot_command import select_output_format, split_comma_options
+    from vicinal.runner._sweep.python_api import plot_sweep
+
+    if len(arguments.runs) > 1 or arguments.agents:
+        raise UserError("a sweep is plotted alone; omit other directories and --agents")
+    out, suffix = arguments.out or arguments.runs[0] / "sweep", select_output_format(arguments)
+    out = out if out.suffix else out.with_name(f"{out.name}.{suffix}")
+    style = {name: getattr(arguments, name) for name in ("width", "font", "font_size")}
+    plot_sweep(
+        arguments.runs[0],
+        split_comma_options(arguments.what),
+        out=out,
+        headline=not arguments.no_title,
+        **style,
+    )
+    sys.stdout.write(f"{out}\n")
+    return 0
+
+
+def select_metrics(arguments: argparse.Namespace, measures: Mapping[str, str]) -> tuple[str, ...]:
+    """Validate ``--metric`` and ``--interval``, and return the metrics to show.
+
+    Args:
+        arguments: the parsed command line.
+        measures: the mechanism's additional metrics.
+    Raises:
+        UserError: if a metric or interval is unknown. The message suggests the nearest name.
+    """
+    from vicinal.interface.suggestions import did_you_mean
+    from vicinal.runner._sweep.cell import METRICS as EVERYWHERE
+    from vicinal.runner._sweep.statistics import INTERVAL_METHODS
+
+    known = {**EVERYWHERE, **measures}
+    names = tuple(dict.fromkeys(arguments.metrics or DEFAULT_METRICS))
+    for name in names:
+        if name not in known:
+            hint = did_you_mean(name, known)
+            raise UserError(f"--metric {name}: no such metric; expected one of {', '.join(known)}{hint}")
+    if len(names) > MAX_METRICS:
+        raise UserError(f"--metric: got {len(names)} metrics; expected {MAX_METRICS} at most")
+    if arguments.interval not in INTERVAL_METHODS:
+        hint = did_you_mean(arguments.interval, INTERVAL_METHODS)
+        raise UserError(f"--interval {arguments.interval}: expected {' or '.join(INTERVAL_METHODS)}{hint}")
+    return names
+
+
+def worker_count(arguments: argparse.Namespace) -> int:
+    """Return the number of worker processes.
+
+    Raises:
+        UserError: if ``--jobs`` is out of range.
+    """
+    if arguments.jobs is None:
+        return min(MAX_JOBS, count_usable_processors())
+    if not 1 <= arguments.jobs <= MAX_JOBS:
+        raise UserError(f"--jobs {arguments.jobs}: expected 1 to {MAX_JOBS}")
+    return int(arguments.jobs)
+
+
+def _report_summary(
+    arguments: argparse.Namespace,
+    name: str,
+    rows: Sequence[dict[str, Any]],
+    keys: Sequence[str],
+    metrics: Sequence[str],
+    result: Path,
+    *,
+    drawn: bool,
+    alike: bool,
+) -> int:
+    """Write, plot and print the summary, and return the exit code."""
+    from rich.console import Console
+
+    from vicinal.runner._record.directory import write_json
+    from vicinal.runner._sweep import figure
+    from vicinal.runner._sweep.statistics import summarise_by_parameters
+
+    summary = summarise_by_parameters(rows, keys, metrics, arguments.interval)
+    plain = {
+        "scenario": name,
+        "result": str(result),
+        "runs": len(rows),
+        "failed": sum(row["error"] is not None for row in rows),
+        "broken": sum(row["kept"] is False for row in rows),
+        "interval": arguments.interval,
+        "seeds_alike": alike,
+        "summary": [
+            {**entry, "metrics": {m: asdict(e) for m, e in entry["metrics"].items()}} for entry in summary
+        ],
+    }
+    write_json(result.with_name("summary.json"), plain)
+    if drawn:
+        figure.save_sweep_figure(
+            name, summary, keys, metrics, arguments.interval, result.with_name("sweep.png")
+        )
+    if arguments.json:
+        sys.stdout.write(json.dumps(plain, allow_nan=False, ensure_ascii=False) + "\n")
+    else:
+        print_summary(plain, summary, keys, metrics, rows, Console(emoji=False))
+    return 1 if plain["failed"] or plain["broken"] else 0
+
+
+def print_summary(
+    plain: dict[str, Any],
+    summary: Sequence[ParameterGroup],
+    keys: Sequence[str],
+    metrics: Sequence[str],
+    rows: Sequence[dict[str, Any]],
+    console: Console,
+) -> None:
+    """Print the summary table, the errors and the path of the result file."""
+    from vicinal.runner._show.result_table import create_titled_table
+    from vicinal.topologies._files.graph_data import format_count
+
+    # Print the title separately, because rich would wrap it to the width of the table.
+    title = f"{plain['scenario']}: means, 95 % intervals ({plain['interval']})"
+    console.print(title, style="table.title", soft_wrap=True, highlight=False, markup=False)
+    table = create_titled_table("", console)
+    for key in _shorten_keys(keys):
+        table.add_column(key)
+    table.add_column("runs", justify="right")
+    for metric in metrics:
+        table.add_column(metric, justify="right", no_wrap=True)
+    for entry in summary:
+        lost = f" ({entry['failed']} failed)" if entry["failed"] else ""
+        lost += f" ({entry['broken']} failed checks)" if entry["broken"] else ""
+        table.add_row(
+            *(str(value) for value in entry["parameters"].values()),
+            f"{entry['runs']}{lost}",
+            *(format_confidence_interval(entry["metrics"][metric]) for metric in metrics),
+        )
+    console.print(table)
+    seen = dict.fromkeys(row["error"] for row in rows if row["error"] is not None)
+    for error in list(seen)[:5]:
+        console.print(f"failed: {error}", style="red", highlight=False, markup=False, soft_wrap=True)
+    if len(seen) > 5:
+        console.print(f"and {len(seen) - 5} other errors, in the column `error`", highlight=False)
+    runs = format_count(plain["runs"], "run")
+    console.print(f"{runs}: {plain['result']}", soft_wrap=True, highlight=False, markup=False)
+
+
+def _shorten_keys(keys: Sequence[str]) -> list[str]:
+    """Shorten dotted keys to their last component, unless that makes them ambiguous."""
+    last = [key.rpartition(".")[2] for key in keys]
+    return last if len(set(last)) == len(last) else list(keys)
+
+
+def format_confidence_interval(found: MeanEstimate) -> str:
+    """Format an estimate as ``mean ± half-width``, or ``mean [low, high]`` if it is asymmetric.
+
+    Return only the mean if all runs agree, and ``-`` if there is no value.
+    """
+    if found.mean is None:
+        return "-"
+    if found.low is None or found.high is None or not found.deviation:
+        return f"{found.mean:.4g}"
+    below, above = found.mean - found.low, found.high - found.mean
+    if abs(below - above) <= 0.005 * max(below, above):
+        if not 1e-4 <= above < 1e9:
+            return f"{found.mean:.4g} ± {above:.2g}"
+        # Round the confidence interval's half-width to two significant digits, and the mean to the same
+        # decimal place.
+        places = 1 - math.floor(math.log10(above))
+        return " ± ".join(f"{round(x, places):.{max(places, 0)}f}" for x in (found.mean, above))
+    return f"{found.mean:.4g} [{found.low:.4g}, {found.high:.4g}]"

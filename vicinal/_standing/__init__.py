@@ -1,0 +1,1 @@
+"""Standing networks: members that stay running and decide again at every interval."""

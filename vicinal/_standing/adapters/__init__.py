@@ -1,0 +1,1 @@
+"""The interface through which a mechanism runs in a standing network."""

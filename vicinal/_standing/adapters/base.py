@@ -1,0 +1,253 @@
+"""The base class that adapts an environment to standing networks. Such a network repeats a mechanism at
+fixed intervals, and each member supplies its own private input, so no file holds all inputs.
+
+An adapter splits the environment in two. The public half comes from the network file, and each owner adds the
+private half. An environment or a mechanism names its adapter in the attribute ``standing_adapter_path``.
+"""
+
+from __future__ import annotations
+
+import copy
+import math
+from dataclasses import dataclass
+from functools import cached_property
+from typing import TYPE_CHECKING, Any, ClassVar
+
+from vicinal._standing.adapters.bids import RepeatedMechanismRun
+from vicinal.interface import plugins
+from vicinal.interface._utility_parameters import infer_utility_family
+from vicinal.interface.errors import did_you_mean, format_for_error, format_key_path, invalid
+from vicinal.interface.game import Game
+from vicinal.interface.registry import select_protocol
+from vicinal.node.consensus.sealed import derive_secret
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Mapping, Sequence
+    from pathlib import Path
+
+    import networkx as nx
+
+    from vicinal._standing.member.mechanism_interface import DecisionContext, MechanismRun, Vector
+    from vicinal.interface.environment import Environment
+    from vicinal.interface.game import PrivateInput, Rules
+    from vicinal.topologies.model import Scenario
+
+PRIVATE_KEY_MESSAGE = "no such key: the network file is public, and each owner gives its own input"
+
+
+@dataclass(frozen=True)
+class PublicNetwork:
+    """The contents of a network file that an adapter needs.
+
+    Attributes:
+        written: the ``[environment]`` table as the user wrote it.
+        data: the scenario's tables after ``StandingAdapter.fill_required_keys``.
+        spec: the validated form of ``data``.
+        step: the value of ``decisions.step``, or None if the file has none.
+        pooled: whether the file has fallback shares.
+    """
+
+    written: Mapping[str, Any]
+    data: Mapping[str, Any]
+    spec: Scenario
+    graph: nx.DiGraph
+    folder: Path
+    interval: float
+    guard: float
+    step: float | None
+    pooled: bool
+
+
+class StandingAdapter:
+    """Base class for adapters that let an environment run in a standing network. The methods raise
+    ``Invalid`` for errors in the user's input.
+
+    Class attributes:
+        private_keys: the keys of ``[environment]`` that a network file must not have.
+        input_keys: a scenario's table of agents -> the input key that stands for an entry of it.
+        kind_key: the input key that decides which other keys exist. An update that changes it replaces the
+            whole input, except for ``common_keys``.
+        time_keys: the input keys whose values are times.
+        lottery_rule: the key of the rules that seeds a common lottery. Members draw it for each decision.
+        resolution: the finest step that the verdict supports, as a fraction of the largest capacity.
+    """
+
+    private_keys: ClassVar[tuple[str, ...]] = ()
+    input_keys: ClassVar[Mapping[str, str]] = {}
+    kind_key: ClassVar[str] = "family"
+    common_keys: ClassVar[tuple[str, ...]] = ()
+    time_keys: ClassVar[tuple[str, ...]] = ()
+    lottery_rule: ClassVar[str | None] = None
+    resolution: ClassVar[float] = 0.0
+
+    def __init__(self, network: PublicNetwork) -> None:
+        self.network, self.spec = network, network.spec
+        self.environment = plugins.environment(self.spec.environment.kind)
+        self.mechanism = plugins.load_mechanism(self.spec.mechanism.name)
+
+    # The public half.
+
+    @classmethod
+    def fill_required_keys(
+        cls, section: dict[str, object], environment: Environment, *, pooled: bool
+    ) -> None:
+        """Fill in the keys that a network file's ``[environment]`` table needs to pass scenario
+        validation.
+        """
+
+    def check_public_settings(self) -> None:
+        """Validate the settings of the network file that do not depend on any member's private input."""
+
+    @cached_property
+    def rules(self) -> Rules:
+        """The rules that the mechanism's protocol receives."""
+        return select_protocol(
+            self.mechanism.rules(self.spec), self.mechanism.plugin_hooks.protocols["rounds"], free=False
+        )
+
+    def public_settings(self) -> dict[str, object]:
+        """Return the environment's public settings. All members that take part in a decision must agree on
+        these settings, as well as on the mechanism's rules.
+        """
+        section: dict[str, Any] = self.spec.environment.model_dump(
+            mode="json", exclude_none=True, exclude=set(self.private_keys), warnings=False
+        )
+        return section
+
+    def list_capacities(self) -> dict[str, float]:
+        """Return the capacity of each pooled resource by name."""
+        expected = (
+            f"no such table: {format_for_error(self.spec.mechanism.name)} cannot guarantee a capacity here"
+        )
+        raise invalid("fallback", "given", f"{expected} (docs/standing-mechanisms.md)")
+
+    def list_resources(self, member: str) -> Collection[str]:
+        """Return the pooled resources that a member uses."""
+        return self.list_capacities()
+
+    def allocation_entry_names(self, member: str) -> Sequence[str]:
+        """Return the names of the entries in a member's allocation, or an empty sequence if they are
+        unnamed.
+        """
+        return getattr(self.spec.environment, "names", None) or ()
+
+    def check_fallback(self, member: str, share: Vector) -> None:
+        """Validate a member's fallback share, which it may use when no decision is reached, against the
+        network's public settings.
+        """
+
+    @cached_property
+    def step(self) -> float:
+        """The unit to which shares are rounded. By default it is the place value of the smallest
+        capacity's fifth significant digit, such as 0.001 for a capacity of 20.
+        """
+        capacities = self.list_capacities().values() if self.network.pooled else ()
+        finest, given = self.resolution * max(capacities, default=0.0), self.network.step
+        if given is not None:
+            if given < finest and not math.isclose(given, finest):
+                raise invalid(
+                    "decisions.step", f"got {given:g}", f"at least {finest:g}, which a verdict can resolve"
+                )
+            return given
+        smallest = min((capacity for capacity in capacities if capacity > 0.0), default=1.0)
+        return float(f"1e{math.floor(math.log10(max(smallest, 1e6 * finest))) - 4}")
+
+    # The private half.
+
+    def list_user_code(self, member: str, values: Mapping[str, object]) -> Mapping[str, str]:
+        """Return the user's classes and functions that would receive this unvalidated private input. The
+        result maps each key that names such code to its ``module:name``.
+        """
+        return {}
+
+    def merge_input_update(self, base: Mapping[str, Any], update: Mapping[str, Any]) -> dict[str, Any]:
+        """Return a copy of the private input ``base`` with the values from ``update`` applied, without
+        validating it.
+        """
+        kind = base.get(
+            self.kind_key, infer_utility_family({k: x for k, x in base.items() if k not in self.common_keys})
+        )
+        if kind is not None and update.get(self.kind_key, kind) != kind:
+            base = {key: base[key] for key in self.common_keys if key in base}
+        return {**base, **update}
+
+    def read_input(self, member: str, values: Mapping[str, object], fallback: Vector) -> PrivateInput:
+        """Validate and return a member's private input. This method must not read files, and may import
+        only the code that ``list_user_code`` returns.
+        """
+        raise NotImplementedError
+
+    def create_mechanism_run(
+        self, member: str, private: PrivateInput, occasion: DecisionContext
+    ) -> MechanismRun:
+        """Return the ``MechanismRun`` that runs the mechanism for one member in one decision. ``private`` is
+        the member's input as validated by ``read_input``.
+        """
+        predictable = derive_secret(self.spec.seed, member)
+        secrets = [key for key, value in private.items() if isinstance(value, str) and value == predictable]
+        names = self.allocation_entry_names(member)
+        return RepeatedMechanismRun(
+            self.mechanism, self.rules, private, occasion, secrets, self.lottery_rule, names
+        )
+
+    # Helpers for subclasses.
+
+    def scenario_with_changes(self, changes: Mapping[str, object]) -> Scenario:
+        """Return a validated copy of the scenario with ``changes`` applied. ``changes`` maps dotted keys
+        to new values.
+        """
+        data = copy.deepcopy(dict(self.network.data))
+        for dotted, value in changes.items():
+            *parents, key = dotted.split(".")
+            table = data
+            for parent in parents:
+                table = table.setdefault(parent, {})
+            table[key] = value
+        return type(self.spec).model_validate({**data, "mechanism": self.spec.mechanism})
+
+    def build_private_inputs(self, spec: Scenario) -> dict[str, PrivateInput]:
+        """Build all members' private inputs from ``spec``, a scenario that holds placeholders for the
+        inputs that are unknown.
+        """
+        return self.environment.build(spec, self.network.graph, self.network.folder)
+
+    def run_precheck(self, private: Mapping[str, PrivateInput]) -> None:
+        """Raise ``Invalid`` if ``Mechanism.precheck_game``, which checks a game before it runs, rejects this
+        network. Use this method only if the forecast does not depend on the private inputs.
+        """
+        found = self.mechanism.precheck_game(Game(self.rules, private, self.network.graph))
+        if found is not None and found.refuse is not None:
+            key, _, rest = found.refuse.partition(": ")
+            got, _, expected = rest.partition("; expected ")
+            raise invalid(key, got, expected or "another value")
+        if found is not None and found.doubt and not getattr(self.spec.mechanism, "unguaranteed", False):
+            raise invalid("mechanism", found.doubt, "mechanism.unguaranteed = true to run it anyway")
+
+
+def check_input_keys(
+    values: Mapping[str, object], required: Collection[str], optional: Collection[str] = (), within: str = ""
+) -> None:
+    """Raise ``Invalid`` if a private input has an unknown key or lacks a required one. If ``values`` is a
+    table nested in the input, ``within`` names it for the error message.
+    """
+    known, prefix = [*required, *optional], within and f"{within}."
+    for key, value in values.items():
+        if key not in known:
+            expected = f"one of {', '.join(known)}{did_you_mean(key, known)}"
+            got = f"unknown key with value {format_for_error(value)}"
+            raise invalid(
+                prefix + format_key_path([key]), got, expected if known else "an empty input for this member"
+            )
+    for key in required:
+        if key not in values:
+            raise invalid(prefix + format_key_path([key]), "missing", "a value")
+
+
+def read_choice_index(values: Mapping[str, object], key: str, choices: Sequence[object]) -> int:
+    """Return the index of ``values[key]`` in ``choices``. Raise ``Invalid`` if that value is not among the
+    choices, or if ``key`` is not the only key in ``values``.
+    """
+    check_input_keys(values, [key])
+    if isinstance(values[key], bool) or values[key] not in choices:
+        raise invalid(key, f"got {format_for_error(values[key])}", f"one of {format_for_error(choices)}")
+    return choices.index(values[key])

@@ -1,0 +1,78 @@
+"""The adapter for user-defined environments and mechanisms in standing networks."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from vicinal._standing.adapters.base import PRIVATE_KEY_MESSAGE, StandingAdapter, check_input_keys
+from vicinal.interface.errors import format_for_error, invalid
+from vicinal.interface.mechanism import PRIVATE_INPUTS
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from vicinal._standing.member.mechanism_interface import Vector
+    from vicinal.interface.environment import Environment
+    from vicinal.interface.game import PrivateInput
+
+
+class CustomAdapter(StandingAdapter):
+    """The adapter for user-defined environments. It relies only on ``Environment.agent_table``, which
+    names the scenario table with one entry per agent.
+
+    The owner's input is its entry of that table, and copies of it stand for the other entries. If there is no
+    such table, the protocol receives the input as written.
+    """
+
+    @classmethod
+    def fill_required_keys(
+        cls, section: dict[str, object], environment: Environment, *, pooled: bool
+    ) -> None:
+        top, *keys = (environment.plugin_hooks.agent_table or "").split(".")
+        if top != "environment":
+            return
+        found: Any = section
+        for key in keys:
+            found = found.get(key) if isinstance(found, dict) else None
+        if found is not None:
+            raise invalid(str(environment.plugin_hooks.agent_table), "given", PRIVATE_KEY_MESSAGE)
+        if environment.section.model_fields[keys[0]].is_required():
+            section.setdefault(keys[0], {})
+
+    def list_user_code(self, member: str, values: Mapping[str, object]) -> Mapping[str, str]:
+        if self.environment.kind == PRIVATE_INPUTS:
+            return {}
+        kind = type(self.environment)
+        return {"environment.kind": f"{kind.__module__}:{kind.__name__}"}
+
+    def merge_input_update(self, base: Mapping[str, Any], update: Mapping[str, Any]) -> dict[str, Any]:
+        if self.environment.plugin_hooks.agent_table is None or base.keys() == {"value"}:
+            check_input_keys(update, (), base)
+        if self.environment.plugin_hooks.agent_table is None:
+            for key, value in update.items():
+                if _type_skeleton(value) != _type_skeleton(base[key]):
+                    raise invalid(
+                        key,
+                        f"got {format_for_error(value)}",
+                        f"a value of the same form as {format_for_error(base[key])}",
+                    )
+        return {**base, **update}
+
+    def read_input(self, member: str, values: Mapping[str, object], fallback: Vector) -> PrivateInput:
+        table = self.environment.plugin_hooks.agent_table
+        if table is None:
+            return dict(values)
+        entry = values["value"] if values.keys() == {"value"} else dict(values)
+        spec = self.scenario_with_changes({table: dict.fromkeys(self.network.graph, entry)})
+        if self.mechanism.rules(spec) != self.mechanism.rules(self.spec):
+            raise invalid("mechanism.name", f"its rules depend on {table}", "rules made of public data only")
+        return self.build_private_inputs(spec)[member]
+
+
+def _type_skeleton(value: object) -> object:
+    """Return JSON data with each scalar replaced by its type. All numbers count as floats."""
+    if isinstance(value, dict):
+        return {key: _type_skeleton(item) for key, item in value.items()}
+    if isinstance(value, list):
+        return [_type_skeleton(item) for item in value]
+    return float if type(value) is int else type(value)

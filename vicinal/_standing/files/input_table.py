@@ -1,0 +1,353 @@
+"""Read a table of members' private inputs over time. The table drives a simulation of a standing network,
+which repeats a mechanism at fixed intervals (docs/standing-study.md).
+"""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import math
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from vicinal._standing.files.input_times import (
+    INPUTS_KEY,
+    TableTimeline,
+    find_time_columns,
+    read_time_options,
+)
+from vicinal._standing.member.inputs import InputUpdate
+from vicinal._standing.member.mechanism_interface import InputError
+from vicinal.interface.errors import (
+    Invalid,
+    ScenarioError,
+    did_you_mean,
+    format_for_error,
+    format_name_list,
+    invalid,
+)
+from vicinal.interface.suggestions import closest_name
+from vicinal.topologies._files.table_loading import (
+    ID_COLUMN_PATTERN,
+    REMARK_COLUMN_PATTERN,
+    index_by_normalised_name,
+    normalise_column_name,
+    normalise_name,
+)
+from vicinal.topologies._sections.utility_families import FAMILY_PARAMETER_MODELS
+from vicinal.topologies._table_insertion import parameter_table_models
+from vicinal.topologies._tables.agent_table import AGENT_COLUMN_PATTERN, build_agent_rows, nest_dotted_columns
+from vicinal.topologies._tables.table_columns import match_columns_to_parameters
+from vicinal.topologies._tables.table_file import find_column, parse_numeric_cells, read_cells
+from vicinal.topologies._validation_errors import fields_by_key
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping, Sequence
+    from datetime import tzinfo
+
+    from vicinal._standing.adapters.base import StandingAdapter
+    from vicinal._standing.files.input_times import TimeOptions
+    from vicinal._standing.files.network import NetworkFile
+    from vicinal._standing.files.private_inputs import MechanismWithInput
+    from vicinal.topologies._tables.agent_table import AgentRow
+    from vicinal.topologies._tables.table_file import TableFile
+
+# These columns hold metadata about a row. They are not part of the private input that the mechanism receives.
+_METADATA_COLUMNS = ("tag", "expires", "online")
+# These column names are recognised if the environment has no pydantic model that lists its input keys.
+_DEFAULT_INPUT_COLUMNS = ("value", "scores", "alone", "type", "needs")
+_BOOLEAN_WORDS = dict.fromkeys(("yes", "true", "on", "1"), True) | dict.fromkeys(
+    ("no", "false", "off", "0"), False
+)
+
+
+@dataclass(frozen=True, slots=True)
+class InputChange:
+    """A change to one member that takes effect at a given Unix time. It holds the new values of the
+    member's private input, and whether the member's agent is online.
+    """
+
+    time: float
+    member: str
+    update: Mapping[str, Any]
+    online: bool
+
+
+@dataclass(frozen=True)
+class InputTable:
+    """A validated table of the members' private inputs over time.
+
+    Attributes:
+        pools: each member's mechanism, with its first row as the base input.
+        changes: all rows, in order of time.
+        until: the Unix time at which the user wants the study to end, or None.
+        deadline: the latest departure in the table, or minus infinity.
+        zone: the time zone in which to show times; None is the local one.
+    """
+
+    pools: Mapping[str, MechanismWithInput]
+    changes: Sequence[InputChange]
+    until: float | None
+    deadline: float
+    zone: tzinfo | None
+
+
+def load_input_table(
+    network: NetworkFile, path: str | Path, options: Mapping[str, object], notes: list[str]
+) -> InputTable:
+    """Read and validate a table of members' private inputs over time. It has a time column, an agent
+    column and one column per input parameter.
+
+    Args:
+        options: keys of ``TableFile`` and ``TimeOptions``.
+        notes: receives notices about what was assumed or left out.
+    Raises:
+        ScenarioError: naming the file, the line, the member and the value.
+    """
+    try:
+        return _read_input_table(network, *read_time_options(path, options), notes)
+    except Invalid as error:
+        lines = [
+            str(problem).removeprefix(f"{INPUTS_KEY}: ").removeprefix("utilities: ")
+            for problem in error.problems
+        ]
+        named = [
+            line if line.startswith((str(path), f"{INPUTS_KEY}.")) else f"{path}: {line}" for line in lines
+        ]
+        raise ScenarioError("\n".join(named)) from None
+
+
+def _read_input_table(
+    network: NetworkFile, table: TableFile, timing: TimeOptions, notes: list[str]
+) -> InputTable:
+    header, records, separator = read_cells(table, Path(), INPUTS_KEY, notes)
+    time_columns = find_time_columns(header, timing)
+    names = {name: member for member in network.graph for name in _list_member_names(network, member)}
+    column = _find_agent_column([name for name in header if name not in time_columns], table)
+    rows = build_agent_rows(records, column, set(map(normalise_name, names)), INPUTS_KEY, notes)
+    members = _match_members(rows, names)
+    written = [" ".join(row.said.pop(name, "") for name in time_columns).strip() for row in rows]
+    _match_input_columns(network.adapter, table, header, [row.said for row in rows], notes)
+    timeline = TableTimeline(timing, time_columns[-1], rows, written, members, notes)
+    # Remove the metadata and time cells before parsing numbers, so that a tag or a date such as 1.5.2027 is
+    # not read as a number.
+    keys = (*_METADATA_COLUMNS, *network.adapter.time_keys)
+    texts = [{key: row.said.pop(key) for key in keys if key in row.said} for row in rows]
+    parse_numeric_cells([(row.place, row.said) for row in rows], table, separator, INPUTS_KEY, notes)
+
+    histories = {member: _MemberInputHistory(network, member) for member in network.graph}
+    for k in sorted(range(len(rows)), key=timeline.times.__getitem__):
+        cells = rows[k].said | timeline.convert_time_cells(k, texts[k])
+        histories[members[k]].add_row(rows[k].place, timeline.times[k], cells)
+    changes = [change for history in histories.values() for change in history.changes]
+    for member, history in histories.items():
+        if history.changes and (first := history.changes[0].time) > min(timeline.times):
+            notes.append(f"{member} is offline until its first row, at {timeline.format_time(first)}")
+    return InputTable(
+        {
+            member: history.pool or _create_empty_pool(network, member)
+            for member, history in histories.items()
+        },
+        sorted(changes, key=lambda change: change.time),
+        timeline.read_end_time(),
+        timeline.deadline,
+        timeline.zone,
+    )
+
+
+def _list_member_names(network: NetworkFile, member: str) -> tuple[str, str]:
+    """Return a member's id and the name of its node in the user's graph."""
+    return member, str(network.graph.graph.get("nodes", {}).get(member, member))
+
+
+def _find_agent_column(header: Sequence[str], table: TableFile) -> str:
+    if table.agent is not None:
+        return find_column(table.agent, header, f"{INPUTS_KEY}.agent")
+    found = [name for name in header if normalise_column_name(name) in ("agent", "member")] or [
+        name
+        for name in header
+        if len(name) > 1
+        and (normalise_name(name) == "owner" or AGENT_COLUMN_PATTERN.fullmatch(normalise_name(name)))
+    ]
+    if len(found) != 1:
+        expected = f"one column 'agent', or its name as --set {INPUTS_KEY}.agent=NAME"
+        raise invalid(INPUTS_KEY, f"has the other columns {format_name_list(header)}", expected)
+    return found[0]
+
+
+def _match_members(rows: Sequence[AgentRow], names: Mapping[str, str]) -> list[str]:
+    folded, members = index_by_normalised_name(names.items()), []
+    for row in rows:
+        name = str(row.agent)
+        member = names.get(name) or folded.get(normalise_name(name)) or names.get(name.removesuffix(".0"))
+        if member is None:
+            expected = f"one of {format_name_list([*names])}{did_you_mean(name, names)}"
+            raise invalid(row.place, f"no member {format_for_error(name)}", expected)
+        members.append(member)
+    return members
+
+
+def _match_input_columns(
+    adapter: StandingAdapter,
+    table: TableFile,
+    header: Sequence[str],
+    rows: list[dict[str, object]],
+    notes: list[str],
+) -> None:
+    """Rename each column to the input parameter that it matches, and remove unrelated columns. This
+    modifies ``rows`` in place.
+    """
+    if table.columns:
+        wanted = table.columns if isinstance(table.columns, dict) else {name: name for name in table.columns}
+        found = {key: find_column(name, header, f"{INPUTS_KEY}.columns") for key, name in wanted.items()}
+        for row in rows:
+            kept = {key: row[name] for key, name in found.items() if name in row}
+            row.clear()
+            row.update(kept)
+        return
+    known, before = _list_accepted_columns(adapter), {name for row in rows for name in row}
+    if known is None:  # a user-defined environment may accept any input parameter
+        known = {*_DEFAULT_INPUT_COLUMNS, *_METADATA_COLUMNS}
+        spelt = set(map(normalise_column_name, known))
+        others = {name.partition(".")[0] for name in before if not _is_label(name)}
+        known |= {name for name in others if normalise_column_name(name) not in spelt}
+    # Reject a column name that looks like a misspelt parameter. If that column holds times or words, it would
+    # otherwise be dropped as unrelated, which would silently change the result.
+    given = {normalise_column_name(name.partition(".")[0]) for name in before}
+    absent = [key for key in known if len(key) > 3 and normalise_column_name(key) not in given]
+    for name in sorted(before):
+        folded = normalise_column_name(name.partition(".")[0])
+        if (
+            folded not in map(normalise_column_name, known)
+            and not _is_label(name)
+            and (key := closest_name(folded, absent))
+        ):
+            expected = f"the name {key}, or the columns to read as --set {INPUTS_KEY}.columns=[...]"
+            raise invalid(INPUTS_KEY, f"unknown column {format_for_error(name)}", expected)
+    match_columns_to_parameters(rows, known, notes)
+
+
+def _is_label(column: str) -> bool:
+    return bool(REMARK_COLUMN_PATTERN.fullmatch(column) or ID_COLUMN_PATTERN.fullmatch(column))
+
+
+def _list_accepted_columns(adapter: StandingAdapter) -> set[str] | None:
+    """Return the column names that the environment accepts, or None if it has no pydantic model that lists
+    its input parameters.
+    """
+    environment, keys = adapter.environment, {*_METADATA_COLUMNS, *adapter.common_keys, *adapter.time_keys}
+    if environment.takes_utilities:
+        return keys | {key for model in FAMILY_PARAMETER_MODELS.values() for key in fields_by_key(model)} - {
+            "agents",
+            "seed",
+        }
+    path = (environment.plugin_hooks.agent_table or "").split(".")[1:]
+    models = parameter_table_models(environment.section, path) if path else []
+    if not models or any(model.model_config.get("extra") == "allow" for model in models):
+        return None
+    return keys | {key for model in models for key in fields_by_key(model)}
+
+
+def _create_empty_pool(network: NetworkFile, member: str) -> MechanismWithInput:
+    """Give an empty private input to a member that has no rows in the table, and return its
+    ``MechanismWithInput``. Some members need no input, such as those that only relay messages or represent a
+    network link.
+    """
+    with contextlib.suppress(ScenarioError):
+        return network.pool(member)
+    raise invalid(INPUTS_KEY, f"has no row for {member}", "a row with its first input")
+
+
+@dataclass
+class _MemberInputHistory:
+    """Accumulates one member's rows, in order of time. An empty cell keeps the previous value."""
+
+    network: NetworkFile
+    member: str
+    pool: MechanismWithInput | None = None
+    changes: list[InputChange] = field(default_factory=list)
+    _first: dict[str, Any] = field(default_factory=dict)
+    _cells: dict[str, Any] = field(default_factory=dict)
+    _expires: float = math.inf
+    _previous: tuple[str, Mapping[str, Any]] = ("", {})
+    _valid: set[str] = field(default_factory=set)
+
+    def add_row(self, place: str, time: float, cells: Mapping[str, Any]) -> None:
+        """Validate a row and append it to ``changes``. Raise ``Invalid`` if the input is invalid."""
+        last = self.changes[-1] if self.changes else None
+        if last is not None and last.time == time:
+            if cells == self._previous[1]:
+                return
+            got = f"{self.member} has another row for the same time, on {self._previous[0]}"
+            raise invalid(place, got, "one row, or times with dates if these are different days")
+        self._previous = place, cells
+        own = {key: cells[key] for key in ("tag", "expires") if key in cells}
+        online = (
+            _BOOLEAN_WORDS.get(normalise_name(cells["online"]))
+            if "online" in cells
+            else last is None or last.online
+        )
+        if online is None:
+            raise invalid(
+                f"{place}, column 'online'", f"got {format_for_error(cells['online'])}", "yes or no"
+            )
+        with self._locate_errors(place):
+            values = self._merge_row(
+                {key: x for key, x in cells.items() if key not in _METADATA_COLUMNS}, time
+            )
+            if self.pool is None:
+                self.pool, self._first = self.network.pool(self.member, values), self._cells
+            if (text := json.dumps(values, sort_keys=True)) not in self._valid:
+                self.pool.check_input(values)
+                self._valid.add(text)
+            self._expires = InputUpdate.parse(own).expires or math.inf
+        self.changes.append(InputChange(time, self.member, values | own, online))
+
+    def _merge_row(self, cells: Mapping[str, object], time: float) -> dict[str, object]:
+        """Merge a row into the values from the member's earlier rows, and return the resulting private
+        input.
+        """
+        adapter, earlier = self.network.adapter, self._cells if time < self._expires else self._first
+        # Ignore case in the cell that names the kind of input, because spreadsheets capitalise words such as
+        # "vehicle".
+        kind = {key: normalise_name(str(cells[key])) for key in cells.keys() & {adapter.kind_key}}
+        cells = {**cells, **(kind if _list_accepted_columns(adapter) else {})}
+        kept = (
+            adapter.merge_input_update(self._nest_dotted_columns(earlier), kind) if kind and earlier else None
+        )
+        self._cells = {
+            name: value
+            for name, value in earlier.items()
+            if (kept is None or name.partition(".")[0] in kept)
+            and not any(new.startswith(f"{name}.") or name.startswith(f"{new}.") for new in cells)
+        } | dict(cells)
+        return self._nest_dotted_columns(self._cells)
+
+    def _nest_dotted_columns(self, cells: Mapping[str, object]) -> dict[str, object]:
+        """Convert dotted columns to lists and tables. Columns such as ``sigma.heat`` name a good."""
+        values, goods = nest_dotted_columns(cells), getattr(self.network.spec.environment, "names", None)
+        for key, value in (
+            values.items() if goods and self.network.adapter.environment.takes_utilities else ()
+        ):
+            if isinstance(value, dict) and key != "parameters":
+                by_good = {normalise_name(name): x for name, x in value.items()}
+                if by_good.keys() != set(map(normalise_name, goods or ())):
+                    raise InputError(
+                        f"{key}: got {format_name_list([*value])}; "
+                        f"expected each of {format_name_list(goods or ())}"
+                    )
+                values[key] = [by_good[normalise_name(name)] for name in goods or ()]
+        return values
+
+    @contextlib.contextmanager
+    def _locate_errors(self, place: str) -> Iterator[None]:
+        try:
+            yield
+        except (InputError, ScenarioError, Invalid) as error:
+            text = str(error).removeprefix(f"input of {self.member}: ")
+            got, _, expected = text.partition("; expected ")
+            raise invalid(f"{place}, agent {self.member}", got, expected or "a valid input") from None
+        except ValueError as error:
+            got = f"{error} is both a column and a prefix of other columns"
+            raise invalid(f"{place}, agent {self.member}", got, "one of them") from None

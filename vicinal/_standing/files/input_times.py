@@ -1,0 +1,287 @@
+"""Determine the time of each row in a table of members' inputs, and read the options that control this."""
+
+from __future__ import annotations
+
+import contextlib
+import itertools
+import math
+import re
+import zoneinfo
+from datetime import UTC, date, datetime, timedelta
+from typing import TYPE_CHECKING, Any
+
+from pydantic import BaseModel, Field, ValidationError
+
+from vicinal._standing.adapters.base import check_input_keys
+from vicinal.interface.errors import format_for_error, format_name_list, invalid
+from vicinal.topologies._files.number_formats import parse_number, possible_decimal_marks
+from vicinal.topologies._files.table_loading import normalise_column_name, normalise_name
+from vicinal.topologies._tables.table_file import TableFile, find_column
+from vicinal.topologies._tables.table_times import (
+    EXPECTED_TIME_FORMATS,
+    SECONDS_PER_DAY,
+    UNIX_TIME_RANGE,
+    TimeError,
+    WrittenTime,
+    detect_day_first,
+    parse_time,
+)
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping, Sequence
+    from datetime import tzinfo
+    from pathlib import Path
+
+    from vicinal.topologies._tables.agent_table import AgentRow
+
+INPUTS_KEY = "inputs"
+# Seconds per unit of a column of elapsed times, such as "time (min)" or "hour".
+_SECONDS_PER_UNIT = {
+    "s": 1,
+    "sec": 1,
+    "second": 1,
+    "min": 60,
+    "minute": 60,
+    "h": 3600,
+    "hr": 3600,
+    "hour": 3600,
+}
+_TIME_COLUMNS = (("time", "timeofday", "clock"), ("timestamp", "datetime", "date/time"), ("hour", "hours"))
+
+
+class TimeOptions(BaseModel):
+    """The options for reading the times in a table of members' inputs (docs/standing-study.md)."""
+
+    model_config = TableFile.model_config
+
+    time: str | None = Field(default=None, description="the name of the column of times")
+    date: str | None = Field(default=None, description="a date such as 2027-01-05")
+    day_start: str | None = Field(default=None, description="a clock time such as 12:00")
+    day_first: bool | None = Field(default=None, description="true or false")
+    timezone: str | None = Field(default=None, description="a time zone such as Europe/Berlin, UTC or +01:00")
+    until: str | None = Field(default=None, description=EXPECTED_TIME_FORMATS)
+
+
+def read_time_options(path: str | Path, options: Mapping[str, object]) -> tuple[TableFile, TimeOptions]:
+    """Validate the options of a table. Raise ``Invalid`` for an unknown key or a wrong value."""
+    fields = TableFile.model_fields | TimeOptions.model_fields
+    check_input_keys(options, (), [key for key in fields if key != "file"], within=INPUTS_KEY)
+    # Convert the options back to strings, because the command line parses a value such as 2027-01-05 as a
+    # date and 2027 as a number.
+    given = {key: x if key in ("columns", "day_first") else str(x) for key, x in options.items()}
+    timing = {key: given.pop(key) for key in TimeOptions.model_fields if key in given}
+    try:
+        return TableFile.model_validate({**given, "file": str(path)}), TimeOptions.model_validate(timing)
+    except ValidationError as error:
+        key = str(error.errors()[0]["loc"][0])
+        raise invalid(
+            f"{INPUTS_KEY}.{key}",
+            f"got {format_for_error(options.get(key, ''))}",
+            str(fields[key].description),
+        ) from None
+
+
+def find_time_columns(header: Sequence[str], options: TimeOptions) -> list[str]:
+    """Return the column of times, preceded by a column of dates if the table has both."""
+    dates = [name for name in header if normalise_column_name(name) == "date"][:1]
+    found = [] if options.time is None else [find_column(options.time, header, f"{INPUTS_KEY}.time")]
+    for names in _TIME_COLUMNS:
+        found = found or [name for name in header if normalise_column_name(name) in names]
+    if len(found or dates) != 1:
+        expected = f"one column 'time', or its name as --set {INPUTS_KEY}.time=NAME"
+        raise invalid(INPUTS_KEY, f"has the columns {format_name_list(header)}", expected)
+    return list(dict.fromkeys([*dates, *found]))
+
+
+class TableTimeline:
+    """The times of a table's rows. All methods raise ``Invalid``, naming the cell.
+
+    Args:
+        column: the heading of the column of times, which may name a unit or UTC.
+        rows, texts, members: for each row, its other cells, its time as written, and its member.
+    Attributes:
+        times: the Unix time of each row.
+        zone: the zone of times without an offset; None is the local one.
+        deadline: the latest departure that ``convert_time_cells`` has seen.
+    """
+
+    def __init__(
+        self,
+        options: TimeOptions,
+        column: str,
+        rows: Sequence[AgentRow],
+        texts: Sequence[str],
+        members: Sequence[str],
+        notes: list[str],
+    ) -> None:
+        self._options, self._places, self.deadline = options, [row.place for row in rows], -math.inf
+        cells = itertools.chain(texts, *(row.said.values() for row in rows))
+        self._day_first = detect_day_first(cells) if options.day_first is None else options.day_first
+        word = re.sub(r".*[(\[]|[)\]]", "", normalise_name(column))
+        unit = _SECONDS_PER_UNIT.get(word) or _SECONDS_PER_UNIT.get(word.removesuffix("s"))
+        written = [
+            self._parse_row(place, text, unit) for place, text in zip(self._places, texts, strict=True)
+        ]
+        offsets = [
+            each.zone
+            for each, text in zip(written, texts, strict=True)
+            if each.zone and not possible_decimal_marks(text)
+        ]
+        self.zone = _read_zone(options.timezone) or (UTC if word == "utc" else next(iter(offsets), None))
+        bare = [k for k, each in enumerate(written) if each.day is None]
+        if 0 < len(bare) < len(written):
+            got = f"{format_for_error(texts[bare[0]])} has no date, but other rows have one"
+            raise invalid(self._places[bare[0]], got, "a date in every row or in none")
+        day = self._read_day() if bare else date.min
+        if bare and not unit:
+            written = self._cross_midnight(written, members, notes)
+        self.times = []
+        for place, each in zip(self._places, written, strict=True):
+            with _locate_errors(place):
+                self.times.append(each.to_unix_time(day, self.zone))
+        if options.timezone is None and self.zone is None and any(each.zone is None for each in written):
+            zone = datetime.fromtimestamp(min(self.times), UTC).astimezone()
+            notes.append(
+                f"times are read as local time ({zone:%Z}); --set {INPUTS_KEY}.timezone=ZONE changes that"
+            )
+
+    def format_time(self, time: float) -> str:
+        """Return a Unix time as text, in the table's zone."""
+        return f"{datetime.fromtimestamp(time, self.zone):%Y-%m-%d %H:%M:%S}".removesuffix(":00")
+
+    def convert_time_cells(self, row: int, cells: Mapping[str, str]) -> dict[str, object]:
+        """Return a copy of a row's cells in which dates and clock times are converted to Unix times.
+
+        A bare clock time is its next occurrence after the row's time. The exceptions are ``measured``, which
+        precedes the row, and ``arrive``, which precedes the row's ``depart``.
+        """
+        found: dict[str, Any] = {key: cells[key] for key in cells.keys() & {"tag", "online"}}
+        for key in sorted(cells.keys() - found.keys(), key=lambda key: key == "arrive"):
+            text, after = cells[key], self.times[row]
+            if key == "measured":
+                after -= SECONDS_PER_DAY
+            elif key == "arrive":
+                after = found.get("depart", after + SECONDS_PER_DAY) - SECONDS_PER_DAY - 1
+            with _locate_errors(f"{self._places[row]}, column {key!r}"):
+                found[key] = self._to_unix_time(parse_time(text, day_first=self._day_first), after)
+        self.deadline = max(self.deadline, found.get("depart", -math.inf))
+        return found
+
+    def read_end_time(self) -> float | None:
+        """Return the Unix time of the option ``until``. A clock time without a date means its first
+        occurrence after the table's earliest row.
+        """
+        if self._options.until is None:
+            return None
+        with _locate_errors(f"{INPUTS_KEY}.until"):
+            end = self._to_unix_time(
+                parse_time(self._options.until, day_first=self._day_first), min(self.times)
+            )
+            if end <= min(self.times):
+                raise TimeError(
+                    f"got {self.format_time(end)}", f"a time after {self.format_time(min(self.times))}"
+                )
+        return end
+
+    def _to_unix_time(self, written: WrittenTime, after: float) -> float:
+        """Convert a cell's time to Unix time. A clock time without a date means its first occurrence after
+        the Unix time ``after``.
+        """
+        now = datetime.fromtimestamp(after, written.zone or self.zone)
+        passed = written.seconds <= 3600 * now.hour + 60 * now.minute + now.second
+        return written.to_unix_time(now.date() + timedelta(days=passed), self.zone)
+
+    def _parse_row(self, place: str, text: str, unit: int | None) -> WrittenTime:
+        with _locate_errors(place):
+            if not text:
+                raise TimeError("has no time")
+            if (marks := possible_decimal_marks(text)) and 0 <= (
+                number := parse_number(text, marks[0])
+            ) < UNIX_TIME_RANGE[0]:
+                if unit is None:
+                    expected = (
+                        f"{EXPECTED_TIME_FORMATS}; for elapsed times, head the column 'time (h)', "
+                        "'(min)' or '(s)'"
+                    )
+                    raise TimeError(f"got the time {format_for_error(text)}", expected)
+                if len({parse_number(text, mark) for mark in marks}) > 1 and marks[0] == "." and "," in text:
+                    raise TimeError(
+                        f"{format_for_error(text)} can be read in two ways", "a number without commas"
+                    )
+                return WrittenTime(None, min(number * unit, UNIX_TIME_RANGE[0]))
+            return parse_time(text, day_first=self._day_first)
+
+    def _read_day(self) -> date:
+        if self._options.date is None:
+            return datetime.now(self.zone).date()
+        with _locate_errors(f"{INPUTS_KEY}.date"):
+            written = parse_time(self._options.date, day_first=self._day_first)
+            if written.day is None or written.seconds:
+                raise TimeError(f"got {format_for_error(self._options.date)}", "a date such as 2027-01-05")
+        return written.day
+
+    def _cross_midnight(
+        self, written: list[WrittenTime], members: Sequence[str], notes: list[str]
+    ) -> list[WrittenTime]:
+        """Handle a table that runs past midnight. Clock times that are earlier than the start of the
+        table's day are moved to the next day.
+
+        The day starts at midnight or with the first row, whichever keeps each member's rows in order.
+        """
+
+        def shift(start: float) -> list[WrittenTime]:
+            return [
+                WrittenTime(None, x.seconds + SECONDS_PER_DAY * (x.seconds < start), x.zone) for x in written
+            ]
+
+        def find_disorder(times: list[WrittenTime]) -> int | None:
+            latest: dict[str, float] = {}
+            for k, (member, each) in enumerate(zip(members, times, strict=True)):
+                if each.seconds < latest.get(member, 0.0):
+                    return k
+                latest[member] = each.seconds
+            return None
+
+        if self._options.day_start is not None:
+            with _locate_errors(f"{INPUTS_KEY}.day_start"):
+                start = parse_time(self._options.day_start, day_first=False)
+                if start.day is not None:
+                    raise TimeError(
+                        f"got {format_for_error(self._options.day_start)}", "a clock time such as 12:00"
+                    )
+            return shift(start.seconds)
+        overnight = shift(written[0].seconds)
+        moved = next((k for k, each in enumerate(written) if each != overnight[k]), None)
+        disorder = find_disorder(written)
+        overnight_fits = moved is not None and find_disorder(overnight) is None
+        if disorder is None and not overnight_fits:
+            return written
+        if disorder is not None and overnight_fits:
+            notes.append(f"clock times before that of {self._places[0]} are read as the next day")
+            return overnight
+        expected = (
+            f"times with dates, or the clock time at which the day begins: --set {INPUTS_KEY}.day_start=00:00"
+        )
+        got = "the clock time is earlier than one above it, so it can belong to the same day or the next"
+        raise invalid(self._places[disorder or moved or 0], got, expected)
+
+
+def _read_zone(name: str | None) -> tzinfo | None:
+    if name is None:
+        return None
+    with contextlib.suppress(TimeError):
+        if zone := parse_time(f"00:00 {name}", day_first=None).zone:
+            return zone
+    try:
+        return zoneinfo.ZoneInfo(name)
+    except (KeyError, ValueError, OSError):
+        expected = str(TimeOptions.model_fields["timezone"].description)
+        raise invalid(f"{INPUTS_KEY}.timezone", f"got {format_for_error(name)}", expected) from None
+
+
+@contextlib.contextmanager
+def _locate_errors(place: str) -> Iterator[None]:
+    try:
+        yield
+    except TimeError as error:
+        raise invalid(place, str(error), error.expected) from None

@@ -1,0 +1,256 @@
+"""Read the public configuration file of a standing network, which repeats a mechanism at fixed intervals.
+The file is a scenario without private inputs, plus the tables ``[decisions]`` and ``[fallback]``. See
+docs/standing-mechanisms.md.
+"""
+
+from __future__ import annotations
+
+import copy
+import math
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from pydantic import BaseModel, Field, ValidationError
+
+from vicinal._standing.adapters.base import (
+    PRIVATE_KEY_MESSAGE,
+    PublicNetwork,
+    StandingAdapter,
+    check_input_keys,
+)
+from vicinal._standing.adapters.custom import CustomAdapter
+from vicinal._standing.files.private_inputs import MechanismWithInput
+from vicinal._standing.member.config import NetworkConfig
+from vicinal.interface import plugins
+from vicinal.interface.errors import (
+    ScenarioError,
+    did_you_mean,
+    format_for_error,
+    format_key_path,
+    format_name_list,
+    invalid,
+)
+from vicinal.interface.section import Section
+from vicinal.node.protocol.imports import import_object
+from vicinal.topologies import scenario
+from vicinal.topologies._sections.overrides import apply_overrides
+from vicinal.topologies.model import Scenario, fill_default_plugins
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    import networkx as nx
+
+    from vicinal._standing.member.mechanism_interface import Vector
+    from vicinal.topologies._sections.overrides import Overrides
+    from vicinal.topologies.model import BrokerSection
+
+_NETWORK_ONLY_KEYS = ("decisions", "fallback", "revision")
+_REFUSED_KEYS = {
+    "utilities": PRIVATE_KEY_MESSAGE,
+    "recovery": "no such table: members continue without a silent neighbour after decisions.grace",
+    "faults": "no such table: faults are injected only into single runs",
+    "record": "no such table: each member records its decisions in its ledger",
+}
+
+
+class _DecisionsSection(BaseModel):
+    """The ``[decisions]`` table of a network file. It is validated as strictly as a scenario section, but
+    is not part of the scenario format.
+    """
+
+    model_config = Section.model_config
+
+    interval: float = Field(gt=0, description="the seconds between two decisions, a number > 0")
+    guard: float | None = Field(default=None, gt=0, description="a number of seconds > 0")
+    grace: float | None = Field(default=None, gt=0, description="a number of seconds > 0")
+    step: float | None = Field(default=None, gt=0, description="a number > 0, in the unit of the capacity")
+    first_decision: int = Field(default=0, ge=0, description="the number of a decision, a whole number >= 0")
+
+
+@dataclass(frozen=True)
+class NetworkFile:
+    """A validated network file.
+
+    Attributes:
+        config: the public terms that a member needs.
+        revision: the file's ``revision``, which counts edits and does not affect decisions.
+    """
+
+    path: Path
+    config: NetworkConfig
+    revision: int
+    adapter: StandingAdapter = field(repr=False)
+
+    @property
+    def spec(self) -> Scenario:
+        """The scenario's sections. Private inputs in them are placeholders."""
+        return self.adapter.spec
+
+    @property
+    def graph(self) -> nx.DiGraph:
+        """The communication graph, with edges in both directions."""
+        return self.adapter.network.graph
+
+    @property
+    def broker(self) -> BrokerSection:
+        """The ``[broker]`` section, with absolute paths."""
+        paths = self.spec.broker.model_dump(include={"ca", "cert", "key"}, exclude_none=True)
+        folder = self.path.absolute().parent
+        return self.spec.broker.model_copy(update={key: str(folder / path) for key, path in paths.items()})
+
+    def pool(self, member: str, source: object = None) -> MechanismWithInput:
+        """Return an ``MechanismWithInput``, which combines the network's mechanism with one member's private
+        input.
+
+        Args:
+            source: the owner's input: the path of a TOML or JSON file, a mapping, a utility object, or None
+                for an empty input. An earlier pool passes on its input without reading it again.
+        Raises:
+            ScenarioError: if the member is unknown or the input is invalid.
+        """
+        with scenario.as_scenario_errors(self.path, {}, {}):
+            _require_member("topology", member, self.graph)
+        fallback = () if self.config.fallback is None else self.config.fallback[member]
+        return MechanismWithInput(self.adapter, member, fallback, source)
+
+
+def load_network(source: str | Path, overrides: Overrides = ()) -> NetworkFile:
+    """Read and validate a network file. ``overrides`` are those of ``load_scenario``.
+
+    Raises:
+        ScenarioError: naming the file, the key, the value and what was expected.
+    """
+    _, data = scenario.read_scenario_file(Path(source))
+    return parse_network(Path(source), data, overrides)
+
+
+def parse_network(path: Path, tables: Mapping[str, object], overrides: Overrides = ()) -> NetworkFile:
+    """Validate the parsed contents of a network file. Raises the same errors as ``load_network``."""
+    data = copy.deepcopy(dict(tables))
+    origin = apply_overrides(data, overrides)
+    with scenario.as_scenario_errors(path, data, origin):
+        for key, expected in _REFUSED_KEYS.items():
+            if key in data:
+                raise invalid(key, "given", expected)
+        check_input_keys(
+            data,
+            (),
+            [key for key in (*Scenario.model_fields, *_NETWORK_ONLY_KEYS) if key not in _REFUSED_KEYS],
+        )
+        timing = _read_decisions(data.pop("decisions", {}))
+        shares, revision = data.pop("fallback", None), data.pop("revision", 0)
+        if type(revision) is not int or revision < 0:
+            raise invalid("revision", f"got {format_for_error(revision)}", "a whole number >= 0")
+        adapter = _create_adapter(path, data, timing, pooled=shares is not None)
+        capacities = {} if shares is None else adapter.list_capacities()
+        fallback = None if shares is None else _read_fallback_shares(shares, adapter)
+        graph, terms, step = adapter.network.graph, adapter.public_settings(), adapter.step
+    try:
+        config = NetworkConfig(
+            name=str(adapter.spec.name),
+            rules={**adapter.rules, "environment": terms},
+            neighbours={member: tuple(sorted(graph[member])) for member in graph},
+            fallback=fallback,
+            capacity=tuple(capacities.values()),
+            interval=timing.interval,
+            guard=adapter.network.guard,
+            grace=timing.grace or timing.interval / 10,
+            step=step,
+            resources=tuple(capacities),
+            first_decision=timing.first_decision,
+        )
+    except ValueError as error:
+        raise ScenarioError(f"{path}: {error}") from None
+    return NetworkFile(path, config, revision, adapter)
+
+
+def _read_decisions(table: object) -> _DecisionsSection:
+    if not isinstance(table, dict):
+        raise invalid("decisions", f"got {format_for_error(table)}", "a table with interval")
+    check_input_keys(table, (), _DecisionsSection.model_fields, within="decisions")
+    try:
+        return _DecisionsSection.model_validate(table)
+    except ValidationError as error:
+        key = str(error.errors()[0]["loc"][0])
+        got = f"got {format_for_error(table[key])}" if key in table else "missing"
+        raise invalid(f"decisions.{key}", got, str(_DecisionsSection.model_fields[key].description)) from None
+
+
+def _create_adapter(
+    path: Path, data: dict[str, Any], timing: _DecisionsSection, *, pooled: bool
+) -> StandingAdapter:
+    """Validate the scenario sections of a network file, and return the ``StandingAdapter`` for its
+    environment. Missing settings are added to ``data`` in place.
+    """
+    data.setdefault("name", scenario.default_name(path))
+    data.setdefault("environment", {})
+    scenario.import_user_plugins(data, path.parent)
+    data.update(fill_default_plugins(data))
+    section = data["environment"]
+    try:
+        environment = plugins.environment(section.get("kind", plugins.DEFAULT_PLUGIN_NAME))
+        mechanism = plugins.load_mechanism(data["mechanism"]["name"])
+    except (AttributeError, KeyError, TypeError):
+        Scenario.model_validate(data)  # reports the malformed table or the unknown name
+        raise
+    name = mechanism.standing_adapter_path or environment.standing_adapter_path
+    kind: type[StandingAdapter] = import_object(name) if name else CustomAdapter
+    for key in kind.private_keys:
+        if key in section:
+            raise invalid(f"environment.{key}", "given", PRIVATE_KEY_MESSAGE)
+    written = copy.deepcopy(section)
+    kind.fill_required_keys(section, environment, pooled=pooled)
+    spec, graph, directed = scenario.resolve_public(data, path.parent)
+    if spec.synchrony.mode != "rounds":
+        raise invalid(
+            "synchrony.mode", f"got {format_for_error(spec.synchrony.mode)}", '"rounds" in a standing network'
+        )
+    if directed:
+        raise invalid("topology", "is directed", "an undirected graph, because votes travel both ways")
+    guard = timing.guard or timing.interval / 6
+    adapter = kind(
+        PublicNetwork(written, data, spec, graph, path.parent, timing.interval, guard, timing.step, pooled)
+    )
+    adapter.check_public_settings()
+    return adapter
+
+
+def _read_fallback_shares(table: object, adapter: StandingAdapter) -> dict[str, Vector]:
+    """Return the share of each resource that each member may use when no decision is reached. Members that
+    the ``[fallback]`` table omits get 0.
+    """
+    graph, capacities = adapter.network.graph, adapter.list_capacities()
+    if not isinstance(table, dict):
+        raise invalid(
+            "fallback", f"got {format_for_error(table)}", "a table: member = its share without a decision"
+        )
+    shares: dict[str, Vector] = dict.fromkeys(graph, (0.0,) * len(capacities))
+    for member, given in table.items():
+        key = format_key_path(("fallback", member))
+        _require_member(key, member, graph)
+        if isinstance(given, list):
+            if len(given) != len(capacities):
+                raise invalid(
+                    key, f"got {len(given)} numbers", f"one for each of {format_name_list([*capacities])}"
+                )
+            given = dict(zip(capacities, given, strict=True))
+        elif not isinstance(given, dict):
+            given = dict.fromkeys(adapter.list_resources(member), given)
+        for name, share in given.items():
+            if name not in capacities:
+                expected = f"one of {format_name_list([*capacities])}{did_you_mean(name, capacities)}"
+                raise invalid(key, f"no shared resource {format_for_error(name)}", expected)
+            if type(share) not in (int, float) or not 0 <= share < math.inf:
+                raise invalid(key, f"got {format_for_error(share)}", "a finite number >= 0")
+        shares[member] = tuple(float(given.get(name, 0.0)) for name in capacities)
+    for member, share in shares.items():
+        adapter.check_fallback(member, share)
+    return shares
+
+
+def _require_member(key: str, member: str, graph: nx.DiGraph) -> None:
+    if member not in graph:
+        expected = f"one of {format_name_list([*graph])}{did_you_mean(member, [*graph])}"
+        raise invalid(key, f"no member {format_for_error(member)}", expected)

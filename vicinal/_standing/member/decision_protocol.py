@@ -1,0 +1,258 @@
+"""The protocol of one decision. The members find out who takes part (the roll call), run the mechanism,
+pause to store its result, and vote on that result.
+
+The protocol has no side effects. It leaves its results in attributes, on which the member acts.
+"""
+
+from __future__ import annotations
+
+import enum
+import hashlib
+import json
+from collections import deque
+from dataclasses import dataclass, replace
+from itertools import islice
+from typing import TYPE_CHECKING, Any
+
+from vicinal._standing.member.limits import elementwise_maximum, elementwise_minimum
+from vicinal._standing.member.mechanism_interface import AggregationTerms, NoDecision, RollCall
+from vicinal.node.consensus.spanning_tree import convergecast
+from vicinal.node.protocol import Heard, Say
+from vicinal.node.protocol.errors import AgentError, ComponentTooSmall
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Generator
+
+    from vicinal._standing.member.config import NetworkConfig
+    from vicinal._standing.member.decision import Decision
+    from vicinal._standing.member.mechanism_interface import MechanismRun, Proposal, Vector
+    from vicinal.node.consensus.spanning_tree import ConvergecastResult
+    from vicinal.node.protocol import AgentConfig, Protocol
+
+# A member reads its clock in every round to detect clock skew, and keeps this many readings. The number must
+# exceed the diameter of the network.
+_MAX_CLOCK_READINGS = 4096
+
+
+class VetoReason(enum.Enum):
+    """A reason to vote against a decision. The value is the text that the other participants report."""
+
+    DEVICE = "a member's device did not acknowledge its schedule"
+    LEDGER = "a member could not write its ledger"
+
+
+@dataclass(frozen=True, slots=True)
+class ReusableResult:
+    """The result of a confirmed decision. Later decisions can reuse it as long as the participants and
+    their inputs do not change.
+
+    Attributes:
+        token: a random number that identifies the decision.
+        members: the number of participants.
+        inputs: everything that this member contributed to the result.
+        proposal: this member's result.
+    """
+
+    token: float
+    members: int
+    inputs: object
+    proposal: Proposal
+
+
+class DecisionProtocol:
+    """One member's protocol and state for one decision. The driver restarts the protocol by calling
+    ``run`` again whenever the participants change.
+
+    Args:
+        config: the public terms.
+        blank: the decision that applies if there is no result.
+        bid: the member's input to the mechanism.
+        token: a random integer below 2^48, for the decision's id.
+        renewal: the last confirmed result, or None.
+        clock: returns Unix time.
+    Attributes:
+        prepared: the unconfirmed decision that must be stored and scheduled before the vote.
+        paused: whether the protocol is waiting for ``proceed_to_vote``.
+        veto: this member's reason to vote against the decision.
+        voted: whether the member's vote may have been sent.
+        outcome: the final decision, once the vote is complete.
+        failure: why the latest attempt ended without a vote.
+        has_room: whether the roll call showed that all members can have the fallback shares that they claim.
+    """
+
+    def __init__(
+        self,
+        config: NetworkConfig,
+        blank: Decision,
+        bid: MechanismRun,
+        token: int,
+        renewal: ReusableResult | None,
+        clock: Callable[[], float],
+    ) -> None:
+        self._config, self._blank, self._bid, self._token, self._clock = config, blank, bid, token, clock
+        self._inputs = (bid.fingerprint, blank.fallback, config.digest())
+        reusable = renewal and bid.fingerprint is not None and renewal.inputs == self._inputs
+        self.renewal = renewal if reusable else None
+        self.prepared: Decision | None = None
+        self.outcome: Decision | None = None
+        self.veto: VetoReason | None = None
+        self.failure: str | None = None
+        self.paused = self.voted = self.has_room = False
+        self._readings: deque[float] = deque(maxlen=_MAX_CLOCK_READINGS)
+
+    def proceed_to_vote(self, veto: VetoReason | None) -> None:
+        """Let the paused protocol proceed to the vote. The member votes in favour of the decision, unless
+        ``veto`` is given.
+        """
+        self.paused, self.veto = False, veto
+
+    def run(self, agent: AgentConfig, resume: object = None) -> Protocol:
+        """Make one attempt at the decision, reading the clock before each round."""
+        if self.voted:
+            # Never vote twice on one decision. Other members may have confirmed the result of the first vote,
+            # so a second vote could allocate this member's fallback share twice.
+            raise AgentError("the participants changed during the vote")
+        self.paused, self.failure = False, None
+        phases = self._decide(agent)
+        try:
+            say = next(phases)
+            while True:
+                self._readings.append(self._clock())
+                say = phases.send((yield say))
+        except StopIteration:
+            return
+        except (NoDecision, ComponentTooSmall) as error:
+            self.failure = str(error)
+        finally:
+            phases.close()
+
+    def _decide(self, agent: AgentConfig) -> Protocol:
+        config, renewal, fallback = self._config, self.renewal, self._blank.fallback
+        previous = renewal.token if renewal else -1.0
+        tree, (terms, pool, claims, census) = yield from _aggregate_groups(
+            agent.agent,
+            self._bid.terms,
+            AggregationTerms(fallback),
+            AggregationTerms(elementwise_maximum(fallback, config.fallback_share_of(agent.agent))),
+            AggregationTerms(
+                (_hash_name(agent.agent),), (self._token, len(agent.absent), previous, -previous)
+            ),
+        )
+        # Measure clock skew with two readings: one from ``diameter`` rounds ago and one from now. Every
+        # participant took its first reading before any took its second. So if one participant's first reading
+        # exceeds another's second, their clocks differ by at least that much.
+        clocks = AggregationTerms(
+            maxima=(self._readings[-min(tree.diameter, len(self._readings))], -self._clock())
+        )
+        token, absent, highest, negated_lowest = census.maxima
+        roll = RollCall(tree.agents, pool.sums, terms)
+        # Even if the participants are exactly the members listed in the local network file, there may be a
+        # new member that the file does not list yet. So also require that no participant has an absent
+        # neighbour.
+        everybody = not absent and census.sums[0] == sum(map(_hash_name, config.neighbours))
+        self._check_participants(roll, complete=everybody)
+        self.has_room = everybody and config.describe_excess(claims.sums) is None
+
+        if renewal and highest == -negated_lowest and roll.members == renewal.members:
+            proposal, method = renewal.proposal, "renewed"
+        else:
+            proposal, method = (yield from self._bid.run_protocol(agent, roll)), "computed"
+        name = f"{self._blank.number}.{agent.epoch}.{tree.root}.{int(token):012x}"
+        self.prepared = prepared = self._prepare(proposal, id=name, members=roll.members, method=method)
+        self.paused = True
+        yield Say(kind="prepare")
+
+        self.voted = True
+        faults, verdict = yield from self._vote(agent.agent, roll, proposal, clocks)
+        self.renewal = None if faults else ReusableResult(token, roll.members, self._inputs, proposal)
+        self.outcome = replace(
+            prepared,
+            status="fallback" if faults else "confirmed",
+            reason="; ".join(faults) or None,
+            verdict=verdict,
+        )
+
+    def _check_participants(self, roll: RollCall, *, complete: bool) -> None:
+        if roll.members < 2:
+            raise NoDecision("no neighbour takes part")
+        if self._config.fallback is None and not complete:
+            raise NoDecision("a network without fallback shares needs every member and edge")
+        if excess := self._config.describe_excess(roll.pool):
+            raise NoDecision(f"the members' network files disagree about fallback shares: {excess}")
+
+    def _prepare(self, proposal: Proposal, **fields: Any) -> Decision:
+        if len(proposal.steps) != self._config.resource_count or any(steps < 0 for steps in proposal.steps):
+            raise AgentError(f"the mechanism returned an invalid share of {proposal.steps} steps")
+        share = tuple(map(self._config.steps_to_amount, proposal.steps))
+        return replace(
+            self._blank,
+            status="unconfirmed",
+            reason="the outcome of the vote is unknown",
+            share=share,
+            limit=elementwise_minimum(share, self._blank.fallback),
+            price=tuple(map(float, proposal.price)),
+            payment=proposal.payment,
+            result=_json_round_trip(proposal.result),
+            **fields,
+        )
+
+    def _vote(
+        self, member: str, roll: RollCall, proposal: Proposal, clocks: AggregationTerms
+    ) -> Generator[Say, Heard, tuple[list[str], dict[str, Any]]]:
+        """Run the vote, and return any reasons to reject the decision together with the supporting
+        measurements. All participants get the same result.
+        """
+        config = self._config
+        _, (terms, votes, clocks) = yield from _aggregate_groups(
+            member,
+            proposal.terms,
+            AggregationTerms(proposal.steps, tuple(self.veto is veto for veto in VetoReason)),
+            clocks,
+        )
+        verdict = self._bid.verify_outcome(roll, terms)
+        faults = [veto.value for veto, cast in zip(VetoReason, votes.maxima, strict=True) if cast]
+        skew = max(0.0, sum(clocks.maxima))
+        figures = {**verdict.figures, "clock_skew": skew}
+        if config.resource_count:
+            figures |= {
+                "pool": roll.pool,
+                "allocated": [config.steps_to_amount(steps) for steps in votes.sums],
+            }
+            if skew > config.guard / 2:
+                faults.append(
+                    f"the members' clocks differ by at least {skew:.3g} s, over half the guard time"
+                )
+            if self._exceeds_capacity(votes.sums, roll.pool):
+                faults.append("the shares exceed the sum of the participants' fallback shares")
+        return [*faults, *verdict.faults], _json_round_trip(figures)
+
+    def _exceeds_capacity(self, steps: Vector, pool: Vector) -> bool:
+        return any(used > self._config.count_steps(amount) for used, amount in zip(steps, pool, strict=True))
+
+
+def _aggregate_groups(
+    member: str, *groups: AggregationTerms
+) -> Generator[Say, Heard, tuple[ConvergecastResult, list[AggregationTerms]]]:
+    """Aggregate several groups of numbers in one convergecast. Return its result and each group's totals."""
+    tree = yield from convergecast(
+        member, [x for group in groups for x in group.sums], [x for group in groups for x in group.maxima]
+    )
+    sums, maxima = iter(tree.total), iter(tree.maxima)
+    return tree, [
+        AggregationTerms(tuple(islice(sums, len(group.sums))), tuple(islice(maxima, len(group.maxima))))
+        for group in groups
+    ]
+
+
+def _hash_name(member: str) -> int:
+    """Return a positive 40-bit hash of a member's name. The sum of these hashes identifies a set of
+    members.
+    """
+    return 1 + int.from_bytes(hashlib.sha256(member.encode()).digest()[:5])
+
+
+def _json_round_trip(data: object) -> Any:
+    """Return the data in the form that it will have when it is read back from the ledger. Tuples become
+    lists.
+    """
+    return json.loads(json.dumps(data))

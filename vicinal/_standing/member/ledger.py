@@ -1,0 +1,223 @@
+"""The SQLite file in which a member keeps its decisions and the state that must survive a restart."""
+
+from __future__ import annotations
+
+import json
+import os
+import sqlite3
+from contextlib import ExitStack, closing, contextmanager
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Self
+
+from vicinal._standing.member.decision import Decision
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping
+
+    from vicinal._standing.member.config import NetworkConfig
+
+FORMAT = 1
+_APPLICATION_ID = int.from_bytes(b"VICL")
+_SCHEMA = f"""
+    BEGIN IMMEDIATE;
+    PRAGMA application_id = {_APPLICATION_ID};
+    PRAGMA user_version = {FORMAT};
+    CREATE TABLE meta(key TEXT PRIMARY KEY, value TEXT NOT NULL) WITHOUT ROWID;
+    CREATE TABLE decisions(number INTEGER PRIMARY KEY, status TEXT NOT NULL, entry TEXT NOT NULL);
+    CREATE INDEX unconfirmed ON decisions(number) WHERE status = 'unconfirmed';
+"""
+_UPSERT = """
+    INSERT INTO decisions VALUES(?, ?, ?) ON CONFLICT(number)
+    DO UPDATE SET status = excluded.status, entry = excluded.entry WHERE status != 'confirmed'
+"""
+_MAX_DECISION_NUMBER = 2**62
+# Rows per query when iterating. Short queries keep a slow reader from blocking SQLite's checkpoints.
+_ROWS_PER_QUERY = 256
+
+
+class LedgerError(ValueError):
+    """A ledger cannot be opened, read or written. The message names the file and the cause."""
+
+
+class Ledger:
+    """One member's decisions. Create it with ``open`` or ``read``.
+
+    One thread may write a ledger file while other threads and processes read it. All methods raise
+    ``LedgerError`` on failure.
+
+    Attributes:
+        path: the file, or None for a ledger in memory.
+        network, member: the names of the network and the member that it belongs to.
+        interval: the seconds per decision.
+        resources: the names of the pooled resources.
+    """
+
+    def __init__(self, path: Path | None, identity: Mapping[str, object] | None) -> None:
+        self.path = path
+        with self._translate_errors("opened"), ExitStack() as connections:
+            if path is not None and identity is not None and not path.exists():
+                path.touch(mode=0o600)
+            self._file = None if path is None else path.stat()
+            self._reader = self._writer = self._connect(connections, "ro" if identity is None else "rw")
+            if identity is not None and not self._reader.execute("SELECT 1 FROM sqlite_master").fetchall():
+                self._create(identity)
+            self._check_format()
+            self._identity = stored = self._load("identity")
+            self.network: str = stored["network"]
+            self.member: str = stored["member"]
+            self.interval: float = stored["interval"]
+            self.resources: tuple[str, ...] = tuple(stored["resources"])
+            if identity is not None:
+                self._check_identity(identity)
+                self._writer.executescript("PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL")
+                if path is not None:
+                    self._reader = self._connect(connections, "ro")
+            self._connections = connections.pop_all()
+
+    @classmethod
+    def open(cls, path: str | Path | None, config: NetworkConfig, member: str) -> Self:
+        """Open or create a member's ledger for writing. Without a path it is kept in memory."""
+        return cls(None if path is None else Path(path).absolute(), _ledger_identity(config, member))
+
+    @classmethod
+    def read(cls, path: str | Path) -> Self:
+        """Open a ledger for reading. Each query sees the latest decisions of a running member."""
+        return cls(Path(path), None)
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *exception: object) -> None:
+        self.close()
+
+    def close(self) -> None:
+        """Close the file. No write may be in progress."""
+        self._connections.close()
+
+    def check_owner(self, config: NetworkConfig, member: str) -> None:
+        """Raise ``LedgerError`` if the ledger belongs to another member or network, or was written with a
+        different interval or different resources.
+        """
+        self._check_identity(_ledger_identity(config, member))
+
+    def write(self, decision: Decision | None, state: Mapping[str, object] | None = None) -> None:
+        """Store a decision and the member's state atomically, and return once they are on disk.
+
+        A confirmed decision is final: an attempt to replace it fails.
+        """
+        with self._translate_errors("written"), self._writer as database:
+            # SQLite keeps writing to a deleted file, but a restarted member would not find those votes.
+            path, opened = self.path, self._file
+            if path and opened and not (path.exists() and os.path.samestat(path.stat(), opened)):
+                raise OSError("the file was deleted or replaced; restart the agent")
+            if decision is not None:
+                row = decision.number, decision.status, _encode_json(decision.as_dict())
+                if not database.execute(_UPSERT, row).rowcount:
+                    raise ValueError(f"decision {decision.number} is already confirmed")
+            if state is not None:
+                database.execute("REPLACE INTO meta VALUES('state', ?)", (_encode_json(state),))
+
+    def export(self, path: Path, numbers: range) -> None:
+        """Copy some decisions to a new ledger file, without the member's state."""
+        with self._translate_errors("copied"):
+            path.touch(mode=0o600, exist_ok=False)
+            with closing(sqlite3.connect(path)) as copy:
+                self._reader.backup(copy)
+                with copy:
+                    bounds = numbers.start, numbers.stop
+                    copy.execute("DELETE FROM decisions WHERE number < ? OR number >= ?", bounds)
+                    copy.execute("DELETE FROM meta WHERE key = 'state'")
+
+    def load_state(self) -> dict[str, Any]:
+        """Return the state that was last written, which is empty in a new ledger."""
+        with self._translate_errors("read"):
+            return self._load("state")
+
+    def get(self, number: int) -> Decision | None:
+        """Return the decision with this number, or None."""
+        return next(iter(self._select("WHERE number = ?", number)), None)
+
+    def latest(self, count: int = 1, below: int = _MAX_DECISION_NUMBER) -> list[Decision]:
+        """Return the ``count`` decisions with the highest numbers less than ``below``, in ascending order."""
+        return self._select("WHERE number < ? ORDER BY number DESC LIMIT ?", below, count)[::-1]
+
+    def decisions(self, first: int | None = None, last: int | None = None) -> Iterator[Decision]:
+        """Iterate over the decisions numbered ``first`` to ``last`` inclusive, in ascending order."""
+        low, high = (
+            -_MAX_DECISION_NUMBER if first is None else first,
+            _MAX_DECISION_NUMBER if last is None else last,
+        )
+        while batch := self._select(
+            "WHERE number BETWEEN ? AND ? ORDER BY number LIMIT ?", low, high, _ROWS_PER_QUERY
+        ):
+            yield from batch
+            low = batch[-1].number + 1
+
+    def unconfirmed(self, count: int, below: int = _MAX_DECISION_NUMBER) -> list[Decision]:
+        """Return up to ``count`` unconfirmed decisions with numbers less than ``below``, newest first."""
+        clause = "WHERE status = 'unconfirmed' AND number < ? ORDER BY number DESC LIMIT ?"
+        return self._select(clause, below, count)
+
+    def _select(self, clause: str, *values: int) -> list[Decision]:
+        with self._translate_errors("read"):
+            rows = self._reader.execute(f"SELECT entry FROM decisions {clause}", values).fetchall()
+            return [Decision.from_dict(json.loads(entry)) for (entry,) in rows]
+
+    def _load(self, key: str) -> dict[str, Any]:
+        rows = self._reader.execute("SELECT value FROM meta WHERE key = ?", (key,)).fetchall()
+        return dict(json.loads(rows[0][0])) if rows else {}
+
+    def _connect(self, connections: ExitStack, mode: str) -> sqlite3.Connection:
+        uri = ":memory:" if self.path is None else f"{self.path.absolute().as_uri()}?mode={mode}"
+        connection = sqlite3.connect(uri, uri=True, check_same_thread=False)
+        connections.callback(connection.close)
+        # A cache of 128 KiB is enough, because a member rarely reads old decisions.
+        connection.execute("PRAGMA cache_size = -128")
+        return connection
+
+    def _create(self, identity: Mapping[str, object]) -> None:
+        with self._writer as database:
+            database.executescript(_SCHEMA)
+            database.execute("INSERT INTO meta VALUES('identity', ?)", (_encode_json(identity),))
+
+    def _check_format(self) -> None:
+        [(application,)] = self._reader.execute("PRAGMA application_id")
+        [(version,)] = self._reader.execute("PRAGMA user_version")
+        if application != _APPLICATION_ID:
+            raise ValueError("the file is not a vicinal ledger")
+        if version > FORMAT:
+            raise ValueError(f"it has format {version}, and this version reads {FORMAT}; upgrade vicinal")
+
+    def _check_identity(self, expected: Mapping[str, object]) -> None:
+        for key, value in expected.items():
+            if self._identity[key] != value:
+                raise LedgerError(
+                    f"{self.path or 'memory'}: the ledger belongs to {key.replace('_', ' ')} "
+                    f"{self._identity[key]!r}, not {value!r}; use another state folder"
+                )
+
+    @contextmanager
+    def _translate_errors(self, action: str) -> Iterator[None]:
+        try:
+            yield
+        except LedgerError:
+            raise
+        except (sqlite3.Error, OSError, ValueError, TypeError, KeyError) as error:
+            cause = f"an entry lacks {error}" if isinstance(error, KeyError) else str(error)
+            cause = getattr(error, "strerror", None) or cause
+            raise LedgerError(f"{self.path or 'memory'}: the ledger cannot be {action}: {cause}") from error
+
+
+def _ledger_identity(config: NetworkConfig, member: str) -> dict[str, object]:
+    """Return the settings that must never change for a ledger, because its entries depend on them."""
+    return {
+        "network": config.name,
+        "member": member,
+        "interval": float(config.interval),
+        "resources": list(config.resources),
+        "resource_count": config.resource_count,
+    }
+
+
+def _encode_json(data: Mapping[str, object]) -> str:
+    return json.dumps(data, separators=(",", ":"))

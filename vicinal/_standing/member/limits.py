@@ -1,0 +1,93 @@
+"""A member's limit on resource use in each time interval. The schedules for its device are built from
+these limits.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from vicinal._standing.member.mechanism_interface import Vector
+    from vicinal._standing.member.schedule import Steps
+
+# A device's schedule covers this many intervals: k - 2 to k + 1, where k is the current one. A device whose
+# clock is behind needs interval k - 1. Interval k - 2 is needed because its usage limit remains an upper
+# bound during the first seconds of interval k - 1 (the guard time).
+KEPT_INTERVALS = 4
+
+
+def elementwise_minimum(*vectors: Vector) -> Vector:
+    """Return the elementwise minimum."""
+    return tuple(map(min, zip(*vectors, strict=True)))
+
+
+def elementwise_maximum(*vectors: Vector) -> Vector:
+    """Return the elementwise maximum."""
+    return tuple(map(max, zip(*vectors, strict=True)))
+
+
+@dataclass(slots=True)
+class UsageLimits:
+    """The usage limits set by a member's latest decisions, and its fallback share, which is the limit in
+    all other intervals.
+
+    Only newer entries displace old ones. If entries expired with time, a jump of the member's clock would
+    remove a limit that its device must still follow.
+
+    Attributes:
+        fallbacks: (first decision number, fallback share) for the latest changes, in ascending order.
+        decided: decision number -> limit, in the order in which the decisions were made.
+        blocked: the intervals whose limit is zero because a lost ledger may have held a vote on them.
+        recalled: the limits of older decisions whose intervals recur because the clock was set back.
+    """
+
+    fallbacks: list[tuple[int, Vector]]
+    decided: dict[int, Vector] = field(default_factory=dict)
+    blocked: list[int] = field(default_factory=list)
+    recalled: dict[int, Vector] = field(default_factory=dict)
+
+    def fallback_at(self, number: int) -> Vector:
+        """Return the fallback share in an interval."""
+        return next(
+            (share for first, share in reversed(self.fallbacks) if first <= number), self.fallbacks[0][1]
+        )
+
+    def limit_in_interval(self, number: int) -> Vector:
+        """Return the member's usage limit in an interval."""
+        limit = self.decided.get(number) or self.recalled.get(number) or self.fallback_at(number)
+        return (0.0,) * len(limit) if number in self.blocked else limit
+
+    def set_limit(self, number: int, limit: Vector) -> None:
+        """Record the usage limit that a decision imposes."""
+        self.decided[number] = limit
+        if len(self.decided) > KEPT_INTERVALS:
+            del self.decided[next(iter(self.decided))]
+            self.blocked.clear()
+
+    def set_fallback(self, first: int, share: Vector) -> None:
+        """Set the fallback share for all intervals from number ``first`` on."""
+        earlier = [change for change in self.fallbacks if change[0] < first]
+        unchanged = earlier and earlier[-1][1] == share
+        self.fallbacks = earlier if unchanged else [*earlier[-KEPT_INTERVALS:], (first, share)]
+
+    def cap_fallback(self, first: int, share: Vector) -> None:
+        """Lower the fallback share to at most ``share`` from interval ``first`` on."""
+        self.set_fallback(first, elementwise_minimum(share, self.fallback_at(first), self.fallbacks[-1][1]))
+
+    def build_schedule_steps(self, interval: float, guard: float) -> Steps:
+        """Return a schedule in which limits fall at the start of an interval and rise ``guard`` s later."""
+        numbers = {*self.decided, *self.blocked, *self.recalled}
+        numbers |= {number + 1 for number in numbers} | {first for first, _ in self.fallbacks[1:]}
+        steps = [(0.0, self.fallbacks[0][1])]
+        for number in sorted(numbers):
+            start, limit = float(number * interval), self.limit_in_interval(number)
+            for step in (
+                (start, elementwise_minimum(self.limit_in_interval(number - 1), limit)),
+                (start + guard, limit),
+            ):
+                if step[0] <= 0:
+                    steps[0] = (0.0, step[1])
+                elif step[1] != steps[-1][1]:
+                    steps.append(step)
+        return tuple(steps)

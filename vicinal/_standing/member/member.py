@@ -1,0 +1,416 @@
+"""One member of a standing network, without sockets, threads or an event loop."""
+
+from __future__ import annotations
+
+import os
+import time
+from collections import deque
+from dataclasses import replace
+from functools import partial
+from typing import TYPE_CHECKING
+
+from vicinal._standing.member import message_formats
+from vicinal._standing.member.catch_up import MissedOutcomeExchange
+from vicinal._standing.member.channel import DecisionChannel, map_topics_to_publishers
+from vicinal._standing.member.clock import IntervalClock
+from vicinal._standing.member.decision import Decision
+from vicinal._standing.member.decision_protocol import DecisionProtocol
+from vicinal._standing.member.inputs import InputUpdate
+from vicinal._standing.member.ledger import LedgerError
+from vicinal._standing.member.limit_keeper import LimitKeeper
+from vicinal._standing.member.mechanism_interface import DecisionContext, InputError, NoDecision
+from vicinal._standing.member.participation import (
+    DEVICE_SILENT,
+    Participation,
+    VetoBackoff,
+    acknowledgement_timeout,
+)
+from vicinal.node.protocol._user_code import format_user_error_location
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Mapping
+
+    from vicinal._standing.member.config import NetworkConfig
+    from vicinal._standing.member.ledger import Ledger
+    from vicinal._standing.member.limit_keeper import SubmitWrite, WriteCallback
+    from vicinal._standing.member.mechanism_interface import MemberMechanism, Vector
+    from vicinal._standing.member.schedule import Schedule
+
+_RAISE_PENDING = (
+    "the higher fallback share applies once all members of this network file "
+    "are connected and have confirmed a decision with shares that leave room for it"
+)
+
+
+def write_inline(job: Callable[[], None], done: WriteCallback) -> None:
+    """Run a ledger write in the calling thread, then report its error or None."""
+    try:
+        job()
+    except LedgerError as error:
+        done(error)
+    else:
+        done(None)
+
+
+class Member:
+    """One member of a standing network, as a state machine. In each time interval, it makes one joint
+    decision with the other members.
+
+    Subscribe to ``subscriptions()``, pass messages to ``deliver``, and call ``tick`` at ``deadline``. Any
+    call and any completed write can change the deadline. Use one thread. Callbacks may call the member; the
+    constructor calls none of them.
+
+    Args:
+        config: the public terms.
+        name: this member's name.
+        pool: the mechanism, with the owner's base input.
+        ledger: this member's ledger, which the caller closes.
+        publish: sends (topic, payload) to the broker without blocking.
+        clock: returns Unix time, which numbers the decisions.
+        monotonic: returns monotonic seconds, for all timers.
+        device: whether each vote must wait until ``acknowledge`` is called for the newest schedule.
+        on_schedule: receives each new schedule, repeatedly while it is unacknowledged.
+        on_decision: receives each decision, and receives an unconfirmed one again when its outcome is known.
+        on_problem: receives (subject, text) when a problem arises and (subject, None) when it ends.
+        submit: is given (job, done) for each ledger write. It must run the jobs in order, in any thread, and
+            after each call ``done`` with the exception or None in the member's thread.
+        random_bytes: returns the given number of secret random bytes.
+    Attributes:
+        config: the terms in force.
+        problems: subject -> description of each current problem.
+        rejected: the number of dropped messages, by reason.
+    Raises:
+        ValueError: if the member is unknown, its base input is invalid, or the ledger is not its own.
+    """
+
+    def __init__(
+        self,
+        config: NetworkConfig,
+        name: str,
+        pool: MemberMechanism,
+        ledger: Ledger,
+        *,
+        publish: Callable[[str, bytes], object],
+        clock: Callable[[], float] = time.time,
+        monotonic: Callable[[], float] = time.monotonic,
+        device: bool = False,
+        on_schedule: Callable[[Schedule], object] = lambda schedule: None,
+        on_decision: Callable[[Decision], object] = lambda decision: None,
+        on_problem: Callable[[str, str | None], object] = lambda subject, text: None,
+        submit: SubmitWrite = write_inline,
+        random_bytes: Callable[[int], bytes] = os.urandom,
+    ) -> None:
+        if name not in config.neighbours:
+            raise ValueError(f"{name!r} is not a member of the network {config.name!r}")
+        ledger.check_owner(config, name)
+        pool.check_input({})
+        self.config, self.name, self.ledger, self._pool = config, name, ledger, pool
+        self.problems: dict[str, str] = {}
+        self._on_schedule, self._on_decision, self._on_problem = on_schedule, on_decision, on_problem
+        self._submit, self._random_bytes = submit, random_bytes
+        # If two processes run the same member, the one with the larger nonce withdraws. The nonce begins with
+        # the start time, so that is the process that started later.
+        nonce = f"{max(0, int(clock())):09x}{random_bytes(6).hex()}"
+        self._clock = IntervalClock(clock, monotonic)
+        self._account = LimitKeeper(config, ledger, self._write, clock(), nonce, device=device)
+        self._channel = DecisionChannel(
+            name, nonce, publish, monotonic, self._receive_catch_up, self._set_problem
+        )
+        self.rejected = self._channel.rejected
+        self._catch_up = MissedOutcomeExchange(ledger)
+        self._backoff = VetoBackoff()
+        self._participation: Participation | None = None
+        self._pending_terms: list[tuple[NetworkConfig, MemberMechanism]] = []
+        self._events: deque[Callable[[], object]] = deque()
+        self._busy = self._closed = False
+
+    @property
+    def schedule(self) -> Schedule:
+        """The newest schedule of usage limits for the member's device. The limits are empty tuples if the
+        members share no resource.
+        """
+        return self._account.sender.schedule
+
+    @property
+    def reserved(self) -> Vector:
+        """The capacity reserved for this member. It is the largest of the member's current and earlier
+        fallback shares that its device or a decision may still be using.
+        """
+        return self._account.state.reserved
+
+    @property
+    def deadline(self) -> float:
+        """The monotonic time at which ``tick`` is next due."""
+        now = self._clock.monotonic()
+        if self._closed or self._clock.number is None:
+            return float("inf") if self._closed else now
+        due = min(
+            now + self._clock.seconds_remaining(self.config),
+            self._channel.deadline,
+            self._account.sender.deadline,
+        )
+        return max(now, min(due, self._participation.deadline) if self._participation else due)
+
+    def subscriptions(self) -> list[str]:
+        """Return the topics to subscribe to. A call to ``reload`` can change them."""
+        configs = [self.config, *(config for config, _ in self._pending_terms)]
+        neighbours = {j for config in configs for j in config.neighbours.get(self.name, ())}
+        return list(map_topics_to_publishers(self.config.name, self.name, sorted(neighbours)))
+
+    def deliver(self, topic: str, payload: bytes) -> None:
+        """Handle a message from the broker. Malformed messages are counted and dropped."""
+        self._process_event(partial(self._channel.deliver, topic, payload))
+
+    def tick(self) -> None:
+        """Run the timers that are due."""
+        self._process_event(self._channel.tick)
+
+    def reconnected(self) -> None:
+        """Send the schedule and the latest messages again, after a new connection to the broker."""
+        self._account.sender.deadline = self._clock.monotonic()
+        self._process_event(lambda: self._channel.driver.handle_reconnection())
+
+    def acknowledge(self, schedule_id: str) -> None:
+        """Record that the device has received the schedule with this id. An id other than that of the
+        newest schedule is rejected.
+        """
+
+        def record() -> None:
+            if reason := self._account.sender.acknowledge(schedule_id):
+                self.rejected[reason] += 1
+            else:
+                self._set_problem("device", None)
+
+        self._process_event(record)
+
+    def set_input(self, update: Mapping[str, object], on_stored: WriteCallback | None = None) -> int:
+        """Override keys of the member's private input, replacing any earlier update. Return the number of
+        the first decision that uses the new values.
+
+        Args:
+            update: keys of the input, and optionally ``tag`` and ``expires``.
+            on_stored: is called with None once the update is on disk, or with the error. The update applies
+                in either case.
+        Raises:
+            InputError: if the update is invalid. The previous one then stays in force.
+        """
+        parsed = InputUpdate.parse(update)
+        first = self.config.decision_number_at(self._clock.wall()) + 1
+        pools = [
+            self._pool,
+            *(pool for config, pool in self._pending_terms if config.first_decision <= first),
+        ]
+        pools[-1].check_input(parsed.values)
+        self._process_event(partial(self._account.store_input, parsed, on_stored))
+        return first
+
+    def reload(self, config: NetworkConfig, pool: MemberMechanism | None = None) -> None:
+        """Use a new network configuration (the terms) from the next decision on, or from
+        ``config.first_decision`` if that is later.
+
+        A member that the new terms omit stops taking part and lowers its fallback share to zero.
+
+        Args:
+            config: the new terms. They replace pending terms that would apply at the same time or later.
+            pool: the mechanism under the new terms; None keeps the current one.
+        Raises:
+            ValueError: if the name, interval or resources differ, or the base input is no longer valid.
+        """
+        self.ledger.check_owner(config, self.name)
+        if pool is not None:
+            pool.check_input({})
+        earlier = [terms for terms in self._pending_terms if terms[0].first_decision < config.first_decision]
+        self._pending_terms = [*earlier, (config, pool or self._pool)]
+
+    def close(self) -> None:
+        """Leave the current decision and stop. Let the submitted writes finish before closing the ledger."""
+
+        def stop() -> None:
+            self._closed = True
+            self._channel.driver.leave_permanently()
+            if self._participation:
+                self._participation.abandon("the agent was stopped")
+            self._account.close()
+
+        if self._clock.number is None:
+            self._closed = True
+        self._process_event(stop)
+
+    # Event handling
+
+    def _process_event(self, event: Callable[[], object], *, after_close: bool = False) -> None:
+        """Process an event and its consequences. If a callback causes another event meanwhile, that event
+        is queued and processed afterwards.
+        """
+        if self._closed and not after_close:
+            return
+        self._events.append(event)
+        if self._busy:
+            return
+        self._busy = True
+        try:
+            while self._events:
+                # Check the time before handling the event, so that the member never votes on a decision whose
+                # interval has already begun.
+                number = self.config.decision_number_at(self._clock.wall())
+                if number != self._clock.number and not self._closed:
+                    self._begin_decision(number)
+                self._events.popleft()()
+                if self._participation:
+                    self._participation.advance()
+                self._send_schedule()
+                self._account.release_reserve(number)
+        finally:
+            self._busy = False
+
+    def _write(self, job: Callable[[], None], done: WriteCallback) -> None:
+        def finish(error: BaseException | None) -> None:
+            self._set_problem("ledger", None if error is None else str(error))
+            done(error)
+
+        self._submit(job, lambda error: self._process_event(partial(finish, error), after_close=True))
+
+    def _send_schedule(self) -> None:
+        sender, now = self._account.sender, self._clock.monotonic()
+        if now >= sender.deadline:
+            timeout = acknowledgement_timeout(self.config)
+            sender.mark_sent(now, timeout)
+            if sender.seconds_unacknowledged(now) >= timeout:
+                self._set_problem("device", DEVICE_SILENT)
+            if self.config.resource_count:
+                self._on_schedule(sender.schedule)
+
+    def _report(self, decision: Decision) -> None:
+        self._send_schedule()
+        self._on_decision(decision)
+
+    def _set_problem(self, subject: str, text: str | None) -> None:
+        if self.problems.get(subject) != text:
+            if text is None:
+                del self.problems[subject]
+            else:
+                self.problems[subject] = text
+            self._on_problem(subject, text)
+
+    # Starting a decision
+
+    def _begin_decision(self, number: int) -> None:
+        """Conclude the previous decision, and take part in this one if that is safe."""
+        account, clock = self._account, self._clock
+        if self._participation:
+            self._participation.abandon()
+            self._channel.driver.conversation.close()
+        self._backoff.record(self._participation.ballot if self._participation else None)
+        while self._pending_terms and self._pending_terms[0][0].first_decision <= number:
+            self.config, self._pool = self._pending_terms.pop(0)
+        irregularity = clock.advance(number, self.config)
+        if irregularity and account.is_new and clock.began - clock.created < 3 * self.config.interval:
+            # The clock may have been wrong when the ledger was created, so the usage limits may have been set
+            # to zero for the wrong intervals. Set them to zero for the current ones too.
+            account.zero_recent_limits(number)
+        account.apply_config(self.config, number)
+        self._participation = self._try_join_decision(number, irregularity)
+        self._channel.start_decision(
+            self.config, number, self._participation.ballot if self._participation else None
+        )
+        self._send_queries()
+
+    def _try_join_decision(self, number: int, irregularity: str | None) -> Participation | None:
+        """Return the member's participation in a decision, or record why it stays out and return None."""
+        config, account, limits = self.config, self._account, self._account.state.limits
+        try:
+            existing = self.ledger.get(number)
+            account.restore_recent_limits(number)
+        except LedgerError as error:
+            self._set_problem("ledger", str(error))
+            return None
+        if self._clock.repeated or (existing and existing.id is not None):
+            if not irregularity:
+                self._set_problem("clock", "the clock was set back; intervals are not decided a second time")
+            account.store_state(None)
+            return None
+        self._set_problem("clock", None)
+        start, fallback = float(number * config.interval), limits.fallback_at(number)
+        waiting = number >= config.first_decision and fallback != config.fallback_share_of(self.name)
+        self._set_problem("fallback", _RAISE_PENDING if waiting else None)
+        update = account.state.update if account.state.update.applies_at(start) else InputUpdate()
+        blank = Decision(
+            number,
+            start,
+            "fallback",
+            limit=limits.limit_in_interval(number),
+            fallback=fallback,
+            tag=update.tag,
+        )
+        if not (reason := self._why_cannot_vote(number) or irregularity):
+            try:
+                return self._participate(blank, update)
+            except (NoDecision, InputError) as error:
+                reason = str(error)
+            # A bug in a utility function must not stop the member from sending schedules to its device.
+            except Exception as error:
+                reason = (
+                    f"the input could not be evaluated: {type(error).__name__}: "
+                    f"{error}{format_user_error_location(error)}"
+                )
+        account.store_outcome(replace(blank, reason=reason), self._report)
+        return None
+
+    def _why_cannot_vote(self, number: int) -> str | None:
+        """Return the reason why the member cannot vote on this decision, or None if it can. If it cannot,
+        the other members decide without it.
+        """
+        if self.name not in self.config.neighbours:
+            return "this member has been removed from the network file"
+        if number < self.config.first_decision:
+            return f"the network file applies from decision {self.config.first_decision}"
+        if self.config.resource_count and number in self._account.state.limits.blocked:
+            return "the ledger is new, so the limit is 0 until any earlier vote has expired"
+        return self.problems.get("ledger") or self.problems.get("device") or self._backoff.reason_to_skip
+
+    def _participate(self, blank: Decision, update: InputUpdate) -> Participation:
+        account, clock = self._account, self._clock
+        try:
+            checked = self._pool.check_input(update.values)
+            self._set_problem("input", None)
+        except InputError as error:
+            self._set_problem(
+                "input", f"the last update is no longer valid, so the base input applies: {error}"
+            )
+            checked, blank = self._pool.check_input({}), replace(blank, tag=None)
+        secret, token = self._random_bytes(32), int.from_bytes(self._random_bytes(6))
+        occasion = DecisionContext(
+            blank.number, blank.fallback, secret, account.state.memory, account.limit_in_interval
+        )
+        bid = self._pool.create_mechanism_run(checked, occasion)
+        if bid.memory is not None:
+            account.state.memory = bid.memory
+        renewal = self._participation.ballot.renewal if self._participation else None
+        ballot = DecisionProtocol(self.config, blank, bid, token, renewal, clock.wall)
+        return Participation(self.config, blank, ballot, account, self._channel, clock, self._report)
+
+    # Exchanging the outcomes of unconfirmed decisions with the neighbours
+
+    def _send_queries(self) -> None:
+        try:
+            queries = self._catch_up.select_queries()
+        except LedgerError as error:
+            return self._set_problem("ledger", str(error))
+        for neighbour in self._channel.neighbours if queries else ():
+            self._channel.send_to(neighbour, message_formats.pack_catch_up(queries))
+
+    def _receive_catch_up(self, neighbour: str, payload: bytes) -> None:
+        queries, outcomes = message_formats.unpack_catch_up(payload)
+        try:
+            answers = self._catch_up.find_answers(queries)
+            resolved = [self._catch_up.apply_reported_outcome(outcome, neighbour) for outcome in outcomes]
+        except LedgerError as error:
+            return self._set_problem("ledger", str(error))
+        if answers:
+            self._channel.send_to(neighbour, message_formats.pack_catch_up(answers=answers))
+        current = self._participation
+        for decision in filter(None, resolved):
+            if current is None or current.decision.number != decision.number:
+                self._account.store_late_outcome(decision, self._report)
+            elif current.ballot.voted and current.decision.id == decision.id and not current.concluded:
+                current.conclude(decision)

@@ -1,0 +1,125 @@
+"""The formats of the members' messages that are not part of a protocol round: status announcements, and
+queries and answers about earlier decisions.
+
+Each is a MessagePack map with the key ``wire``. Every future format must keep that key, so that members of
+different versions can name the mismatch.
+"""
+
+from __future__ import annotations
+
+import json
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any
+
+from vicinal.broker import codec
+from vicinal.broker.codec import Malformed
+from vicinal.node.protocol import shapes
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from vicinal._standing.member.decision import Decision
+
+WIRE_VERSION = 1
+# The maximum number of decisions in one query about the outcomes of votes, or in one answer.
+MAX_QUERIES = 16
+
+_NUMBER, _ID = shapes.integer(0, codec.COUNT_LIMIT), shapes.text(1, 160)
+_ANNOUNCEMENT = shapes.row(_NUMBER, shapes.ID, shapes.IDS, shapes.exactly(bytes))
+_QUERIES = shapes.many(shapes.row(_NUMBER, _ID), 0, MAX_QUERIES)
+_OUTCOMES = shapes.many(shapes.row(_NUMBER, _ID, shapes.FLAG, shapes.TEXT), 0, MAX_QUERIES)
+
+
+class WireVersionMismatch(Exception):
+    """A received message uses a different version of the message format."""
+
+
+@dataclass(frozen=True, slots=True)
+class MemberAnnouncement:
+    """The payload of a member's status topic.
+
+    Attributes:
+        number: the decision that the sender is making.
+        digest: the hash of its public terms.
+        links: its neighbours according to its own network file.
+        status: the encoded status of its driver.
+    """
+
+    number: int
+    digest: str
+    links: tuple[str, ...]
+    status: bytes
+
+    def pack(self) -> bytes:
+        """Encode the announcement."""
+        return codec.pack(
+            {"wire": WIRE_VERSION, "status": (self.number, self.digest, self.links, self.status)}
+        )
+
+    @classmethod
+    def unpack(cls, payload: bytes) -> MemberAnnouncement:
+        """Decode an announcement, or raise ``Malformed`` or ``WireVersionMismatch``."""
+        message = _unpack(payload)
+        if not _ANNOUNCEMENT(message.get("status")):
+            raise Malformed("status", "not a member's status")
+        return cls(*message["status"])
+
+
+@dataclass(frozen=True, slots=True)
+class VoteOutcome:
+    """A participant's report of whether a decision was confirmed. It contains no share or payment."""
+
+    number: int
+    id: str
+    confirmed: bool
+    verdict: dict[str, Any] | None
+
+
+def is_catch_up(payload: bytes) -> bool:
+    """Return whether a direct message is a query or answer about earlier decisions. These are encoded as
+    small maps, whereas the messages of protocol rounds are arrays.
+    """
+    return b"\x80" <= payload[:1] <= b"\x8f"
+
+
+def pack_catch_up(queries: Sequence[Decision] = (), answers: Sequence[Decision] = ()) -> bytes:
+    """Encode queries about unconfirmed decisions, and the outcomes of decisions that a neighbour queried."""
+    outcomes = [(d.number, d.id, d.status == "confirmed", json.dumps(d.verdict)) for d in answers]
+    return codec.pack(
+        {"wire": WIRE_VERSION, "queries": [(d.number, d.id) for d in queries], "outcomes": outcomes}
+    )
+
+
+def unpack_catch_up(payload: bytes) -> tuple[Sequence[tuple[int, str]], list[VoteOutcome]]:
+    """Decode a message about earlier decisions into its queries and its reported outcomes. Each query is a
+    decision's (number, id). Raise ``Malformed`` or ``WireVersionMismatch`` if decoding fails.
+    """
+    message = _unpack(payload)
+    if not _QUERIES(message.get("queries")) or not _OUTCOMES(message.get("outcomes")):
+        raise Malformed("catch-up", "not a list of queries and a list of outcomes")
+    return message["queries"], [
+        VoteOutcome(number, name, confirmed, _parse_verdict(verdict))
+        for number, name, confirmed, verdict in message["outcomes"]
+    ]
+
+
+def _parse_verdict(text: str) -> dict[str, object] | None:
+    try:
+        verdict = json.loads(text)
+        if verdict is None or (type(verdict) is dict and codec.is_all_finite(verdict)):
+            return verdict
+    except (ValueError, RecursionError) as error:
+        raise Malformed("catch-up", f"a verdict is not JSON: {error}") from None
+    raise Malformed("catch-up", "a verdict is not an object with finite numbers")
+
+
+def _unpack(payload: bytes) -> dict[str, Any]:
+    message = codec.unpack(payload)
+    if type(message) is not dict or type(message.get("wire")) is not int:
+        raise Malformed("header", "not a map with a format number")
+    if message["wire"] != WIRE_VERSION:
+        raise WireVersionMismatch(
+            f"uses message format {message['wire']}, and this member uses {WIRE_VERSION}; "
+            "install the same version of vicinal"
+        )
+    return message

@@ -1,0 +1,67 @@
+"""The part of a member's state that survives a restart."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any
+
+from vicinal._standing.member.inputs import InputUpdate
+from vicinal._standing.member.ledger import LedgerError
+from vicinal._standing.member.limits import UsageLimits
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from vicinal._standing.member.ledger import Ledger
+    from vicinal._standing.member.mechanism_interface import Vector
+
+
+@dataclass(slots=True)
+class DurableState:
+    """The part of a member's state that must survive a restart. Every write to the ledger stores it.
+
+    Attributes:
+        limits: the recent limits and fallback shares.
+        reserved: the largest fallback share that may still be in use.
+        update: the owner's latest input.
+        memory: the data that the mechanism carries from one decision to the next.
+        revision: the revision of the latest schedule at the time of the write.
+    """
+
+    limits: UsageLimits
+    reserved: Vector
+    update: InputUpdate = field(default_factory=InputUpdate)
+    memory: Mapping[str, Any] | None = None
+    revision: int = 0
+
+    def as_dict(self) -> dict[str, object]:
+        """Return a snapshot as JSON data, which another thread can write while the state changes."""
+        return {
+            "fallbacks": list(self.limits.fallbacks),
+            "decided": list(self.limits.decided),
+            "blocked": list(self.limits.blocked),
+            "reserved": self.reserved,
+            "update": self.update.as_dict(),
+            "memory": self.memory,
+            "revision": self.revision,
+        }
+
+    @classmethod
+    def load(cls, ledger: Ledger) -> DurableState | None:
+        """Return the stored state, or None for a new ledger. Raise ``LedgerError`` if the stored state is
+        corrupt.
+        """
+        if not (data := ledger.load_state()):
+            return None
+        try:
+            limits = UsageLimits(
+                [(first, tuple(share)) for first, share in data["fallbacks"]],
+                {number: entry.limit for number in data["decided"] if (entry := ledger.get(number))},
+                list(data["blocked"]),
+            )
+            update = InputUpdate.parse(data["update"])
+            return cls(limits, tuple(data["reserved"]), update, data["memory"], int(data["revision"]))
+        except (KeyError, TypeError, ValueError) as error:
+            raise LedgerError(
+                f"{ledger.path}: the ledger is damaged ({error!r}); use another state folder"
+            ) from error

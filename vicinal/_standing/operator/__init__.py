@@ -1,0 +1,1 @@
+"""The operator's folder: creating a network, changing its members and running its broker."""

@@ -1,0 +1,103 @@
+"""``vicinal network init``: create the operator's folder for a network file."""
+
+from __future__ import annotations
+
+import shlex
+import shutil
+from dataclasses import replace
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from vicinal._standing.operator.network_folder import (
+    CA_FILE,
+    CERTIFICATE_FILE,
+    KEY_FILE,
+    NETWORK_FILE,
+    NetworkFolder,
+    read_editable_network,
+    replace_file_atomically,
+    validate_edited_network,
+)
+from vicinal._standing.service.addresses import network_broker_address
+from vicinal.broker import tls
+from vicinal.broker.transport import BadCertificate
+from vicinal.runner._deploy.compose.certificates import CertificateAuthority
+from vicinal.runner.errors import UserError
+
+if TYPE_CHECKING:
+    from vicinal.broker.transport import Address
+
+_LOOPBACK = ("localhost", "127.0.0.1", "::1")
+_CERTIFICATE_DAYS = 3650
+
+
+def create_network_folder(
+    source: Path, out: Path, listen: str, cert: Path | None, key: Path | None
+) -> list[str]:
+    """Create the folder ``out`` for the network file ``source``, and return instructions for the operator.
+
+    Raises:
+        UserError: if a file is invalid, or ``out`` already holds a network.
+    """
+    network, data = read_editable_network(source)
+    address = network_broker_address(network)
+    files = _load_or_generate_tls_files(network.config.name, address, cert, key)
+    if CA_FILE in files:
+        data["broker"]["ca"] = CA_FILE
+    try:
+        out.mkdir(parents=True, exist_ok=True)
+        if taken := [name for name in (NETWORK_FILE, CA_FILE, "broker", "logins") if (out / name).exists()]:
+            raise UserError(
+                f"--out {out}: already has {taken[0]}; use a new folder, or vicinal network update"
+            )
+    except OSError as error:
+        raise UserError(f"--out {out}: {error.strerror}; expected a new folder") from None
+    try:
+        for name, content in files.items():
+            replace_file_atomically(out / name, content, 0o644 if name == CA_FILE else 0o600)
+        hint = f"Copy any files that {source} names into {out} first."
+        folder = NetworkFolder(out, validate_edited_network(out / NETWORK_FILE, data, hint), listen)
+        folder.save(folder.network, data)
+    except BaseException:  # remove the new files, so that the command can be repeated
+        (out / CA_FILE).unlink(missing_ok=True)
+        for name in ("broker", "logins"):
+            shutil.rmtree(out / name, ignore_errors=True)
+        raise
+    first = next(iter(network.config.neighbours))
+    command = ["vicinal", "agent", str(folder.file), "--credentials", str(folder.login_files(first)[0])]
+    public = f"{folder.file}, {out / CA_FILE}" if CA_FILE in files else folder.file
+    lines = [
+        f"Created {network.config.name} with {len(network.config.neighbours)} members in {out}.",
+        f"Give each owner {public} and only their own two files from {out / 'logins'}.",
+        f"Start the broker:  {shlex.join(['vicinal', 'network', 'broker', str(out)])}",
+        f"Start an agent:    {shlex.join(command)} --input {first}.toml --state {first}/",
+    ]
+    if address.host not in _LOOPBACK and listen in _LOOPBACK:
+        lines.append(f"note: the broker listens on {listen} only; for other machines, start it with --listen")
+    if address.host not in _LOOPBACK and not address.tls:
+        lines.append(f"note: {address} sends passwords and inputs unencrypted; prefer mqtts://")
+    return lines
+
+
+def _load_or_generate_tls_files(
+    name: str, address: Address, cert: Path | None, key: Path | None
+) -> dict[str, bytes]:
+    """Return the certificates and key to store in the folder: the user's, or newly generated ones."""
+    if (cert is None) != (key is None):
+        raise UserError("--cert and --key must be given together")
+    if not address.tls:
+        if cert is not None:
+            raise UserError(f"--cert needs TLS, but broker.url is {address}; write mqtts://")
+        return {}
+    if cert is None and address.ca is None:
+        authority = CertificateAuthority(f"vicinal {name}", _CERTIFICATE_DAYS)
+        issued = authority.issue_server_certificate(list(dict.fromkeys((address.host, *_LOOPBACK))))
+        return {CA_FILE: authority.certificate, CERTIFICATE_FILE: issued.certificate, KEY_FILE: issued.key}
+    if cert is None:
+        raise UserError("broker.ca is set: give the broker's --cert and --key, or remove it to generate all")
+    try:
+        tls.context(replace(address, cert=str(cert), key=str(key)))
+    except BadCertificate as error:
+        raise UserError(str(error)) from None
+    given = {CA_FILE: address.ca, CERTIFICATE_FILE: cert, KEY_FILE: key}
+    return {target: Path(path).read_bytes() for target, path in given.items() if path is not None}

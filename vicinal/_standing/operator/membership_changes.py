@@ -1,0 +1,231 @@
+"""``vicinal network add``, ``share``, ``remove`` and ``update``: change a network while it runs.
+
+The agents themselves make sure that a raised fallback share applies only once the others have lowered theirs.
+They cannot check members that join or leave, so these commands do: both need a fallback share of 0. An agent
+without a ledger trusts its network file, so a share is raised only for an agent that has already run.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import json
+import operator
+import secrets
+import tomllib
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any
+
+from vicinal._standing.operator.network_folder import (
+    NetworkFolder,
+    read_editable_network,
+    validate_edited_network,
+)
+from vicinal._standing.service.addresses import network_broker_address
+from vicinal._standing.service.state_folder import lock_folder
+from vicinal._standing.topics import OPERATOR, MemberTopics
+from vicinal.broker.mqtt import make_transport
+from vicinal.broker.topics import LEVEL
+from vicinal.broker.transport import BrokerError
+from vicinal.interface.suggestions import did_you_mean
+from vicinal.runner.errors import UserError
+
+if TYPE_CHECKING:
+    import argparse
+    from collections.abc import Iterable
+
+    from vicinal._standing.files.network import NetworkFile
+    from vicinal._standing.member.config import NetworkConfig
+
+# Timeouts in seconds. _CONNECT_TIMEOUT is for connecting to the broker. _REPORT_TIMEOUT is for receiving an
+# agent's retained report of its fallback share (the amount that it may use when a decision fails).
+_CONNECT_TIMEOUT, _REPORT_TIMEOUT = 30.0, 5.0
+
+
+def apply_change(arguments: argparse.Namespace) -> list[str]:
+    """Apply the change given on the command line, and return instructions for the operator.
+
+    Raises:
+        UserError: if the change is invalid or unsafe. The folder is then unchanged.
+    """
+    # Check the folder before locking it, because locking would create the folder if its name is misspelt.
+    NetworkFolder.open(arguments.folder)
+    with lock_folder(arguments.folder / "broker", "another command is changing this network"):
+        folder = NetworkFolder.open(arguments.folder)
+        old, data = read_editable_network(folder.file)
+        if arguments.action == "add":
+            add_member(old.config, data, arguments.member, arguments.neighbours)
+        elif arguments.action == "share":
+            set_fallback_shares(old.config, data, arguments.shares)
+        elif arguments.action == "remove":
+            remove_member(old.config, data, arguments.member, arguments.connect)
+        else:
+            edited, table = read_editable_network(arguments.file)
+            if str(network_broker_address(edited)) != str(folder.address):
+                raise UserError(f"{arguments.file}: broker.url cannot change; it is {folder.address}")
+            if edited.revision != old.revision:
+                raise UserError(
+                    f"{arguments.file}: has revision {edited.revision}, so it could undo later changes; "
+                    f"edit a copy of {folder.file}, which has revision {old.revision}"
+                )
+            data = {**table, "broker": {**table["broker"], "ca": data["broker"].get("ca")}}
+        data["revision"] = old.revision + 1
+        hint = "--connect A B adds an edge." if arguments.action == "remove" else ""
+        new = validate_edited_network(folder.file, data, hint)
+        check_change_is_safe(folder, new, device_off=getattr(arguments, "device_off", False))
+        folder.save(new, data)
+    return describe_change(folder, old.config)
+
+
+def add_member(config: NetworkConfig, data: dict[str, Any], member: str, neighbours: list[str]) -> None:
+    if not LEVEL.match(member):
+        raise UserError(f"{member!r} is not a valid name; expected at most 64 letters, digits, - and _")
+    if member in config.neighbours:
+        raise UserError(f"{member} is already a member of {config.name}")
+    neighbours = list(dict.fromkeys(" ".join(neighbours).replace(",", " ").split()))
+    _require_members(config, neighbours)
+    topology = _topology(data)
+    topology["nodes"].append(member)
+    topology["edges"] += [[other, member] for other in neighbours]
+    if config.fallback is not None:
+        data["fallback"][member] = 0.0
+
+
+def set_fallback_shares(config: NetworkConfig, data: dict[str, Any], assignments: list[str]) -> None:
+    if config.fallback is None:
+        raise UserError(f"{config.name} has no [fallback], so there are no shares to change")
+    for assignment in assignments:
+        member, _, value = assignment.partition("=")
+        _require_members(config, [member])
+        try:
+            data["fallback"][member] = tomllib.loads(f"share = {value}")["share"]
+        except tomllib.TOMLDecodeError:
+            raise UserError(
+                f"{assignment}: expected NAME=SHARE, as in {member}=2.5 or {member}=[1,2]"
+            ) from None
+
+
+def remove_member(config: NetworkConfig, data: dict[str, Any], member: str, connect: list[list[str]]) -> None:
+    _require_members(config, [member, *(name for edge in connect for name in edge)])
+    topology = _topology(data)
+    topology["nodes"].remove(member)
+    edges = dict.fromkeys(tuple(sorted(edge)) for edge in (*topology["edges"], *connect))
+    topology["edges"] = [list(edge) for edge in edges if member not in edge]
+    data.get("fallback", {}).pop(member, None)
+
+
+def _topology(data: dict[str, Any]) -> Any:
+    if "topology" not in data:
+        raise UserError(
+            "this network has no [topology]; edit a copy of its file and use vicinal network update"
+        )
+    return data["topology"]
+
+
+def _require_members(config: NetworkConfig, names: Iterable[str]) -> None:
+    for name in names:
+        if name not in config.neighbours:
+            raise UserError(
+                f"{name!r} is not a member of {config.name}{did_you_mean(name, config.neighbours)}"
+            )
+
+
+def check_change_is_safe(folder: NetworkFolder, network: NetworkFile, *, device_off: bool) -> None:
+    """Refuse a change to the network file if it is incompatible with the members' existing ledgers, or if
+    it could let their total use exceed the capacity.
+    """
+    old, new = folder.network.config, network.config
+    for key in ("name", "interval", "resources"):
+        if getattr(old, key) != getattr(new, key):
+            raise UserError(f"{key} cannot change from {getattr(old, key)!r}; create a new network instead")
+    for member, share in (new.fallback or {}).items():
+        if member not in old.neighbours and any(share):
+            raise UserError(f"fallback.{member}: a new member starts with 0; raise it once its agent runs")
+        if any(map(operator.gt, share, old.fallback_share_of(member))):
+            _require_fallback_report(
+                folder,
+                member,
+                f"The share of {member} can be raised only while its agent runs",
+                since=folder.admitted[member],
+            )
+    for member in old.neighbours:
+        if member not in new.neighbours and member in folder.last_held and not device_off:
+            _check_removal(folder, member)
+
+
+def _check_removal(folder: NetworkFolder, member: str) -> None:
+    remedy = "If its device is disconnected for good, use --device-off"
+    if any(folder.network.config.fallback_share_of(member)):
+        raise UserError(
+            f"{member} has a fallback share, which its device may use even without a login. First set it to "
+            f"0 with vicinal network share, and give {member} the new file. {remedy}"
+        )
+    advice = f"Give {member} the current {folder.file} and try again three intervals later. {remedy}"
+    _require_fallback_report(folder, member, advice, since=folder.last_held[member] + 1, zero=True)
+
+
+def _require_fallback_report(
+    folder: NetworkFolder, member: str, advice: str, *, since: int, zero: bool = False
+) -> None:
+    """Raise ``UserError`` unless a member's agent has reported its fallback share to the broker.
+
+    The agent must have revision ``since`` of the network file or a later one. ``zero`` requires a share of 0.
+    """
+    try:
+        if not asyncio.run(_fetch_fallback_report(folder, member, since, zero)):
+            expected = "that its fallback share is 0" if zero else "to the broker"
+            raise UserError(f"agent {member} has not reported {expected}. {advice}")
+    except BrokerError as error:
+        raise UserError(f"cannot ask agent {member}: {error}. {advice}") from None
+
+
+async def _fetch_fallback_report(folder: NetworkFolder, member: str, since: int, zero: bool) -> bool:
+    found = asyncio.Event()
+
+    def receive(topic: str, payload: bytes) -> None:
+        # Ignore a malformed report, as if the agent had not reported.
+        with contextlib.suppress(ValueError, KeyError, TypeError):
+            report = json.loads(payload)
+            if report["revision"] >= since and not (zero and any(report["fallback"])):
+                found.set()
+
+    address = replace(folder.address, user=OPERATOR, password=folder.passwords[OPERATOR])
+    transport = make_transport("gmqtt", address, secrets.token_hex(9), receive)
+    try:
+        await transport.open(_CONNECT_TIMEOUT)
+        await transport.subscribe(
+            [MemberTopics(folder.network.config.name, member).fallback], _CONNECT_TIMEOUT
+        )
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(_REPORT_TIMEOUT):
+                await found.wait()
+    finally:
+        await transport.close()
+    return found.is_set()
+
+
+def describe_change(folder: NetworkFolder, old: NetworkConfig) -> list[str]:
+    """Describe a stored change, and name the members that need the new file."""
+    new = folder.network.config
+    before, after = old.fallback or {}, new.fallback or {}
+    lines = [
+        f"Removed {name} and revoked its logins." for name in old.neighbours if name not in new.neighbours
+    ]
+    lines += [
+        f"Added {name}. Its logins are {' and '.join(map(str, folder.login_files(name)))}."
+        for name in new.neighbours
+        if name not in old.neighbours
+    ]
+    relinked = [
+        name for name, near in new.neighbours.items() if set(near) != set(old.neighbours.get(name, ()))
+    ]
+    moved = [name for name in after if before.get(name, after[name]) != after[name]]
+    affected = ", ".join(dict.fromkeys((*relinked, *moved)))
+    if new.fallback is None or new.digest() != old.digest() or not affected:
+        affected = "every member"
+    lines.append(f"Give revision {folder.network.revision} of {folder.file} to {affected}.")
+    if moved:
+        lines.append("A higher share applies after a decision of all members has shown that there is room.")
+    if relinked:
+        lines.append("vicinal network broker reloads by itself; send SIGHUP to a Mosquitto that you started.")
+    return lines

@@ -1,0 +1,299 @@
+"""Run one member of a standing (continuously running) network on the event loop. The service connects the
+member to its brokers, its files and its owner.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import math
+import time
+from dataclasses import dataclass, replace
+from functools import partial
+from typing import TYPE_CHECKING, Any
+
+from vicinal._standing.files.network import load_network
+from vicinal._standing.member.member import Member
+from vicinal._standing.service import owner_messages
+from vicinal._standing.service.addresses import network_broker_address
+from vicinal._standing.service.broker_link import BrokerLink
+from vicinal._standing.service.devices import AttachedDevices
+from vicinal._standing.service.owner_topics import OwnerTopics
+from vicinal._standing.service.state_folder import WriterThread, file_version
+from vicinal._standing.topics import MemberTopics
+from vicinal.runner.errors import UserError
+from vicinal.topologies import ScenarioError
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Mapping
+
+    from vicinal._standing.files.network import NetworkFile
+    from vicinal._standing.member.decision import Decision
+    from vicinal._standing.member.ledger import Ledger
+    from vicinal._standing.member.mechanism_interface import MemberMechanism
+    from vicinal._standing.member.schedule import Schedule
+    from vicinal._standing.service.credentials import BrokerLogin
+    from vicinal.broker.transport import Address
+
+_log = logging.getLogger("vicinal.agent")
+# Seconds between checks for a changed network file.
+_FILE_POLL_SECONDS = 0.5
+
+
+@dataclass(frozen=True, slots=True)
+class OwnerSettings:
+    """An owner's validated arguments to ``vicinal.join``."""
+
+    member: str
+    login: BrokerLogin
+    on_schedule: Callable[[Schedule], object] | None
+    device: bool
+    home: Address | None
+
+
+class AgentService:
+    """The service that performs all I/O for one ``Member``, the state machine that makes decisions.
+
+    Attributes:
+        member: the state machine that makes the decisions.
+        problems: a description of each current problem, by subject.
+        stopped: resolves when the service stops, to the exception that stopped it or to None.
+    """
+
+    def __init__(
+        self,
+        network: NetworkFile,
+        settings: OwnerSettings,
+        pool: MemberMechanism,
+        ledger: Ledger,
+        on_decision: Callable[[Decision], None],
+    ) -> None:
+        self._loop = asyncio.get_running_loop()
+        self.problems: dict[str, str] = {}
+        self.stopped: asyncio.Future[BaseException | None] = self._loop.create_future()
+        self._network, self._settings, self._on_decision = network, settings, on_decision
+        self._pool = pool
+        self._topics = MemberTopics(network.config.name, settings.member)
+        self._tasks: list[asyncio.Task[None]] = []
+        self._timer: asyncio.TimerHandle | None = None
+        self._timer_deadline, self._timer_outdated = 0.0, False
+        self._fallback_report = b""
+        self._writer = WriterThread()
+        self._links = self._create_broker_links()
+        self._devices = AttachedDevices(
+            settings.on_schedule,
+            settings.device,
+            network.config.interval,
+            lambda name: self._run_member_handler(self.member.acknowledge, name),
+            self._set_problem,
+        )
+        self._owner = OwnerTopics(
+            self._topics, self._links[-1], self.set_input, self._devices.receive_acknowledgement
+        )
+        self.member: Member = Member(
+            network.config,
+            settings.member,
+            pool,
+            ledger,
+            publish=self._links[0].publish,
+            device=self._devices.attached,
+            on_schedule=self._send_schedule,
+            on_decision=self._send_decision,
+            on_problem=self._set_problem,
+            submit=lambda job, done: self._writer.submit(job, partial(self._run_member_handler, done)),
+        )
+
+    async def start(self, version: tuple[int, ...]) -> None:
+        """Start the service. Return once every broker is either connected or known to be unreachable, or
+        earlier if the service stops.
+
+        Args:
+            version: the ``file_version`` of the network file from before it was read.
+        """
+        work = [self._devices.deliver_schedules(), self._owner.process_inputs(), self._watch_file(version)]
+        for link in self._links:
+            work += [link.stay_connected(), link.stay_subscribed()]
+        self._tasks = [asyncio.create_task(each) for each in (*work, self._wait_for_brokers())]
+        for task in self._tasks:
+            task.add_done_callback(self._check_task)
+        self._owner.publish_problems(self.problems)
+        self._tick()
+        either: set[asyncio.Future[Any]] = {self._tasks[-1], self.stopped}
+        await asyncio.wait(either, return_when=asyncio.FIRST_COMPLETED)
+
+    async def close(self) -> None:
+        """Stop deciding, finish the pending ledger writes and disconnect."""
+        try:
+            self._run_member_handler(self.member.close)
+            await self._writer.close()
+        finally:
+            self._stop(None)
+            await asyncio.gather(*self._tasks, return_exceptions=True)
+            await asyncio.gather(*(link.close() for link in self._links))
+
+    def set_input(self, update: Mapping[str, object]) -> int:
+        """Apply an input, tell the owner, and return the number of the first decision that uses it."""
+        answer = self._owner.make_input_replier()
+
+        def confirm(error: BaseException | None) -> None:
+            answer(accepted=True, first_decision=first, tag=update.get("tag"), stored=error is None)
+
+        first = self.member.set_input(update, confirm)
+        self._set_timer()
+        return first
+
+    def _create_broker_links(self) -> list[BrokerLink]:
+        """Return a list of broker connections: first to the network's shared broker, then to the owner's
+        own (home) broker if there is one.
+        """
+        client, login, home = self._network.spec.broker.client, self._settings.login, self._settings.home
+        shared = BrokerLink(
+            client,
+            replace(network_broker_address(self._network), user=login.user, password=login.password),
+            lambda: [*self.member.subscriptions(), *(() if home else self._owner.subscriptions)],
+            partial(self._run_member_handler, self._route_message),
+            partial(self._run_member_handler, self._resend_after_reconnect),
+            partial(self._set_problem, "broker"),
+        )
+        if home is None:
+            return [shared]
+        private = BrokerLink(
+            client,
+            home,
+            lambda: self._owner.subscriptions,
+            lambda topic, payload: self._run_member_handler(self._owner.deliver, topic, payload),
+            lambda: self._owner.publish_all(),
+            partial(self._set_problem, "home broker"),
+        )
+        return [shared, private]
+
+    async def _wait_for_brokers(self) -> None:
+        for link in self._links:
+            await link.attempted.wait()
+
+    def _route_message(self, topic: str, payload: bytes) -> None:
+        """Route a message from the network's broker."""
+        if self._settings.home is None and topic in self._owner.subscriptions:
+            self._owner.deliver(topic, payload)
+        else:
+            self.member.deliver(topic, payload)
+
+    def _resend_after_reconnect(self) -> None:
+        """Send what may have been lost while the network's broker was unreachable."""
+        if self._settings.home is None:
+            self._owner.publish_all()
+        if self._fallback_report:
+            self._links[0].publish(self._topics.fallback, self._fallback_report, retain=True)
+        self.member.reconnected()
+
+    def _run_member_handler(self, action: Callable[..., object], *arguments: object) -> None:
+        """Run an event handler that changes the member's state. Then reschedule the timer, since the
+        member's next deadline may have changed.
+
+        An exception stops the service and is raised to the owner. The event loop would only log it.
+        """
+        if self.stopped.done():
+            return
+        try:
+            action(*arguments)
+        except Exception as error:
+            self._stop(error)
+        if not self._timer_outdated:  # update the timer only once per batch of messages
+            self._timer_outdated = True
+            self._loop.call_soon(self._set_timer)
+
+    def _set_timer(self) -> None:
+        """Make sure that the timer fires by the member's deadline. Firing early is harmless."""
+        deadline, self._timer_outdated = self.member.deadline, False
+        if deadline == math.inf or self.stopped.done():
+            return
+        if self._timer is not None:
+            if self._timer_deadline <= deadline:
+                return
+            self._timer.cancel()
+        self._timer_deadline = deadline
+        # Wait at least 1 ms. uvloop rounds delays to milliseconds, so a shorter delay would cause a busy loop
+        # until the deadline.
+        self._timer = self._loop.call_later(max(deadline - time.monotonic(), 0.001), self._tick)
+
+    def _tick(self) -> None:
+        self._timer = None
+        self._run_member_handler(self.member.tick)
+
+    def _check_task(self, task: asyncio.Task[None]) -> None:
+        if not task.cancelled() and task.exception() is not None:
+            self._stop(task.exception())
+
+    def _stop(self, error: BaseException | None) -> None:
+        if self.stopped.done():
+            return
+        self.stopped.set_result(error)
+        if error is not None and not isinstance(error, UserError):
+            _log.error("%s: the agent has stopped", self._settings.member, exc_info=error)
+        if self._timer is not None:
+            self._timer.cancel()
+        for task in self._tasks:
+            task.cancel()
+        self._owner.close()
+
+    def _send_schedule(self, schedule: Schedule) -> None:
+        self._owner.publish_schedule(schedule)
+        self._devices.queue_schedule(schedule)
+
+    def _send_decision(self, decision: Decision) -> None:
+        self._owner.publish_decision(decision)
+        self._on_decision(decision)
+        self._publish_fallback_share()
+
+    def _publish_fallback_share(self) -> None:
+        """Publish the largest fallback share that this member may still be using. A fallback share is the
+        amount that a member may use when a decision fails. ``vicinal network`` checks this report before
+        it raises the share or removes the member.
+        """
+        assigned = self._network.config.fallback_share_of(self._settings.member)
+        share = list(map(max, self.member.reserved, assigned))
+        report = owner_messages.encode_versioned_json({"revision": self._network.revision, "fallback": share})
+        if report != self._fallback_report and "ledger" not in self.problems:
+            self._fallback_report = report
+            self._links[0].publish(self._topics.fallback, report, retain=True)
+
+    def _set_problem(self, subject: str, text: str | None) -> None:
+        """Log and publish a new problem. If ``text`` is None, report that the problem is resolved."""
+        if self.problems.get(subject) == text:
+            return
+        if text is None:
+            del self.problems[subject]
+            _log.info("%s: %s: resolved", self._settings.member, subject)
+        else:
+            self.problems[subject] = text
+            _log.warning("%s: %s: %s", self._settings.member, subject, text)
+        self._owner.publish_problems(self.problems)
+
+    async def _watch_file(self, loaded: tuple[int, ...]) -> None:
+        """Poll the network file. When it has changed, wait until it stops changing and then reload it."""
+        previous = loaded
+        while True:
+            await asyncio.sleep(_FILE_POLL_SECONDS)
+            current = file_version(self._network.path)
+            if current == previous != loaded:
+                loaded = current
+                try:
+                    await self._reload()
+                except (ScenarioError, UserError, ValueError) as error:
+                    self._set_problem("network file", f"{error}; the previous file stays in force")
+                else:
+                    self._set_problem("network file", None)
+            previous = current
+
+    async def _reload(self) -> None:
+        old, name = self._network, self._settings.member
+        new = await asyncio.to_thread(load_network, old.path)
+        if new.revision < old.revision:
+            raise UserError(f"{new.path}: revision {new.revision} is older than {old.revision}")
+        if network_broker_address(new) != network_broker_address(old):
+            raise UserError(f"{new.path}: [broker] has changed, which needs a restart of the agent")
+        self.member.reload(new.config, new.pool(name, self._pool) if name in new.config.neighbours else None)
+        self._network = new
+        self._links[0].update_subscriptions(self.member.subscriptions())
+        self._set_timer()
+        _log.info("%s: loaded revision %d of %s", name, new.revision, new.path)

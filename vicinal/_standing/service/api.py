@@ -1,0 +1,176 @@
+"""``vicinal.join``: run one member of a standing network inside an asyncio program."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import logging
+from collections import deque
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from vicinal._standing.files.network import load_network
+from vicinal._standing.member.ledger import Ledger, LedgerError
+from vicinal._standing.service.addresses import StrPath, home_broker_address
+from vicinal._standing.service.agent_service import AgentService, OwnerSettings
+from vicinal._standing.service.credentials import read_login
+from vicinal._standing.service.state_folder import LEDGER_FILE, file_version, lock_folder
+from vicinal.runner.errors import RunFailed, UserError
+from vicinal.topologies import ScenarioError
+
+if TYPE_CHECKING:
+    from collections.abc import AsyncIterator, Callable, Mapping
+
+    from vicinal._standing.files.network import NetworkFile
+    from vicinal._standing.member.decision import Decision
+    from vicinal._standing.member.mechanism_interface import MemberMechanism
+    from vicinal._standing.member.schedule import Schedule
+
+_log = logging.getLogger("vicinal.agent")
+# The maximum number of decisions that the agent keeps in memory until the program reads them.
+_MAX_UNREAD_DECISIONS = 1000
+
+
+class StandingAgent:
+    """A running member of a standing network, made by ``vicinal.join``. Use it only on its event loop.
+
+    Attributes:
+        name: the member's name.
+    """
+
+    def __init__(
+        self, _network: NetworkFile, _settings: OwnerSettings, _pool: MemberMechanism, _ledger: Ledger
+    ) -> None:
+        self.name = _settings.member
+        self._unread: deque[Decision] = deque(maxlen=_MAX_UNREAD_DECISIONS)
+        self._dropped = 0
+        self._changed = asyncio.Event()
+        self._service = AgentService(_network, _settings, _pool, _ledger, self._queue_decision)
+        self._service.stopped.add_done_callback(lambda _: self._changed.set())
+
+    @property
+    def schedule(self) -> Schedule:
+        """The usage limits over time that the owner's device must obey. The limits are empty if the
+        network defines no fallback shares (the amounts that members may use when a decision fails).
+        """
+        return self._service.member.schedule
+
+    @property
+    def problems(self) -> dict[str, str]:
+        """A description of each current problem, keyed by what it concerns. Examples are an unreachable
+        broker and a neighbour that is configured with different rules.
+        """
+        return dict(self._service.problems)
+
+    def set_input(self, update: Mapping[str, object] | None = None, /, **keys: object) -> int:
+        """Override keys of the private input, and return the number of the first decision that uses them.
+
+        Each call replaces the previous one, so a call without keys restores the original input. The extra key
+        ``tag`` is copied into the decisions, and ``expires`` is the Unix time at which the override ends.
+
+        Raises:
+            ValueError: if the input is invalid. The previous input then stays in force.
+            RunFailed: if the agent has stopped.
+        """
+        if self._has_stopped():
+            raise RunFailed(f"agent {self.name} has stopped; call set_input inside `async with vicinal.join`")
+        return self._service.set_input({**(update or {}), **keys})
+
+    async def decisions(self) -> AsyncIterator[Decision]:
+        """Yield each decision that has not been read yet, until the agent stops.
+
+        An ``unconfirmed`` decision comes again, with ``late`` set, if it turns out to be confirmed. Only the
+        newest 1,000 unread decisions are kept in memory; the ledger has all.
+
+        Raises:
+            RunFailed: if the agent has stopped because of an error.
+        """
+        while self._unread or not self._has_stopped():
+            if self._dropped:
+                _log.warning("%s: skipped %d unread decisions; see the ledger", self.name, self._dropped)
+                self._dropped = 0
+            if self._unread:
+                yield self._unread.popleft()
+            else:
+                self._changed.clear()
+                await self._changed.wait()
+
+    def _queue_decision(self, decision: Decision) -> None:
+        self._dropped += len(self._unread) == _MAX_UNREAD_DECISIONS
+        self._unread.append(decision)
+        self._changed.set()
+
+    def _has_stopped(self) -> bool:
+        """Return whether the agent has stopped. If an error stopped it, raise that instead."""
+        self._raise_failure()
+        return self._service.stopped.done()
+
+    def _raise_failure(self) -> None:
+        error = self._service.stopped.result() if self._service.stopped.done() else None
+        if isinstance(error, UserError):
+            raise error
+        if error is not None:
+            raise RunFailed(f"agent {self.name} has stopped: {error!r}") from error
+
+
+@contextlib.asynccontextmanager
+async def join(
+    network: StrPath,
+    *,
+    credentials: StrPath,
+    input: Any,
+    state: StrPath,
+    on_schedule: Callable[[Schedule], object] | None = None,
+    device: bool = False,
+    home_broker: str | None = None,
+    home_credentials: StrPath | None = None,
+    home_ca: StrPath | None = None,
+) -> AsyncIterator[StandingAgent]:
+    """Run one member of a standing network for the duration of an ``async with`` block.
+
+    The agent keeps trying to reach a broker that is down. It reports such problems in
+    ``StandingAgent.problems`` and to the logger ``vicinal.agent``.
+
+    Args:
+        network: the public network file. It is reloaded when it changes.
+        credentials: the agent's login file, which also names the member.
+        input: the private input: a file, a dict of the same keys, or a utility object.
+        state: the folder for the ledger. It is created if missing, and must be kept across restarts.
+        on_schedule: a function that passes each new schedule to a device, and returns only once the device
+            has it. The agent waits for this before it votes for a lower limit. A call that raises or takes
+            longer than one interval is repeated. Use an ``async`` function for anything that blocks.
+        device: whether a device acknowledges schedules over MQTT, on the topic ``schedule/ack``.
+        home_broker: the URL of a broker that carries the owner's topics instead of the network's broker.
+        home_credentials: a login file for the home broker.
+        home_ca: the PEM file of the authority that signed the home broker's certificate.
+    Raises:
+        UserError: if a file is invalid, the state folder is in use, or a broker refuses the first login.
+        RunFailed: if the agent stops because of an unexpected error.
+    """
+    if on_schedule is not None and not callable(on_schedule):
+        raise UserError(f"on_schedule: got {on_schedule!r}; expected a function that takes a schedule")
+    login = read_login(Path(credentials))
+    if login.member is None:
+        raise UserError(f"{credentials}: member is missing; expected the agent's login file, not the owner's")
+    home = home_broker_address(home_broker, home_credentials, home_ca)
+    settings = OwnerSettings(login.member, login, on_schedule, device, home)
+    version = file_version(Path(network))
+    async with contextlib.AsyncExitStack() as stack:
+        try:
+            loaded = load_network(Path(network))
+            pool = loaded.pool(login.member, input)
+            if loaded.config.fallback is None and (device or on_schedule):
+                raise UserError(f"{network}: has no [fallback], so there are no schedules for a device")
+            stack.enter_context(lock_folder(Path(state), "another agent is using this state folder"))
+            ledger = Ledger.open(Path(state) / LEDGER_FILE, loaded.config, login.member)
+            stack.callback(ledger.close)
+            agent = StandingAgent(loaded, settings, pool, ledger)
+        except (ScenarioError, LedgerError) as error:
+            raise UserError(str(error)) from None
+        stack.push_async_callback(agent._service.close)
+        await agent._service.start(version)
+        agent._raise_failure()
+        config = loaded.config
+        _log.info("%s: started in %s, which decides every %g s", agent.name, config.name, config.interval)
+        yield agent
+        agent._raise_failure()

@@ -1,0 +1,198 @@
+"""A broker connection for an agent that must outlast broker restarts and changes of permissions."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import secrets
+from typing import TYPE_CHECKING
+
+from vicinal.broker.transport import BrokerError, BrokerRefused, BrokerUnreachable, NotPermitted
+from vicinal.node._process.connection import (
+    CONNECT_TIMEOUT_RANGE,
+    ConnectionAttemptLimiter,
+    ReconnectingConnection,
+)
+from vicinal.runner.errors import UserError
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    from vicinal.broker.transport import Address, OnMessage
+
+# Seconds before a refused login or subscription is tried again.
+_RETRY_SECONDS = 2.0
+# Probe a broker that has sent nothing for this many seconds, and wait equally long for its answer.
+_SILENCE_SECONDS = 5.0
+
+
+class _FixedTimeoutGate(ConnectionAttemptLimiter):
+    """A limit on concurrent connection attempts that keeps the connection timeout short. After a network
+    outage, a new attempt connects sooner than a long-pending one, because TCP retries slowly.
+    """
+
+    def adapt_timeout(self, seconds: float) -> None:
+        """Ignore the duration of the last connection attempt, so that the timeout stays fixed."""
+
+
+class BrokerLink(ReconnectingConnection):
+    """A connection that reports failures instead of raising them, and whose subscriptions may change.
+
+    Args:
+        client: the name of the MQTT client library.
+        address: the broker and the credentials.
+        topics: returns the topics that are currently needed. The last one is subscribed to again to probe a
+            silent broker, so receiving its retained message again must be harmless.
+        on_message: called with (topic, payload).
+        on_ready: called after each connection, once the broker has answered the subscriptions.
+        on_problem: called with a description of a failure, or with None once it is over.
+    Attributes:
+        attempted: set once the first attempt has succeeded or found the broker unreachable.
+    """
+
+    def __init__(
+        self,
+        client: str,
+        address: Address,
+        topics: Callable[[], Sequence[str]],
+        on_message: OnMessage,
+        on_ready: Callable[[], None],
+        on_problem: Callable[[str | None], None],
+    ) -> None:
+        # Use a random client id. Any broker user who knew the id could connect with it, and the broker would
+        # then close this connection.
+        super().__init__(client, address, secrets.token_hex(9), self._receive)
+        self._deliver, self._heard = on_message, False
+        self.attempted = asyncio.Event()
+        self._topics, self._on_ready, self._on_problem = topics, on_ready, on_problem
+        self._outdated = asyncio.Event()
+        self._subscribed: set[str] = set()
+        self._fresh = False
+
+    async def stay_connected(self) -> None:
+        """Connect, and reconnect after every failure, until cancelled.
+
+        Raises:
+            UserError: if the first attempt shows that the credentials or certificates are wrong.
+        """
+        while True:
+            try:
+                await self._keep_while_responsive()
+            except BrokerError as error:
+                transient = isinstance(error, BrokerUnreachable) or (
+                    isinstance(error, BrokerRefused) and error.transient
+                )
+                if not transient and not self.attempted.is_set():
+                    raise UserError(str(error)) from None
+                self._on_failure(str(error))
+                if not transient:
+                    await asyncio.sleep(_RETRY_SECONDS)
+
+    async def stay_subscribed(self) -> None:
+        """Subscribe to the needed topics whenever the connection opens or ``update_subscriptions`` is
+        called. Run until cancelled.
+
+        NATS refuses the topics of a neighbour that was removed or is not yet admitted, but grants the other
+        topics of the same request. The agent must go on with those.
+        """
+        while True:
+            await self._outdated.wait()
+            self._outdated.clear()
+            fresh, self._fresh, losses = self._fresh, False, self.losses
+            problem = await self._subscribe_missing()
+            if not self.is_open or losses != self.losses:
+                continue
+            self._on_problem(problem)
+            self.attempted.set()
+            if fresh:
+                self._on_ready()
+            if problem:
+                try:
+                    async with asyncio.timeout(_RETRY_SECONDS):
+                        await self._outdated.wait()
+                except TimeoutError:
+                    self._outdated.set()
+
+    def update_subscriptions(self, renew: Sequence[str]) -> None:
+        """Subscribe to any newly needed topics. Also resubscribe to the topics in ``renew``, because the
+        broker may have revoked those subscriptions.
+        """
+        self._subscribed.difference_update(renew)
+        self._outdated.set()
+
+    async def _keep_while_responsive(self) -> None:
+        """Maintain the connection until the broker stops answering, then drop it. Exceptions from
+        ``ReconnectingConnection.keep`` propagate to the caller.
+
+        A failed router or cable does not close the connection, and the MQTT keep-alive would take a minute.
+        """
+        keeping = asyncio.create_task(
+            self.keep(
+                (),
+                self._on_connected,
+                patient=self.attempted.is_set(),
+                on_loss=self._on_failure,
+                on_unstable=self._on_failure,
+                gate=_FixedTimeoutGate(),
+            )
+        )
+        try:
+            while await self._broker_responds():
+                self._heard = False
+                await asyncio.wait({keeping}, timeout=_SILENCE_SECONDS)
+                if keeping.done():
+                    return keeping.result()
+        finally:
+            keeping.cancel()
+            await asyncio.gather(keeping, return_exceptions=True)
+        silent, self._transport = self._transport, None
+        self.losses += 1
+        self._on_failure(f"{self._address}: no answer within {_SILENCE_SECONDS:g} s")
+        if silent is not None:
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(_SILENCE_SECONDS / 50):
+                    await silent.close()
+
+    async def _broker_responds(self) -> bool:
+        """Test whether a silent broker still responds, by repeating a subscription. Return False only if
+        the connection is open and no answer arrives.
+        """
+        losses = self.losses
+        try:
+            if not self._heard:
+                with contextlib.suppress(NotPermitted):  # a refusal is an answer too
+                    await self.subscribe(self._topics()[-1:], _SILENCE_SECONDS)
+        except BrokerUnreachable:
+            return self._heard or losses != self.losses
+        return True
+
+    def _receive(self, topic: str, payload: bytes) -> None:
+        self._heard = True
+        self._deliver(topic, payload)
+
+    async def _subscribe_missing(self) -> str | None:
+        """Subscribe to the topics not yet granted. Return a description of the first failure, or None.
+
+        Granted topics are not requested again, because that would deliver an old retained input again.
+        """
+        wanted, granted = self._topics(), self._subscribed
+        granted.intersection_update(wanted)
+
+        async def request(topic: str) -> str | None:
+            try:
+                await self.subscribe([topic], CONNECT_TIMEOUT_RANGE[1])
+            except BrokerError as error:
+                return f"{error}; check that the network file is up to date"
+            granted.add(topic)
+            return None
+
+        problems = await asyncio.gather(*(request(topic) for topic in wanted if topic not in granted))
+        return next(filter(None, problems), None)
+
+    def _on_connected(self) -> None:
+        self._subscribed, self._fresh = set(), True
+        self._outdated.set()
+
+    def _on_failure(self, reason: str) -> None:
+        self._on_problem(f"{reason}; trying again")
+        self.attempted.set()

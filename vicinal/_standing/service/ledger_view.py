@@ -1,0 +1,149 @@
+"""Supply the data for the web page that shows an agent's ledger, the log of its periodic allocation
+decisions. This module only reads files, so it cannot disturb a running agent.
+"""
+
+from __future__ import annotations
+
+import copy
+import threading
+import time
+from dataclasses import asdict, dataclass, field
+from typing import TYPE_CHECKING, Any
+
+from vicinal._standing.adapters.bids import hash_json_data
+from vicinal._standing.member.ledger import Ledger, LedgerError
+from vicinal._standing.member.limits import KEPT_INTERVALS
+from vicinal._standing.service.outcomes import extract_outcome
+from vicinal._standing.service.state_folder import file_version
+from vicinal._standing.service.statement import LedgerTotals, find_ledgers
+from vicinal.runner.errors import UserError
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+    from vicinal._standing.member.decision import Decision
+
+# The maximum number of decision intervals in one response to the browser.
+MAX_INTERVALS = 10_000
+_FIELDS = ("number", "start", "status", "reason", "share", "limit", "fallback", "price", "payment", "members")
+
+
+@dataclass
+class _RunningTotals:
+    """Running totals over an agent's log of decisions (ledger). An update reads only the entries that may
+    have changed since the previous update.
+    """
+
+    _final: LedgerTotals = field(default_factory=LedgerTotals)
+    _unconfirmed: list[int] = field(default_factory=list)
+    _next: int | None = None
+
+    def update(self, ledger: Ledger, newest: int) -> LedgerTotals:
+        """Return the totals of all ledger entries. ``newest`` is the agent's latest decision number."""
+        # Two kinds of ledger entry are not final yet: the latest KEPT entries, which the agent may replace
+        # after a restart, and unconfirmed entries, which may change at any time.
+        settled, recent = newest - KEPT_INTERVALS, []
+        # Decision numbers went backwards because the clock was set back, so recompute the totals.
+        if self._next is not None and self._next > settled + 1:
+            self._final, self._unconfirmed, self._next = LedgerTotals(), [], None
+        final, unconfirmed = copy.copy(self._final), []
+        earlier = filter(None, map(ledger.get, self._unconfirmed))
+        for decisions in (earlier, ledger.decisions(self._next)):
+            for decision in decisions:
+                if decision.number > settled:
+                    recent.append(decision)
+                elif decision.status == "unconfirmed":
+                    unconfirmed.append(decision)
+                else:
+                    final.add(decision)
+        self._final, self._next = final, settled + 1
+        self._unconfirmed = [decision.number for decision in unconfirmed]
+        totals = copy.copy(final)
+        for decision in (*unconfirmed, *recent):
+            totals.add(decision)
+        return totals
+
+
+class LedgerView:
+    """A read-only view of agents' logs of decisions (ledgers). ``folder`` is either one agent's state
+    folder or a folder that contains several, such as the output of a simulation study.
+    """
+
+    def __init__(self, folder: Path) -> None:
+        self.folder = folder
+        self._totals: dict[Path, tuple[object, _RunningTotals]] = {}
+        self._lock = threading.Lock()
+
+    def read(
+        self, name: str | None, intervals: int, until: int | None, known: str
+    ) -> dict[str, object] | None:
+        """Return the ledger data for the web page, or None if it has not changed since the version
+        ``known``. This method is thread-safe.
+
+        Args:
+            name: the name of a state folder; None selects the first.
+            intervals: the number of intervals to return.
+            until: the number of the last one; None selects the newest.
+            known: the ``version`` of the caller's previous result.
+        Raises:
+            UserError: if there is no such ledger, or it cannot be read.
+        """
+        files = {file.absolute().parent.name: file for file in find_ledgers(self.folder)}
+        name = next(iter(files), None) if name is None else name
+        if name is None or name not in files:
+            raise UserError(f"{self.folder}: has no ledger{f' of {name}' if name else ''}")
+        file, intervals = files[name], min(max(intervals, 1), MAX_INTERVALS)
+        try:
+            with self._lock, Ledger.read(file) as ledger:
+                found = {"folders": list(files), "folder": name, **self._summarise(ledger, file, until)}
+                # The version is a hash that tells the browser whether the data has changed. It can omit older
+                # ledger entries: they change only when a decision's outcome arrives late, and that also
+                # changes the totals, which the hash includes.
+                version = hash_json_data(found, intervals)
+                if version == known:
+                    return None
+                last = found["last"]
+                decisions = [
+                    _describe_decision(each) for each in ledger.decisions(last - intervals + 1, last)
+                ]
+        except LedgerError as error:
+            raise UserError(str(error)) from None
+        return {**found, "version": version, "decisions": decisions}
+
+    def _summarise(self, ledger: Ledger, file: Path, until: int | None) -> dict[str, Any]:
+        latest = ledger.latest(KEPT_INTERVALS)
+        # A ledger written by a simulation study contains decisions but no saved agent state.
+        simulated = bool(latest) and not ledger.load_state()
+        # Ignore entries for future intervals, which exist if the agent's clock once jumped ahead.
+        if not simulated:
+            latest = (
+                ledger.latest(KEPT_INTERVALS, below=int(time.time() // ledger.interval) + KEPT_INTERVALS)
+                or latest
+            )
+        oldest = next(ledger.decisions(), None)
+        newest = latest[-1].number if latest else 0
+        # Detect a replaced ledger file by both its inode and the number of its first decision, because a new
+        # file may reuse the inode.
+        identity = file_version(file)[:1], oldest and oldest.number
+        if file not in self._totals or self._totals[file][0] != identity:
+            self._totals[file] = identity, _RunningTotals()
+        return {
+            "network": ledger.network,
+            "member": ledger.member,
+            "interval": ledger.interval,
+            "resources": ledger.resources,
+            "simulated": simulated,
+            "totals": asdict(self._totals[file][1].update(ledger, newest)),
+            "oldest": oldest and oldest.number,
+            "last": newest if until is None else min(until, newest),
+            "latest": [_describe_decision(each) for each in latest],
+        }
+
+
+def _describe_decision(decision: Decision) -> dict[str, object]:
+    return {
+        **{name: getattr(decision, name) for name in _FIELDS},
+        "tag": decision.tag,
+        "late": decision.late,
+        "outcome": {} if decision.limit else extract_outcome(decision),
+    }

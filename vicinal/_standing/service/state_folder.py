@@ -1,0 +1,73 @@
+"""An agent's state folder: its lock, the location of the ledger, and the thread that writes the ledger."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+from concurrent.futures import ThreadPoolExecutor
+from typing import TYPE_CHECKING
+
+from vicinal.broker._system.portability import lock_file
+from vicinal.runner.errors import UserError
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator
+    from pathlib import Path
+
+LEDGER_FILE = "ledger.sqlite"
+
+
+@contextlib.contextmanager
+def lock_folder(folder: Path, if_locked: str) -> Iterator[None]:
+    """Lock a folder against other processes, creating it with mode 0700 if necessary.
+
+    The operating system releases the lock even if the process is killed.
+
+    Raises:
+        UserError: if the folder cannot be used, or, with the text ``if_locked``, if it is already locked.
+    """
+    with contextlib.ExitStack() as stack:
+        try:
+            folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+            stack.enter_context(lock_file(folder / "lock"))
+        except BlockingIOError:
+            raise UserError(f"{folder}: {if_locked}") from None
+        except OSError as error:
+            raise UserError(f"{folder}: {error.strerror}; expected a folder that can be written") from None
+        yield
+
+
+def file_version(path: Path) -> tuple[int, ...]:
+    """Return a value that changes when a file is edited or replaced. It is empty for a missing file."""
+    try:
+        status = path.stat()
+    except OSError:
+        return ()
+    return status.st_ino, status.st_ctime_ns, status.st_size
+
+
+class WriterThread:
+    """A thread that runs blocking jobs in sequence, so that a slow disk does not stall the event loop."""
+
+    def __init__(self) -> None:
+        self._executor = ThreadPoolExecutor(1, "vicinal-ledger")
+        self._pending: set[asyncio.Future[None]] = set()
+
+    def submit(self, job: Callable[[], None], done: Callable[[BaseException | None], None]) -> None:
+        """Run ``job`` in the thread, then call ``done`` on the event loop with its exception or None."""
+
+        def finish(future: asyncio.Future[None]) -> None:
+            self._pending.remove(future)
+            done(future.exception())
+
+        future = asyncio.get_running_loop().run_in_executor(self._executor, job)
+        self._pending.add(future)
+        future.add_done_callback(finish)
+
+    async def close(self) -> None:
+        """Wait for all jobs, including those that completion callbacks submit, and stop the thread."""
+        try:
+            while self._pending:
+                await asyncio.wait(self._pending)
+        finally:
+            self._executor.shutdown()

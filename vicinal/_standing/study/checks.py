@@ -1,0 +1,116 @@
+"""Check that a simulated standing network kept its guarantees, using the devices' usage limits and the
+members' ledgers.
+"""
+
+from __future__ import annotations
+
+import math
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from vicinal.interface.errors import format_name_list
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from numpy.typing import NDArray
+
+    from vicinal._standing.study.history import StudyHistory
+    from vicinal._standing.study.simulation import StudyResult
+
+# The relative rounding error allowed in the sum of the devices' usage limits.
+_LIMIT_SUM_TOLERANCE = 1e-12
+
+
+@dataclass(frozen=True, slots=True)
+class StudyCheck:
+    """The result of one check, with a description of what was measured."""
+
+    name: str
+    passed: bool
+    text: str
+
+
+def check_study(study: StudyResult, history: StudyHistory) -> Iterator[StudyCheck]:
+    """Yield the checks that apply to this network."""
+    if study.network.config.resource_count:
+        yield _check_capacity(study)
+    yield _check_agreement(history)
+    if not np.isnan(history.imbalances).all():
+        claim = "in each decision they sum to 0, within the price of members x step"
+        yield _check_within_tolerance(study, "payments", history.imbalances, claim, "their sum is")
+    if not np.isnan(history.errors).all():
+        claim = "the shares are within members x step of the optimum, by the agents' error bound"
+        yield _check_within_tolerance(study, "accuracy", history.errors, claim, "the error bound is")
+    yield _check_progress(study, history)
+    if history.shortfalls or history.infeasible.any():
+        yield _check_demands(study, history)
+
+
+def _check_capacity(study: StudyResult) -> StudyCheck:
+    config = study.network.config
+    pools = [math.fsum(shares) for shares in zip(*map(config.fallback_share_of, study.members), strict=True)]
+    loads = [peak / pool if pool else peak and math.inf for peak, pool in zip(study.peak, pools, strict=True)]
+    k = int(np.argmax(loads))
+    resource = f" of {config.resources[k]}" if config.resource_count > 1 else ""
+    text = f"the devices' limits{resource} peaked at {study.peak[k]:.12g} of {pools[k]:.12g}"
+    return StudyCheck("capacity", loads[k] <= 1 + _LIMIT_SUM_TOLERANCE, text)
+
+
+def _check_agreement(history: StudyHistory) -> StudyCheck:
+    comparison = history.statement.comparison
+    if conflicts := [*comparison.conflicts, *history.missing]:
+        return StudyCheck("agreement", False, f"conflict 1 of {len(conflicts):,}: {conflicts[0]}")
+    return StudyCheck(
+        "agreement", True, f"the ledgers agree on all {comparison.shared:,} confirmed decisions"
+    )
+
+
+def _check_within_tolerance(
+    study: StudyResult, name: str, ratios: NDArray[np.float64], claim: str, subject: str
+) -> StudyCheck:
+    """Check that a measurement is within its tolerance in every time interval. ``ratios`` holds the
+    measurement divided by the tolerance for each interval.
+    """
+    k = int(np.nanargmax(ratios))
+    if ratios[k] <= 1:
+        return StudyCheck(name, True, claim)
+    return StudyCheck(
+        name, False, f"{_format_start(study, k)}, {subject} {ratios[k]:.3g} times the tolerance"
+    )
+
+
+def _check_progress(study: StudyResult, history: StudyHistory) -> StudyCheck:
+    failed = np.flatnonzero(study.complete & ~history.confirmed.all(axis=1))
+    if failed.size:
+        reasons = history.reasons[int(failed[0])]
+        cause = "; ".join(reasons) or "a member recorded nothing"
+        text = (
+            f"{failed.size:,} decisions were not confirmed, first {_format_start(study, failed[0])}: {cause}"
+        )
+        return StudyCheck("progress", False, text)
+    if not history.confirmed.any():
+        return StudyCheck("progress", False, "no decision was confirmed, because agents were offline")
+    text = f"all {study.complete.sum():,} decisions with every agent online were confirmed"
+    return StudyCheck("progress", True, text if study.complete.any() else "the agents were never all online")
+
+
+def _check_demands(study: StudyResult, history: StudyHistory) -> StudyCheck:
+    config, faults = study.network.config, []
+    # Shares of the resource are rounded to multiples of `config.step`. Ignore a shortfall of up to the energy
+    # that a share of this size delivers in one interval.
+    least = config.step * config.interval / 3600
+    if short := [
+        f"{member} by {energy:.6g}" for member, energy in history.shortfalls.items() if energy > least
+    ]:
+        faults.append(f"cars fall short of their energy: {format_name_list(short)}")
+    if (failed := np.flatnonzero(history.infeasible)).size:
+        faults.append(f"{failed.size:,} horizons were infeasible, first {_format_start(study, failed[0])}")
+    text = "; ".join(faults) or "every horizon was feasible, and no car falls short of its energy"
+    return StudyCheck("demands", not faults, text)
+
+
+def _format_start(study: StudyResult, k: int) -> str:
+    return f"at {study.interval_start(study.numbers[k]):%Y-%m-%d %H:%M:%S}".removesuffix(":00")

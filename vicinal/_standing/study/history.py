@@ -1,0 +1,89 @@
+"""Read a study's ledgers into arrays over time."""
+
+from __future__ import annotations
+
+import itertools
+import math
+from collections import Counter, defaultdict
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from vicinal._standing.service.outcomes import extract_outcome
+from vicinal._standing.service.statement import LedgerStatement, open_ledgers
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from numpy.typing import NDArray
+
+    from vicinal._standing.member.decision import Decision
+    from vicinal._standing.study.simulation import StudyResult
+
+
+class StudyHistory:
+    """The contents of a simulated network's ledgers, as arrays over time. The first index of each array is
+    the time interval, and NaN marks a missing value.
+
+    Attributes:
+        statement: the totals and the comparison of the ledgers.
+        confirmed: whether each member confirmed each decision.
+        prices: each resource's price. If the network was split, it is the highest price of any part.
+        outcomes: without fallback shares, each member's value of each named outcome.
+        reasons: the reasons why a member did not confirm a decision, by interval.
+        errors: the largest error bound of any verdict, relative to members x step.
+        imbalances: the largest sum of a decision's payments, relative to the price of members x step.
+        infeasible: whether a rolling horizon had no feasible plan.
+        shortfalls: for each member with a car, the largest energy that it could not get in time.
+        missing: a description of each confirmed decision that a participant's ledger lacks.
+    """
+
+    def __init__(self, study: StudyResult) -> None:
+        self._step, self._pooled = study.network.config.step, study.network.config.resource_count > 0
+        count, self._columns = len(study.numbers), {member: k for k, member in enumerate(study.members)}
+        self.confirmed = np.zeros((count, len(self._columns)), dtype=bool)
+        self.prices = np.full((count, study.network.config.resource_count), np.nan)
+        self.outcomes: dict[str, NDArray[np.float64]] = defaultdict(
+            lambda: np.full(self.confirmed.shape, np.nan)
+        )
+        self.reasons: dict[int, Counter[str]] = defaultdict(Counter)
+        self.errors, self.imbalances = np.full(count, np.nan), np.full(count, np.nan)
+        self.infeasible = np.zeros(count, dtype=bool)
+        self.shortfalls: dict[str, float] = {}
+        self.missing: list[str] = []
+        with open_ledgers([study.folder / member for member in study.members]) as ledgers:
+            self.statement = LedgerStatement(ledgers)
+            for number, entries in itertools.groupby(self.statement.read(), lambda entry: entry[1].number):
+                self._add_interval(number - study.numbers.start, dict(entries))
+
+    def _add_interval(self, k: int, entries: Mapping[str, Decision]) -> None:
+        parts: dict[str | None, list[Decision]] = defaultdict(list)
+        for member, decision in entries.items():
+            parts[decision.id].append(decision)
+            self.confirmed[k, self._columns[member]] = decision.status == "confirmed"
+            if decision.status != "confirmed":
+                self.reasons[k][str(decision.reason)] += 1
+            elif not self._pooled:
+                for name, value in extract_outcome(decision).items():
+                    self.outcomes[name][k, self._columns[member]] = value
+            if self._pooled and (shortfall := (decision.result or {}).get("shortfall")) is not None:
+                self.shortfalls[member] = max(self.shortfalls.get(member, 0.0), shortfall)
+        for voters in parts.values():
+            if witness := next((each for each in voters if each.status == "confirmed"), None):
+                self._add_confirmed_decision(k, witness, voters)
+
+    def _add_confirmed_decision(self, k: int, witness: Decision, voters: list[Decision]) -> None:
+        """Record one confirmed decision of time interval ``k``. ``voters`` holds every member's ledger
+        entry for that decision, and ``witness`` is one of those entries with the status "confirmed".
+        """
+        if len(voters) != witness.members:
+            self.missing.append(f"decision {witness.id} is in {len(voters)} of {witness.members} ledgers")
+        verdict, allowed = witness.verdict or {}, witness.members * self._step
+        self.infeasible[k] |= not verdict.get("feasible", True)
+        if "error" in verdict:
+            self.errors[k] = np.fmax(self.errors[k], verdict["error"] / allowed)
+        if self._pooled:
+            price = np.max([each.price for each in voters], axis=0)
+            self.prices[k] = np.fmax(self.prices[k], price)
+            paid, worth = abs(math.fsum(each.payment or 0.0 for each in voters)), allowed * float(price.sum())
+            self.imbalances[k] = np.fmax(self.imbalances[k], paid / worth if worth else paid and math.inf)

@@ -1,0 +1,152 @@
+"""The default evaluation of a finished run, for mechanisms without a ``judge`` method of their own. Such a
+mechanism must declare which result fields form its outcome.
+"""
+
+from __future__ import annotations
+
+import json
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from vicinal.interface._comparison import relative_difference, relative_error
+from vicinal.interface.checks import EFFICIENCY, measured, shown, unchecked
+from vicinal.interface.legend import Quantity
+from vicinal.interface.registry import protocol_of
+from vicinal.node.protocol import lockstep
+from vicinal.node.protocol.plain_data import to_plain_data
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Iterator, Mapping
+
+    from vicinal.interface.checks import Check
+    from vicinal.interface.game import FinishedRun, Game
+    from vicinal.interface.outcome import Column, OutcomeSpec
+    from vicinal.node.protocol import AgentConfig, Protocol
+    from vicinal.runner._judge.recorded_run import RecordedRun
+    from vicinal.runner._judge.result import Result
+
+REPLAY_CHECK = "replay"
+# The tolerance for comparing a stored outcome with a rerun, needed because another machine may round
+# differently.
+REPLAY_TOLERANCE = 1e-9
+
+
+def collect_outcome_columns(columns: Iterable[Column], run: FinishedRun) -> dict[str, Any]:
+    """Collect fields of the outcome, such as allocation and payment, from all agents' results.
+
+    The result maps column key -> agent -> value. A column that some result lacks is left out. The additional
+    key ``recorded_names`` lists the measurements recorded during the run.
+    """
+    numbers: dict[str, Any] = {
+        column.key: {agent: _json_round_trip(result[column.name]) for agent, result in run.results.items()}
+        for column in columns
+        if all(column.name in result for result in run.results.values())
+    }
+    return numbers | {"recorded_names": [] if run.record is None else list(run.record.measurements)}
+
+
+def _json_round_trip(value: object) -> Any:
+    """Convert a value to JSON and back, so that its types are the same in every execution mode."""
+    return json.loads(json.dumps(value, default=lambda array: array.tolist()))
+
+
+def evaluate_welfare(outcome: OutcomeSpec | None, run: FinishedRun) -> dict[str, object]:
+    """Compare the run's welfare with the optimal welfare, if the environment defines an optimal allocation.
+
+    The comparison uses welfare and not amounts, because several allocations are optimal when agents tie.
+    """
+    if outcome is None or outcome.allocation is None or run.environment is None:
+        return {}
+    game = run.environment.restrict_game_to_agents(run.game, run.results)
+    optimum = run.environment.optimum(game)
+    if optimum is None:
+        return {}
+    amounts = {
+        agent: np.ravel(result[outcome.allocation.name]).tolist() for agent, result in run.results.items()
+    }
+    welfare, best = (run.environment.welfare(game, x) for x in (amounts, optimum))
+    return {
+        "optimal_allocation": {agent: [float(x) for x in row] for agent, row in optimum.items()},
+        "welfare": welfare,
+        "optimal_welfare": best,
+        "welfare_error": relative_error(
+            welfare - best, best, welfare, *run.environment.utilities_of_allocation(game, optimum).values()
+        ),
+        "tolerance": run.game.rules["stopping"]["tolerance"],
+    }
+
+
+def list_welfare_checks(result: Result) -> Iterator[Check]:
+    """Yield the check that the run's welfare, as computed by ``evaluate_welfare``, is close to the optimal
+    welfare.
+    """
+    if "welfare_error" not in result.numbers:
+        yield unchecked(EFFICIENCY, "no optimum is defined to compare the outcome with")
+        return
+    yield measured(
+        EFFICIENCY, result.welfare_error, result.tolerance, "relative distance from the optimal welfare"
+    )
+    yield shown("welfare", result.welfare, f"the optimum is {result.optimal_welfare:.9g}")
+
+
+def list_quantities(outcome: OutcomeSpec, result: Result) -> Iterator[Quantity]:
+    """Yield a ``Quantity`` to display for each numeric field of the outcome and each recorded measurement."""
+    recorded = dict.fromkeys(result.numbers.get("recorded_names", ()))
+    for column in outcome.columns:
+        values = {
+            agent: flatten_numbers(value) for agent, value in result.numbers.get(column.key, {}).items()
+        }
+        numeric = {agent: row for agent, row in values.items() if row is not None}
+        if not numeric:
+            continue
+        recorded.pop(column.name, None)
+        if column == outcome.allocation:
+            targets = result.numbers.get("optimal_allocation", {})
+            yield Quantity(column.name, "allocations", "Allocations", "units", numeric, targets)
+        else:
+            unit = "money" if column == outcome.payment else "as returned"
+            yield Quantity(column.name, column.key, column.name.capitalize(), unit, numeric, each="entry")
+    for name in recorded:
+        yield Quantity(name, name, name.replace("_", " ").capitalize(), "as recorded", each="entry")
+
+
+def flatten_numbers(value: object) -> list[float] | None:
+    """Return the numbers in a number or a nested sequence, or None if it contains anything else."""
+    if isinstance(value, int | float):
+        return [float(value)]
+    if not isinstance(value, list | tuple):
+        return None
+    rows = [flatten_numbers(item) for item in value]
+    return None if None in rows else [x for row in rows for x in row or ()]
+
+
+def simulate_game(game: Game, protocol: Callable[[AgentConfig], Protocol] = protocol_of) -> Mapping[str, Any]:
+    """Simulate a game round by round without a network, and return each agent's result."""
+    configs = game.parts(REPLAY_CHECK)
+    neighbours = {agent: config.in_neighbours for agent, config in configs.items()}
+    return lockstep.run({agent: protocol(config) for agent, config in configs.items()}, neighbours).results
+
+
+def check_replay(outcome: OutcomeSpec, recorded: RecordedRun) -> Check:
+    """Run the protocol again, and check that it reproduces every field of the stored outcome."""
+    if recorded.free:
+        return unchecked(REPLAY_CHECK, "an asynchronous run cannot be replayed")
+    results = recorded.results
+    if any(result["agents"] != len(results) for result in results.values()):
+        return unchecked(REPLAY_CHECK, "an agent that took part left no final report")
+    worst, flaw = 0.0, None
+    for agent, result in simulate_game(recorded.loaded.game()).items():
+        expected = _json_round_trip(to_plain_data(result))
+        for column in outcome.columns:
+            got, due = results[agent].get(column.name), expected[column.name]
+            actual, wanted = flatten_numbers(got), flatten_numbers(due)
+            error = (
+                float(got != due) if actual is None or wanted is None else relative_difference(actual, wanted)
+            )
+            if error > max(worst, REPLAY_TOLERANCE):
+                flaw = f"agent {agent} reports {column.name} = {got}; the replay gives {due}"
+            worst = max(worst, error)
+    return measured(
+        REPLAY_CHECK, worst, REPLAY_TOLERANCE, "relative difference from a replay of the protocol", flaw
+    )
