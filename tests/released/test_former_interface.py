@@ -1,6 +1,5 @@
 """Test that code which uses the API names of release 1993e9b runs unchanged and without warnings."""
 
-import functools
 import importlib
 import json
 import pickle
@@ -18,16 +17,14 @@ from vicinal.interface.section import explicit_setting
 RELEASE = Path(__file__).parent / "1993e9b"
 
 
-def test_every_module_still_offers_everything_that_it_defined():
+@pytest.mark.parametrize("release", ["1993e9b", "d8d0b335"])
+def test_every_released_definition_is_still_importable(release):
+    """The members of documented classes are covered by the released signatures."""
     missing = []
-    for line in (RELEASE / "definitions.txt").read_text().splitlines():
+    for line in (RELEASE.with_name(release) / "definitions.txt").read_text().splitlines():
         module, *names = line.split()
         imported = importlib.import_module(module)
-        for name in names:
-            try:
-                functools.reduce(getattr, name.split("."), imported)
-            except AttributeError:
-                missing.append(f"{module}:{name}")
+        missing += [f"{module}:{name}" for name in names if not hasattr(imported, name)]
     assert missing == []
 
 

@@ -6,17 +6,22 @@ from __future__ import annotations
 
 import ast
 import functools
+import re
+import subprocess
+import sys
 from pathlib import Path
 
 import networkx as nx
 import pytest
 
-from vicinal._compat.finder import current_name
+from vicinal._compat.finder import read_former_names
 from vicinal.interface import plugins, registry
 
 ROOT = Path(__file__).parents[2] / "vicinal"
 # The packages from lowest to highest layer. Each may import only those listed before it.
-LAYERS = ("broker", "node", "interface", "topologies", "runner", "mechanisms")
+LAYERS = ("broker", "node", "interface", "topologies", "runner", "_standing", "mechanisms", "_cli")
+MECHANISMS = sorted(path.parent for path in (ROOT / "mechanisms").glob("*/mechanism.py"))
+STANDARD_FOLDERS = {"_protocol", "_scenario", "_evaluation", "_experiments", "_standing"}
 # These mechanism names may appear outside mechanisms/, because they are also ordinary words: a JSON key, a
 # scale, an XML element or a column name.
 WORDS = {"summary", "linear", "consensus", "network", "bandwidth"}
@@ -31,10 +36,20 @@ def name_of(path):
 
 
 @functools.cache
+def parse(path):
+    return ast.parse(path.read_text("utf-8"))
+
+
+@functools.cache
+def module_names():
+    return frozenset(map(name_of, modules(*LAYERS, "_compat")))
+
+
+@functools.cache
 def imports(path, late=True):
     """Return the names that a module imports at run time. ``late`` includes imports inside functions."""
     found = set()
-    todo = [ast.parse(path.read_text("utf-8"))]
+    todo = [parse(path)]
     while todo:
         for node in ast.iter_child_nodes(todo.pop()):
             if isinstance(node, ast.If) and "TYPE_CHECKING" in ast.unparse(node.test):
@@ -82,13 +97,93 @@ def test_folders_form_no_import_cycle():
         if (target := paths.get(name) or paths.get(name.rpartition(".")[0]))
     ]
     assert find_cycles(edges) == []
-    backwards = Path("runner/_record/files.py"), Path("vicinal/_cli/entry_point.py")
+    backwards = Path("runner/_record/files.py"), Path("_cli/entry_point.py")
     assert find_cycles([*edges, backwards])
 
 
-def test_the_source_uses_no_former_module_name():
-    used = {name for path in modules(*LAYERS) for name in imports(path) if name.startswith("vicinal.")}
-    assert [name for name in used if current_name(name) != name] == []
+def test_only_the_entry_point_imports_the_command_line():
+    library = [*modules(*LAYERS[:-1], "_compat"), *ROOT.glob("*.py")]
+    assert [name_of(path) for path in library if any("._cli" in name for name in imports(path))] == [
+        "vicinal.command"
+    ]
+
+
+def referenced_names(path):
+    """Return the dotted vicinal names in a module's imports and import paths, and the attributes that it
+    reads from imported vicinal modules.
+    """
+    found, imported = set(), {}
+    for node in ast.walk(parse(path)):
+        if isinstance(node, ast.ImportFrom) and node.module.startswith("vicinal"):
+            imported |= {alias.asname or alias.name: f"{node.module}.{alias.name}" for alias in node.names}
+        elif isinstance(node, ast.Constant) and re.fullmatch(r"vicinal[\w.]+:\w+", str(node.value)):
+            found.add(node.value.replace(":", "."))
+    for node in ast.walk(parse(path)):
+        if isinstance(node, ast.Attribute) and imported.get(getattr(node.value, "id", "")) in module_names():
+            found.add(f"{imported[node.value.id]}.{node.attr}")
+    return found | set(imported.values())
+
+
+@pytest.fixture(scope="module")
+def references():
+    """Return (user, module, name) for each reference of the source to a definition in another module."""
+    stored = "vicinal.interface._stored_protocols"  # its keys are data: the names in released rules
+    return [
+        (name_of(path), *name.rpartition(".")[::2])
+        for path in modules(*LAYERS)
+        for name in referenced_names(path) - module_names()
+        if name_of(path) != stored
+    ]
+
+
+def test_no_underscored_name_crosses_a_module(references):
+    assert [row for row in references if re.match("_[^_]", row[2]) and row[0] != row[1]] == []
+
+
+def test_the_source_uses_no_former_name(references):
+    former_modules, former_names = read_former_names()
+    assert [
+        (user, module, name)
+        for user, module, name in references
+        if module in former_modules or name in former_names.get(module, ())
+    ] == []
+
+
+def test_files_in_private_folders_have_plain_names():
+    paths = [path.relative_to(ROOT) for path in modules(*LAYERS)]
+    private = [path for path in paths if any(part.startswith("_") for part in path.parent.parts)]
+    assert private
+    assert [path for path in private if re.match("_[^_]", path.name)] == []
+
+
+@pytest.mark.parametrize("folder", MECHANISMS, ids=lambda path: path.name)
+def test_a_mechanism_has_the_standard_private_folders(folder):
+    private = {path.parent.name for path in folder.glob("_*/__init__.py")}
+    assert {"_protocol", "_evaluation", "_experiments"} <= private <= STANDARD_FOLDERS
+
+
+@pytest.mark.parametrize("folder", MECHANISMS, ids=lambda path: path.name)
+def test_agent_code_imports_no_central_code(folder):
+    allowed = re.compile(r"vicinal\.(broker|node|interface|mechanisms\.(game|\w+\._protocol))\b")
+    assert [
+        (name_of(path), name)
+        for path in (folder / "_protocol").rglob("*.py")
+        for name in imports(path)
+        if name.startswith("vicinal.") and not allowed.match(name)
+    ] == []
+
+
+def test_agents_do_not_read_the_table_of_former_names():
+    code = """
+import pkgutil, sys, vicinal.node.__main__, vicinal.node._process.host
+from vicinal._compat.finder import read_former_names
+for path in sys.argv[1:]:
+    pkgutil.resolve_name(path)
+print(read_former_names.cache_info().misses)
+"""
+    protocols = [plugins.family(name).protocols.values() for name in plugins.mechanism_names()]
+    command = [sys.executable, "-c", code, *{path for paths in protocols for path in paths}]
+    assert subprocess.run(command, capture_output=True, text=True, check=True).stdout == "0\n"
 
 
 def test_no_mechanism_is_named_outside_mechanisms():
@@ -96,7 +191,7 @@ def test_no_mechanism_is_named_outside_mechanisms():
     found = [
         (name_of(path), node.value)
         for path in modules("broker", "node", "topologies", "runner")
-        for node in ast.walk(ast.parse(path.read_text("utf-8")))
+        for node in ast.walk(parse(path))
         if isinstance(node, ast.Constant) and node.value in known
     ]
     assert found == []

@@ -242,3 +242,8 @@ def on_network(
         i: Held(pay)
         for i, pay in stage.lies.plugin_hooks.unilateral_payoffs(stage.loaded.game(), results, agents).items()
     }
+
+
+def is_bundled(definition: object) -> bool:
+    """Return whether a class or function is defined in vicinal."""
+    return definition.__module__.startswith("vicinal.")
