@@ -59,7 +59,11 @@ def block(parts: Mapping[AgentId, AgentConfig]) -> Block:
     tables = yield from step_protocols_in_turn(
         {i: prepare(parts[i], utilities[i]) for i in members}, {i: parts[i].hears for i in members}
     )
-    searches = {i: search_price(seat) for i in members if (seat := tables[i]._seat(parts[i], utilities[i]))}
+    searches = {
+        i: search_price(seat)
+        for i in members
+        if (seat := tables[i]._search_participant(parts[i], utilities[i]))
+    }
     if searches:
         return (yield from step_protocols_in_turn(searches, {i: parts[i].hears for i in members}))
     games = [game_of(parts[i], utilities[i], tables[i]) for i in members]

@@ -67,7 +67,11 @@ def block(parts: Mapping[AgentId, AgentConfig]) -> Block:
     ground = yield from step_protocols_in_turn(
         {i: run_setup_phase(parts[i], utilities[i]) for i in members}, {i: parts[i].hears for i in members}
     )
-    searches = {i: search_price(seat) for i in members if (seat := ground[i]._seat(parts[i], utilities[i]))}
+    searches = {
+        i: search_price(seat)
+        for i in members
+        if (seat := ground[i].price_search_setup(parts[i], utilities[i]))
+    }
     if searches:
         return (yield from step_protocols_in_turn(searches, {i: parts[i].hears for i in members}))
     first = ground[members[0]]
@@ -98,4 +102,4 @@ def block(parts: Mapping[AgentId, AgentConfig]) -> Block:
     played = yield from play_vectorised(
         setting, crowd, VectorisedTreeCounters({i: ground[i].tree for i in members})
     )
-    return {i: ground[i].result(agreed[i], mark_if_stalled(played[i], limit)) for i in members}
+    return {i: ground[i].build_result(agreed[i], mark_if_stalled(played[i], limit)) for i in members}
