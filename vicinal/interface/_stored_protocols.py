@@ -1,7 +1,8 @@
 """The names under which the public rules refer to protocols that have moved since their release.
 
-The rules name their protocol under the key ``life``. They are hashed and stored, so a protocol keeps its
-released name there, or agents could not resume from their saved state. A new protocol needs no row.
+The rules name their protocol under the key ``life``, and a direct mechanism's class under ``class``. They are
+hashed and stored, so these keep their released names there, or agents could not resume from their saved
+state. A new protocol needs no row.
 """
 
 _CURRENT_PATHS = {
@@ -11,6 +12,9 @@ _CURRENT_PATHS = {
     "vicinal.mechanisms.dynamic.agent:play": "vicinal.mechanisms.dynamic._protocol.agent:play",
     "vicinal.mechanisms.fair.agent:sharing": "vicinal.mechanisms.fair._protocol.agent:sharing",
     "vicinal.mechanisms.fair.agent:buying": "vicinal.mechanisms.fair._protocol.agent:buying",
+    "vicinal.mechanisms.fair.general.mechanism:FairSharing": (
+        "vicinal.mechanisms.fair.custom_sharing:FairSharing"
+    ),
     "vicinal.mechanisms.maxmin.agent:maxmin": "vicinal.mechanisms.maxmin._protocol.agent:maxmin",
     "vicinal.mechanisms.proportional.agent:proportional": (
         "vicinal.mechanisms.proportional._protocol.agent:market_protocol"

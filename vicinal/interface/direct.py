@@ -7,6 +7,7 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any, ClassVar, Generic, TypeVar, cast
 
+from vicinal.interface._stored_protocols import current_protocol_path, stored_protocol_name
 from vicinal.interface.deviations import DeviationModel
 from vicinal.interface.footprint import Footprint, ProblemSize
 from vicinal.interface.mechanism import Mechanism
@@ -115,14 +116,14 @@ class DirectMechanism(Mechanism, Generic[T]):
         """
         return {
             **super().rules(spec),
-            "class": f"{type(self).__module__}:{type(self).__name__}",
+            "class": stored_protocol_name(f"{type(self).__module__}:{type(self).__name__}"),
             "parameters": spec.mechanism.model_dump(mode="json", exclude={"name"}),
         }
 
 
 def instantiate_mechanism(rules: Mapping[str, Any]) -> DirectMechanism[Any]:
     """Return the mechanism that the public rules name, with its parameters set."""
-    mechanism: DirectMechanism[Any] = import_object(rules["class"])()
+    mechanism: DirectMechanism[Any] = import_object(current_protocol_path(rules["class"]))()
     vars(mechanism).update(rules["parameters"])
     return mechanism
 
