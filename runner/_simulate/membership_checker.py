@@ -53,9 +53,9 @@ class MembershipInvariantChecker(InvariantChecker):
         self._accounts: dict[AgentId, dict[str, Any]] = {}  # final reports of the finished agents
         self._forgot: set[AgentId] = set() if case.store in RELIABLE_STORE_KINDS else set(case.instance.parts)
 
-    def happened(self, now: float, what: str) -> None:
+    def record_event(self, now: float, what: str) -> None:
         """Trace a fault event and note agents that lose their state."""
-        super().happened(now, what)
+        super().record_event(now, what)
         kind, name, *_ = *what.split(" "), ""
         if kind == "amnesia":
             self._forgot.add(name)

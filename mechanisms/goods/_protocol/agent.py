@@ -72,9 +72,7 @@ class GoodsSetup:
     def _scales(self, rules: GoodsRules) -> ProblemScales | None:
         return derive_scales(self.maxima, rules, len(self.routes.agents)) if self.maxima else None
 
-    def _search_participant(
-        self, part: AgentConfig, utility: Utility
-    ) -> participant.SearchParticipant | None:
+    def search_participant(self, part: AgentConfig, utility: Utility) -> participant.SearchParticipant | None:
         """Return this agent's data for the price search, or None if the agents play best responses."""
         scales = self._scales(goods_rules(part.rules))
         return (
@@ -138,7 +136,7 @@ def allocate(
         inner = None
     else:
         table, inner = GoodsSetup.unpack(resume[:-1]), resume[-1]
-    if seat := table._search_participant(part, utility):
+    if seat := table.search_participant(part, utility):
         return (yield from search_price(seat, answering))
     game = game_of(part, utility, table)
     play = play_with_stopping_rule(

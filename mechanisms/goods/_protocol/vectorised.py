@@ -62,7 +62,7 @@ def block(parts: Mapping[AgentId, AgentConfig]) -> Block:
     searches = {
         i: search_price(seat)
         for i in members
-        if (seat := tables[i]._search_participant(parts[i], utilities[i]))
+        if (seat := tables[i].search_participant(parts[i], utilities[i]))
     }
     if searches:
         return (yield from step_protocols_in_turn(searches, {i: parts[i].hears for i in members}))

@@ -94,7 +94,7 @@ class SummarySetup:
         scales = self.derived_scales(rules)
         return scales.fill_stopping_scale(rules) if scales else rules
 
-    def price_search_setup(self, part: AgentConfig, utility: Utility) -> participant.SearchParticipant | None:
+    def search_participant(self, part: AgentConfig, utility: Utility) -> participant.SearchParticipant | None:
         """Return the data that this agent needs to take part in a search for the equilibrium price. Return
         None if the agents find the equilibrium by repeated best responses instead.
         """
@@ -199,7 +199,7 @@ def run_summary_agent(
         inner = None
     else:
         ground, inner = SummarySetup.unpack(resume[:-1]), resume[-1]
-    if seat := ground.price_search_setup(part, utility):
+    if seat := ground.search_participant(part, utility):
         return (yield from search_price(seat, answering))
     rules, tree = ground.rules_with_default_scale(rules), ground.tree
     agreed = compute_checked_parameters(tree, utility, rules)

@@ -70,7 +70,7 @@ def block(parts: Mapping[AgentId, AgentConfig]) -> Block:
     searches = {
         i: search_price(seat)
         for i in members
-        if (seat := ground[i].price_search_setup(parts[i], utilities[i]))
+        if (seat := ground[i].search_participant(parts[i], utilities[i]))
     }
     if searches:
         return (yield from step_protocols_in_turn(searches, {i: parts[i].hears for i in members}))

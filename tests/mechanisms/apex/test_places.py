@@ -67,14 +67,14 @@ def test_equal_preferences_give_equal_utilities():
     results, again = play(nx.cycle_graph(5), [row] * 5, rounds=1000)
     utilities = [r.utility for r in results.values()]
     assert max(utilities) - min(utilities) <= 0.005
-    assert again.equilibrium()["delta"] <= 0.01
+    assert again.compare_with_equilibrium()["delta"] <= 0.01
 
 
 def test_twenty_agents_come_close_to_equal_incomes():
     rng = np.random.default_rng(0)
     scores = (0.7 * rng.random(20) + 0.3 * rng.random((20, 20))).tolist()
     results, again = play(nx.star_graph(19), scores, rounds=1000)
-    found = again.equilibrium()
+    found = again.compare_with_equilibrium()
     assert found["delta"] <= 0.005
     assert found["support"] <= 0.001
     assert all(r.spent <= r.budget for r in results.values())

@@ -122,7 +122,10 @@ def test_optimality_rejects_a_feasible_allocation_that_is_not_optimal(tmp_path):
     evidence = load_recorded_run(tmp_path / "run")
     evidence.results["a0"]["allocation"][0] += 1.0
     evidence.results["a1"]["allocation"][0] -= 1.0
-    assert build_welfare_problem(evidence.rules, evidence.loaded.own).violation(evidence.results) > 1e-4
+    assert (
+        build_welfare_problem(evidence.rules, evidence.loaded.own).optimality_violation(evidence.results)
+        > 1e-4
+    )
 
 
 def test_a_search_that_is_cut_short_fails(tmp_path):

@@ -44,9 +44,9 @@ def test_fallback_uses_proved_steps_until_the_gap_is_halved_then_quartered():
     assert not any(rule.observe_gap(0.6, 2) for _ in range(50))
     assert rule.observe_gap(0.5, 2)
     assert not rule.calm
-    assert [rule.learn(0.4, 2) for _ in range(5)] == [False] * 4 + [True]
-    assert not rule.learn(0.2, 2)
-    assert rule.learn(0.125, 2)
+    assert [rule.observe_gap(0.4, 2) for _ in range(5)] == [False] * 4 + [True]
+    assert not rule.observe_gap(0.2, 2)
+    assert rule.observe_gap(0.125, 2)
 
 
 def test_restored_fallback_makes_the_same_decisions():

@@ -139,7 +139,7 @@ def test_dual_at_accepted_points_falls_to_the_welfare_and_gaps_bound_the_loss():
     takers, kept = {i: create_taker(c, PriceDynamics("newton")) for i, c in contracts.items()}, []
     for step in itertools.islice(run_centrally(takers), 12):
         path = takers["a1"]._path
-        kept.append(path.value(path._kept))
+        kept.append(path.dual_value(path._kept))
         assert kept[-1] >= optimum.welfare - 1e-12
         welfare = math.fsum(c.valuation.value(step.shares[i].allocation) for i, c in contracts.items())
         assert optimum.welfare - welfare <= step.gap + 2e-12 * optimum.welfare

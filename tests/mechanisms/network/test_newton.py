@@ -143,7 +143,7 @@ def test_the_dual_of_the_kept_points_falls_and_bounds_the_welfare(kind):
     least = math.fsum(c.valuation.value(c.lowest) for c in contracts.values())
     for step in itertools.islice(run_centrally(takers), 15):
         path = takers["a1"]._path
-        kept.append(least + path.value(path._kept))
+        kept.append(least + path.dual_value(path._kept))
         assert kept[-1] >= optimum.welfare - 1e-12
         welfare = math.fsum(c.valuation.value(step.shares[i].allocation) for i, c in contracts.items())
         # The welfare loss may slightly exceed the duality gap, because agents shrink their allocations by a

@@ -74,8 +74,8 @@ def test_the_worst_ratio_is_that_of_the_program_on_a_grid():
 )
 def test_in_equilibrium_no_bid_of_anybody_pays_more(consumers, suppliers, power):
     players = _players(consumers, suppliers, power)
-    nash = players.nash()
-    total = players.market.total(nash.price)
+    nash = players.nash_equilibrium()
+    total = players.market.total_bid_at(nash.price)
     for i, side in players.sides.items():
         bid = side.bid(nash.amounts[i], total)
         others = total - bid
@@ -93,7 +93,10 @@ def test_in_equilibrium_no_bid_of_anybody_pays_more(consumers, suppliers, power)
 )
 def test_no_equilibrium_is_worse_than_the_proved_bound(consumers, suppliers):
     players = _players(consumers, suppliers, 1.0)
-    assert players.nash().welfare >= (worst_welfare_ratio(len(suppliers)) - 1e-9) * players.optimum().welfare
+    assert (
+        players.nash_equilibrium().welfare
+        >= (worst_welfare_ratio(len(suppliers)) - 1e-9) * players.optimum().welfare
+    )
 
 
 def _players(consumers, suppliers, power):

@@ -262,7 +262,7 @@ def test_premature_goodbyes_end_nothing(state):
     for k in range(12):
         wire.message("a", k)
         wire.message("c", k)
-    alone = mix(wire.agent.neighbours.part)
+    alone = mix(wire.agent.neighbours.current_config)
     next(alone)
     zeros = Heard({"a": np.zeros(2), "c": np.zeros(2)})
     for _ in range(11):

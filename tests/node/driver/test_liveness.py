@@ -31,7 +31,7 @@ def look_until(liveness, start, end, connected=True):
     for now in np.arange(start, end, HEARTBEAT_SECONDS / 2):
         if connected:
             liveness.record_own_echo(float(now))  # the broker echoes the agent's own status
-        liveness.look(float(now))
+        liveness.suspect_silent_neighbours(float(now))
 
 
 def test_silent_neighbour_becomes_suspect_and_then_down():
@@ -39,8 +39,8 @@ def test_silent_neighbour_becomes_suspect_and_then_down():
     look_until(liveness, 0.0, SILENCE)
     assert liveness.suspected_neighbours() == {}
     for now in np.arange(SILENCE, SILENCE + 2.0, 0.1):
-        liveness.heard("a", float(now))
-        liveness.look(float(now))
+        liveness.record_message("a", float(now))
+        liveness.suspect_silent_neighbours(float(now))
     assert liveness.suspected_neighbours() == {"b": "suspect"}
     look_until(liveness, SILENCE + 2.0, SILENCE + 2.0 + SUSPICION_GRACE_SECONDS + 1.0)
     assert liveness.suspected_neighbours()["b"] == "down"
@@ -53,12 +53,12 @@ def test_suspicion_timeout_adapts_to_network_wide_silence_and_recovers():
         look_until(liveness, now, now + silence)
         assert liveness.suspected_neighbours() == {}
         now += silence
-        liveness.heard("a", now)
-        liveness.heard("b", now)
+        liveness.record_message("a", now)
+        liveness.record_message("b", now)
     for _ in range(20):
         now += HEARTBEAT_SECONDS
-        liveness.heard("a", now)
-        liveness.look(now)
+        liveness.record_message("a", now)
+        liveness.suspect_silent_neighbours(now)
     assert liveness.suspected_neighbours() == {"b": "suspect"}
 
 
@@ -72,9 +72,9 @@ def test_neighbour_never_seen_gets_a_minute_to_start():
 
 def test_a_will_makes_a_suspect_at_once_and_any_message_refutes_it():
     liveness = heard("ab")
-    liveness.will("a", 0.1)
+    liveness.record_last_will("a", 0.1)
     assert liveness.suspected_neighbours() == {"a": "suspect"}
-    liveness.heard("a", 0.2)
+    liveness.record_message("a", 0.2)
     assert liveness.suspected_neighbours() == {}
 
 
@@ -90,7 +90,7 @@ def test_agent_that_was_paused_suspects_nobody():
     liveness = heard("ab")
     look_until(liveness, 0.0, 1.0)
     # The clock jumps, as if this agent had been paused with SIGSTOP and resumed with SIGCONT.
-    liveness.look(1.0 + 1.5 * SILENCE)
+    liveness.suspect_silent_neighbours(1.0 + 1.5 * SILENCE)
     assert liveness.suspected_neighbours() == {}
 
 

@@ -51,7 +51,7 @@ def survivors(net):
     for name, agent in net.agents.items():
         for j in agent.peers:
             assert name in net.agents[j].peers, f"{name} plays with {j}, but not the other way round"
-        left[name] = agent.neighbours.part
+        left[name] = agent.neighbours.current_config
     return left
 
 

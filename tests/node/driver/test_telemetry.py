@@ -13,12 +13,12 @@ from vicinal.runner._record.batch import decode_batch
 
 
 def batches(telemetry, now=0.0, **how):
-    return [decode_batch(payload, "a") for payload in telemetry.take(now, **how)]
+    return [decode_batch(payload, "a") for payload in telemetry.take_due_payloads(now, **how)]
 
 
 def rows(batches):
     """Return the sequence numbers of the measurement rows in these telemetry batches."""
-    return [row for batch in batches for row in range(batch.first, batch.end)]
+    return [row for batch in batches for row in range(batch.first, batch.next_sequence_number)]
 
 
 def test_rows_under_the_same_columns_share_a_batch_and_new_columns_open_another():
@@ -37,7 +37,7 @@ def test_last_batch_is_marked_even_when_empty():
     telemetry = TelemetryBuffer("r", "a", 0, every=1)
     (end,) = batches(telemetry, last=True)
     assert end.last
-    assert end.rows == 0
+    assert end.value_count == 0
 
 
 def test_recording_period_thins_rows_but_keeps_one_time_values():
@@ -80,11 +80,11 @@ def test_batch_is_republished_after_a_disconnect_until_acknowledged():
     telemetry = measured(3)
     assert rows(batches(telemetry)) == [0, 1, 2]
     assert batches(telemetry, 1.0) == []
-    telemetry.again()
+    telemetry.mark_for_retransmission()
     assert rows(batches(telemetry, 1.0)) == [0, 1, 2]
     telemetry.drop_acknowledged((0, 0), 3)
-    assert telemetry.settled
-    telemetry.again()
+    assert telemetry.all_acknowledged
+    telemetry.mark_for_retransmission()
     assert batches(telemetry, 1.0) == []
 
 
@@ -97,10 +97,10 @@ def test_unacknowledged_batch_is_republished_with_backoff():
 def test_partial_acknowledgement_keeps_the_other_rows():
     telemetry = measured(3)
     batches(telemetry)
-    telemetry.add(3, {"x": 3.0})
+    telemetry.add_round(3, {"x": 3.0})
     batches(telemetry)
     telemetry.drop_acknowledged((0, 0), 3)
-    telemetry.again()
+    telemetry.mark_for_retransmission()
     assert rows(batches(telemetry)) == [3]
 
 
@@ -119,7 +119,7 @@ def test_buffer_is_bounded_and_dropped_rows_are_counted_and_announced(monkeypatc
 def test_nothing_is_kept_when_nobody_records():
     telemetry = measured(10)
     telemetry.discard()
-    assert telemetry.settled
+    assert telemetry.all_acknowledged
     assert batches(telemetry, 1e9) == []
 
 
@@ -127,14 +127,14 @@ def test_restart_resumes_row_numbers_and_resends_unacknowledged_rows():
     before = measured(5, every=2)
     # Every second round is recorded, so the telemetry rows 0, 1 and 2 belong to the rounds 0, 2 and 4.
     assert rows(batches(before)) == [0, 1, 2]
-    state = before.state()
-    before.add(6, {"x": 6.0})
+    state = before.serialise()
+    before.add_round(6, {"x": 6.0})
     after = TelemetryBuffer("r", "a", 1, every=2)
     after.restore(state)
     for round_ in (5, 6, 7, 8):
         after.add_round(round_, {"x": float(round_)})
     kept, new = batches(after)
-    assert (kept.stream, rows([kept]), new.stream, rows([new])) == ((0, 0), [0, 1, 2], (0, 0), [3, 4])
+    assert (kept.stream_id, rows([kept]), new.stream_id, rows([new])) == ((0, 0), [0, 1, 2], (0, 0), [3, 4])
     assert new.rounds.tolist() == [6, 8]
 
 
@@ -149,13 +149,13 @@ def test_rows_recomputed_after_a_restart_are_dropped_if_already_stored():
 
 def test_new_epoch_restarts_numbering_and_earlier_rows_are_still_published():
     telemetry = measured(2, life=7)
-    telemetry.begin(1)
-    telemetry.add(0, {"x": 0.0})
+    telemetry.begin_stream(1)
+    telemetry.add_round(0, {"x": 0.0})
     old, new = batches(telemetry)
-    assert (old.stream, rows([old])) == ((0, 7), [0, 1])
-    assert (new.stream, rows([new])) == ((1, 7), [0])
+    assert (old.stream_id, rows([old])) == ((0, 7), [0, 1])
+    assert (new.stream_id, rows([new])) == ((1, 7), [0])
     telemetry.drop_acknowledged((0, 7), 2)
-    assert not telemetry.settled
+    assert not telemetry.all_acknowledged
 
 
 @pytest.mark.parametrize("state", [b"", b"\xc1", pack((1, 2, 3))])

@@ -84,7 +84,7 @@ def test_the_run_ends_with_the_last_result_and_once(heard):
         heard.report(HUB, "result")  # agents retransmit their results
     # The end-of-run callback fires for the last result, and again for the duplicate that follows it.
     assert heard.ended == 1 + 1
-    assert heard.watch.missing == []
+    assert heard.watch.unreported_agents == []
     assert heard.watch.failure is None
 
 

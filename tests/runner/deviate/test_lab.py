@@ -122,7 +122,7 @@ def test_committed_deviation_pays_against_learners_but_not_fixed_messages():
     assert (honest.held["a02"], honest.gains["a02"]) == (0.0, 0.0)
     assert lie.held["a02"] < -0.02
     assert lie.gains["a02"] > 0.02
-    assert report.total(lie.gains, deviators=False) < -0.04
+    assert report.total_gain(lie.gains, deviators=False) < -0.04
 
 
 def test_hiding_demand_on_corn_pays_without_a_mechanism_and_costs_at_its_equilibrium():

@@ -134,7 +134,7 @@ def test_a_stopping_rule_that_is_wrong_is_found(monkeypatch, counters, said):
 
 def test_failing_lockstep_run_is_reported_as_a_violation(monkeypatch):
     case = next(case for case in small_cases() if "private-goods" in case.instance.name)
-    broken = replace(case.instance.reference(), results={}, broken=["Misaligned: round 3"])
+    broken = replace(case.instance.reference_run(), results={}, broken=["Misaligned: round 3"])
     monkeypatch.setattr(case.instance, "_reference", broken)
     assert simulate_case(case).violations == ["fails even in lockstep: Misaligned: round 3"]
 

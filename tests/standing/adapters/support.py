@@ -54,8 +54,8 @@ def decide(network, inputs, limit_of=None, memory=None, later=0):
     for i, own in inputs.items():
         pool, fallback = network.pool(i, own), config.fallback_share_of(i)
         number = int(START // config.interval) + later
-        past = (lambda n, i=i: limit_of(i, n)) if limit_of else lambda n: (0.0,) * config.size
-        bids[i] = pool.prepare(
+        past = (lambda n, i=i: limit_of(i, n)) if limit_of else lambda n: (0.0,) * config.resource_count
+        bids[i] = pool.create_mechanism_run(
             pool.check_input({}), DecisionContext(number, fallback, i.encode(), (memory or {}).get(i), past)
         )
         if memory is not None:
@@ -68,10 +68,12 @@ def decide(network, inputs, limit_of=None, memory=None, later=0):
         # The lockstep runner needs at least one round, so send an empty message. It takes the place of the
         # roll call, the phase in which real members count the participants.
         yield Say()
-        return (yield from bids[i].play(AgentConfig(i, "n", near[i], near[i], {}, {}, 0), roll))
+        return (yield from bids[i].run_protocol(AgentConfig(i, "n", near[i], near[i], {}, {}, 0), roll))
 
     proposals = lockstep.run({i: play(i) for i in near}, near).results
-    verdicts = [bid.judge(roll, add(one.terms for one in proposals.values())) for bid in bids.values()]
+    verdicts = [
+        bid.verify_outcome(roll, add(one.terms for one in proposals.values())) for bid in bids.values()
+    ]
     assert all(verdict == verdicts[0] for verdict in verdicts)
     for k, amount in enumerate(pooled if not verdicts[0].faults else ()):
         assert sum(one.steps[k] for one in proposals.values()) <= config.count_steps(amount)

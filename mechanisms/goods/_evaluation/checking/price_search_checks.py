@@ -50,7 +50,7 @@ def rebuild_search_participants(game: Game) -> dict[str, SearchParticipant]:
     utilities = {i: tables.utility_of(part) for i, part in parts.items()}
     hears = {i: part.in_neighbours for i, part in parts.items()}
     prepared = lockstep.run({i: prepare(parts[i], utilities[i]) for i in parts}, hears).results
-    return {i: prepared[i]._search_participant(parts[i], utilities[i]) for i in parts}
+    return {i: prepared[i].search_participant(parts[i], utilities[i]) for i in parts}
 
 
 def contracts_with_finite_responses(

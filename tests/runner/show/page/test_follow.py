@@ -101,7 +101,9 @@ async def test_follower_sees_a_run_begin_play_and_end_with_its_whole_record(tmp_
     assert follower.status_to_json()["outcome"]["rounds"] == result["rounds"]
     again = RunFollower(scene.read_scene(out))
     again.open()
-    assert follower.frames.pack(0, follower.frames.used) == again.frames.pack(0, again.frames.used)
+    assert follower.frames.encode_range(0, follower.frames.used) == again.frames.encode_range(
+        0, again.frames.used
+    )
     assert dict(follower.rejected) == {}
 
 
