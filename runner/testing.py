@@ -171,7 +171,7 @@ class Trace:
         """Record the agent's current round."""
         self._newest[agent.id] = agent.round
 
-    def record_event(self, now: float, what: str) -> None:
+    def happened(self, now: float, what: str) -> None:
         """Record the start or end of a fault."""
         self.faults.append((now, what))
 

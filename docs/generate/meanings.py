@@ -52,7 +52,7 @@ MEANINGS: dict[str, dict[str, str]] = {
         "agents": "the members, each with the coefficient 1",
         "coefficients": "the weight of each member's use in the load",
     },
-    "ClearingMechanism": {"prices": "the rule that searches for prices"},
+    "ClearingSection": {"prices": "the rule that searches for prices"},
     "ConvexDevice": {
         "device": "the kind of device",
         "power": "a load's use, or another device's largest power",
@@ -119,17 +119,17 @@ MEANINGS: dict[str, dict[str, str]] = {
         "faults": "the faults to inject",
         "record": "the measurements to record",
     },
-    "Explicit": {
+    "ExplicitTopology": {
         "nodes": "the agent ids",
         "edges": "the edges: [i, j] means that i listens to j",
         "directed": "whether edges are one-way",
         "labels": "display names by agent id",
     },
-    "GraphFile": {
+    "FileTopology": {
         "directed": "whether edges are one-way",
         "component": "whether to use the whole graph or its largest connected component",
     },
-    "FromLinks": {"links": "the graph that connects the users of each link"},
+    "SharedLinkTopology": {"links": "the graph that connects the users of each link"},
     "PrivateGoodsSection": {
         "capacities": "the available amount of each good",
         "names": "the names of the goods in tables and figures",
@@ -145,7 +145,7 @@ MEANINGS: dict[str, dict[str, str]] = {
         "shape": "the shape of each agent's input",
         "weights": "each agent's weight in the mean",
     },
-    "NetworkEnvironment": {
+    "LinkEnvironmentSection": {
         "links": "explicit links, or the rows of linear constraints",
         "backbone": "a physical network whose edges become links",
         "flows": "the flows through the backbone; each flow is an agent",
@@ -166,21 +166,21 @@ MEANINGS: dict[str, dict[str, str]] = {
         "columns": "the columns that hold the agents' data",
         "decimal": "the decimal mark of the numbers in the file",
     },
-    "Backbone": {
+    "BackboneSection": {
         "edges": "the physical links",
         "decimal": "the decimal mark of the capacities in the file",
         "demands": "the selection of the file's traffic demands that become flows",
         "capacity": "the capacity of edges that specify none",
         "directed": "whether an edge carries traffic in one direction only",
     },
-    "Flow": {
+    "FlowSection": {
         "source": "the node where the flow starts",
         "target": "the node where the flow ends",
         "path": "the rank of the flow's path among all paths, ordered by length",
         "coefficient": "the link capacity that one unit of the flow needs",
         "group": "the multicast group that the flow belongs to",
     },
-    "Valuations": {
+    "ValuationsSection": {
         "families": "the utility families, assigned to the agents in rotation",
         "agents": "explicit utilities by agent",
     },
@@ -200,20 +200,22 @@ MEANINGS: dict[str, dict[str, str]] = {
         "parameters": "the arguments of the class, either common to all agents or sampled",
     },
     "UtilityFamily": {"agents": "explicit parameters by agent, instead of sampled ones"},
-    "Quadratic": {"theta": "the coefficient of x^2", "sigma": "the slope at 0"},
-    "QuadraticForm": {"hessian": "the second derivatives, a symmetric matrix with negative eigenvalues"},
-    "LogCosh": {
+    "QuadraticParameters": {"theta": "the coefficient of x^2", "sigma": "the slope at 0"},
+    "QuadraticFormParameters": {
+        "hessian": "the second derivatives, a symmetric matrix with negative eigenvalues"
+    },
+    "LogCoshParameters": {
         "low": "the curvature far from the centre",
         "high": "the curvature at the centre",
         "centre": "the amount at which the curvature is largest",
         "width": "the width of the region of high curvature",
     },
     "GoodsMechanismSection": {"xi": "the damping of proxies"},
-    "SummaryMechanism": {
+    "SummarySection": {
         "variant": "the variant of the contract",
         "cap": "the largest weight that an agent may have",
     },
-    "ConsensusMechanism": {
+    "ConsensusSection": {
         "primitive": "the consensus algorithm",
         "accelerate": "whether agents accelerate with their own estimate of the second eigenvalue",
         "graphs": "the graphs over which agents mix, one per round and repeated",
@@ -223,7 +225,7 @@ MEANINGS: dict[str, dict[str, str]] = {
         "f": "the number of Byzantine agents to tolerate",
         "diameter": "a known bound on the diameter, which replaces discovery",
     },
-    "NetworkMechanism": {
+    "LinkMechanismSection": {
         "balance": "the kind of budget balance",
         "eta": "the weight of the tax term on unused capacity; derived from the problem by default",
         "xi": "the weight of multicast's second such term; derived by default",
@@ -235,22 +237,22 @@ MEANINGS: dict[str, dict[str, str]] = {
         "exchange": "the method by which the users of a link share their messages",
         "moves": "the number of price updates per allocation; by default as many as fit into 2D rounds",
     },
-    "Learning": {
+    "LearningSection": {
         "dynamics": "the rule that turns received messages into beliefs",
         "k": "the number of rounds to average",
     },
-    "Synchrony": {
+    "SynchronySection": {
         "mode": "whether agents wait for each round's messages or run asynchronously",
         "tick": "the seconds between an agent's steps in asynchronous mode",
     },
-    "Stopping": {
+    "StoppingSection": {
         "rule": "the method for detecting that all agents have converged",
         "tolerance": "the guaranteed accuracy, relative to `scale`; for averages, absolute if set, "
         "otherwise relative to the range of the inputs",
         "scale": "the size of allocation that the tolerance is relative to",
         "max_rounds": "the number of rounds after which agents stop even if they have not converged",
     },
-    "Broker": {
+    "BrokerSection": {
         "server": "the embedded broker to start",
         "client": "the agents' MQTT library",
         "connections": "one per agent or one per process; the broker cannot tell apart agents that share one",
@@ -260,14 +262,14 @@ MEANINGS: dict[str, dict[str, str]] = {
         "cert": "the client certificate",
         "key": "the private key of the client certificate",
     },
-    "Recovery": {
+    "RecoverySection": {
         "restart": "whether to restart killed processes, including the embedded broker",
         "durable": "the failures that an agent's state survives: none, process crashes, or machine crashes",
         "on_down": "whether the other agents wait for an agent that is down or continue without it",
         "capacity": "whether each component of a split network uses the whole capacity or its share",
         "grace": "the seconds that an agent may be silent before the others continue without it",
     },
-    "Faults": {
+    "FaultsSection": {
         "until": "the time at which losses, duplicates and delays end",
         "slow": "the slowdown factor by agent",
         "link": "fault rates for individual links",
@@ -275,15 +277,15 @@ MEANINGS: dict[str, dict[str, str]] = {
         "storm": "a random fault schedule",
     },
     "LinkFaults": {"links": "the links that these rates apply to"},
-    "Crash": {"agents": "the agents to kill"},
-    "Amnesia": {"agents": "the agents to kill and whose stores to delete"},
-    "Pause": {"agents": "the agents to pause"},
-    "Cut": {"links": "the links to cut"},
-    "Partition": {"groups": "the groups of agents to separate"},
-    "BrokerKill": {"forget": "whether the broker loses its retained messages"},
-    "Leave": {"agents": "the agents that leave permanently"},
-    "Join": {"agents": "the agents that start late"},
-    "Storm": {
+    "CrashEvent": {"agents": "the agents to kill"},
+    "StateLossEvent": {"agents": "the agents to kill and whose stores to delete"},
+    "PauseEvent": {"agents": "the agents to pause"},
+    "LinkCutEvent": {"links": "the links to cut"},
+    "PartitionEvent": {"groups": "the groups of agents to separate"},
+    "BrokerRestartEvent": {"forget": "whether the broker loses its retained messages"},
+    "LeaveEvent": {"agents": "the agents that leave permanently"},
+    "JoinEvent": {"agents": "the agents that start late"},
+    "RandomFaultSchedule": {
         "between": "the time interval in which events start",
         "crash": "the number of crashes",
         "amnesia": "the number of crashes with state loss",
@@ -295,7 +297,7 @@ MEANINGS: dict[str, dict[str, str]] = {
         "join": "the number of agents that start late",
         "lasts": "the range of the events' durations",
     },
-    "Record": {
+    "RecordSection": {
         "every": "the number of rounds between an agent's recorded rows",
         "agents": "the largest number of agents to record",
         "thin": "whether long runs keep only some later rounds; by default true unless `every` is given",

@@ -97,7 +97,7 @@ class InvariantChecker(abc.ABC):
             if self.finished_at is None:
                 self.finished_at = now
 
-    def record_event(self, now: float, what: str) -> None:
+    def happened(self, now: float, what: str) -> None:
         """Add a fault event to the trace."""
         self._hash.update(f"{now!r} {what}".encode())
         if self._trace is not None:

@@ -53,9 +53,9 @@ class MembershipInvariantChecker(InvariantChecker):
         self._accounts: dict[AgentId, dict[str, Any]] = {}  # final reports of the finished agents
         self._forgot: set[AgentId] = set() if case.store in RELIABLE_STORE_KINDS else set(case.instance.parts)
 
-    def record_event(self, now: float, what: str) -> None:
+    def happened(self, now: float, what: str) -> None:
         """Trace a fault event and note agents that lose their state."""
-        super().record_event(now, what)
+        super().happened(now, what)
         kind, name, *_ = *what.split(" "), ""
         if kind == "amnesia":
             self._forgot.add(name)
@@ -85,7 +85,10 @@ class MembershipInvariantChecker(InvariantChecker):
         reference = self._of(self._component_configs(agent, where)).reference_run()
         if not reference.results:
             why, stranded = reference.broken[0], agent.conversation.stranded
-            if not why.startswith("TooFew: ") or stranded != f"agent {agent.id}: {why.partition(': ')[2]}":
+            if (
+                not why.startswith("ComponentTooSmall: ")
+                or stranded != f"agent {agent.id}: {why.partition(': ')[2]}"
+            ):
                 self.record_violation(f"{where}: ended with {stranded or 'a result'}, but in lockstep {why}")
             return
         if agent.conversation.stranded is not None:

@@ -35,7 +35,7 @@ class SimulationObserver(Protocol):
     def stepped(self, now: float, agent: AgentDriver) -> None:
         """Observe an agent after it has handled a message or an expired timer."""
 
-    def record_event(self, now: float, what: str) -> None:
+    def happened(self, now: float, what: str) -> None:
         """Observe the start or end of a fault."""
 
 

@@ -340,4 +340,4 @@ class SimulatedWorld:
 
     def _notify_observer(self, what: str) -> None:
         if self.watcher is not None:
-            self.watcher.record_event(self.network.now, what)
+            self.watcher.happened(self.network.now, what)

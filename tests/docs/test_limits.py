@@ -16,10 +16,17 @@ UNITS = {"KiB": 2**10, "MiB": 2**20, "GiB": 2**30}
 # These constants need no entry in docs/limits.md. They bound a data format or an internal search, and do not
 # restrict the user's input.
 NOT_LIMITS = {
+    ("mechanisms/apex/_protocol/optimal_assignment.py", "MAX_EXACT_WEIGHT"),
+    ("mechanisms/network/_scenario/rules.py", "MAX_STEP_BY_PRICE_RULE"),
+    ("runner/_deploy/compose/memory_limits.py", "_MIN_LIMIT_MIB"),
+    ("runner/_launch/restart_broker.py", "MAX_STORE_MOVES"),
+    ("runner/_simulate/invariant_checker.py", "MAX_VIOLATIONS"),
+    ("topologies/_graphs/generators.py", "MAX_EXPECTED_ISOLATED"),
+    ("vicinal/_standing/member/inputs.py", "_MAX_UNIX_TIME"),
     ("broker/codec.py", "COUNT_LIMIT"),
     ("runner/_record/batch.py", "_MAX_ROUND"),
-    ("topologies/model.py", "Broker.port"),
-    ("mechanisms/dynamic/_experiments/reproduction/learning.py", "MOST"),
+    ("topologies/model.py", "BrokerSection.port"),
+    ("mechanisms/dynamic/_experiments/reproduction/learning.py", "MAX_REACHABLE_BELIEFS"),
 }
 LIMIT = re.compile(r"MOST|MAX|LIMIT|LARGEST|LONGEST|DEEPEST")
 
@@ -33,7 +40,9 @@ def parse(text):
 
 def look_up(path, name):
     """Return a constant, or the upper bound of a field or of an annotated type."""
-    module = importlib.import_module("vicinal." + path.removesuffix(".py").replace("/", "."))
+    module = importlib.import_module(
+        "vicinal." + path.removeprefix("vicinal/").removesuffix(".py").replace("/", ".")
+    )
     name, _, field = name.partition(".")
     found = getattr(module, name)
     if field:
@@ -73,7 +82,15 @@ def test_a_documented_limit_equals_its_constant(text, name, path):
 def test_every_limit_in_the_code_is_documented():
     found = {
         (path.relative_to(ROOT).as_posix(), name)
-        for folder in ("broker", "node", "topologies", "runner", "mechanisms")
+        for folder in (
+            "broker",
+            "node",
+            "topologies",
+            "runner",
+            "mechanisms",
+            "vicinal/_cli",
+            "vicinal/_standing",
+        )
         for path in (ROOT / folder).rglob("*.py")
         if re.search(rf"\ble=|\n\w*({LIMIT.pattern})\w* = ", text := path.read_text("utf-8"))
         for name in find_limits(ast.parse(text))

@@ -10,6 +10,7 @@ import pytest
 
 import vicinal.mechanisms
 from tests.docs.blocks import DOCS, ROOT, navigation, pages
+from vicinal._compat.members import FORMER_EXPORTS
 from vicinal.interface.section import Section
 
 sys.path.insert(0, str(DOCS / "generate"))
@@ -72,7 +73,8 @@ def test_the_reference_lists_every_exported_name_and_mechanism_folder():
     text = "".join(page() for page in api.PAGES.values())
     listed = set(re.findall(r"^(?:::: |## `)([\w.]+)", text, re.MULTILINE))
     for package in (vicinal, vicinal.mechanisms):
-        assert {f"{package.__name__}.{name}" for name in package.__all__} - listed == set()
+        exported = set(package.__all__) - set(FORMER_EXPORTS.get(package.__name__, ()))
+        assert {f"{package.__name__}.{name}" for name in exported} - listed == set()
     for file in (ROOT / "mechanisms").glob("*/mechanism.py"):
         assert f"::: vicinal.mechanisms.{file.parent.name}.mechanism." in text
 
@@ -82,7 +84,7 @@ def test_links_out_of_the_documentation_lead_to_pages_of_the_site():
         "[the agent](../node/_driver/agent.py), [utilities](../node/utilities), `[x](../no.py)` [o](b.md#c)"
     )
     assert sources.rewritten(page, "a.md") == (
-        "[the agent](source/node/driver/agent.py.md), [utilities](source/node/utilities/index.md), "
+        "[the agent](source/node/_driver/agent.py.md), [utilities](source/node/utilities/index.md), "
         "`[x](../no.py)` [o](b.md#c)"
     )
     assert sources.rewritten("[a](docs/index.md)", "project/contributing.md") == "[a](../index.md)"

@@ -196,7 +196,7 @@ MISTAKES = {
         SMALL,
         "w = 3.0",
         'families = ["quadratic"]',
-        "agent a: utility Quadratic is not strictly increasing",
+        "agent a: utility QuadraticValuation is not strictly increasing",
     ),
     "infinite slope at 0": (SMALL, "w = 3.0", "s = 0.0", "agent a: w or s is 0"),
     "a negative shift": (SMALL, "w = 3.0", "s = -1.0", "agent a: expected s > 0"),

@@ -46,6 +46,7 @@ _RENAMED_FIELDS = {
 }
 # The former names that ``from module import *`` binds, for the modules that define ``__all__``.
 FORMER_EXPORTS = {
+    "vicinal.mechanisms": ("relative",),
     "vicinal.mechanisms.consensus._protocol.agent": ("consensus_freely",),
     "vicinal.mechanisms.goods._experiments.deviations": ("Answers",),
     "vicinal.mechanisms.goods._protocol.private_goods": ("View",),

@@ -37,12 +37,12 @@ if TYPE_CHECKING:
 # because simulating their faults is slow.
 ITERATION_LIMITS = (2, 3, 4, 5, 12)
 
-Told = dict[str, dict[str, Any]]
+PrivateInputsByAgent = dict[str, dict[str, Any]]
 
 
 def sample_network_problem(
     mechanism: str, graph: nx.DiGraph, rng: random.Random
-) -> tuple[dict[str, Any], Told]:
+) -> tuple[dict[str, Any], PrivateInputsByAgent]:
     """Generate a random network problem, and return its public rules and each agent's private input. The
     agents that share a link are connected in ``graph``.
 
@@ -115,7 +115,7 @@ def sample_network_problem(
         groups = {"shared": rng.choice(pairs)}
     network = link_network.LinkNetwork(links, groups, tuple(agents))
     return rules, cast(
-        "Told",
+        "PrivateInputsByAgent",
         link_network.private_inputs_from_network(
             network, LinkEnvironmentSection(kind="network"), spec, values
         ),

@@ -84,7 +84,10 @@ def test_every_rule_bids_more_after_a_cheap_round_and_less_after_a_costly_one(na
 
 
 def test_custom_rule_must_be_a_bidder():
-    assert type(create_bidder("vicinal.mechanisms.apex._protocol.bidding:AdditiveBidder")).__name__ == "Add"
+    assert (
+        type(create_bidder("vicinal.mechanisms.apex._protocol.bidding:AdditiveBidder")).__name__
+        == "AdditiveBidder"
+    )
     with pytest.raises(ValueError, match="expected a class derived from"):
         create_bidder("math:sqrt")
     with pytest.raises(ValueError, match="expected add, mult, rem, dual, root, pace, hold or module:Class"):

@@ -181,7 +181,7 @@ def test_permuting_the_agents_permutes_the_outcome():
             lambda: UnicastContract(
                 "a", QuadraticValuation(-1.0, 1.0), [LinkConstraint("l", 1.0, dict.fromkeys("ab", 1.0))]
             ),
-            "agent a: utility Quadratic is not strictly increasing",
+            "agent a: utility QuadraticValuation is not strictly increasing",
         ),
         (
             lambda: UnicastContract(

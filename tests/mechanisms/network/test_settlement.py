@@ -118,7 +118,9 @@ def test_agent_that_misreports_its_settlement_guess_bears_the_cost():
     honest = run_settlement("network-corn-5", "mechanism.zeta=1.0")[1]
 
     def lying(made):
-        made.settle = lambda quotes: {name: (9.0 * y, p, rho + 0.5) for name, (y, p, rho) in quotes.items()}
+        made.settlement_quotes = lambda quotes: {
+            name: (9.0 * y, p, rho + 0.5) for name, (y, p, rho) in quotes.items()
+        }
         return made
 
     parts = scenario.parts("test")

@@ -51,13 +51,13 @@ def reward_long_reports(amounts, game, reports):
 # examines the mechanism's code. So inject a bug instead: each entry gives a function to patch and a way to
 # corrupt its return value.
 FAULTY_RULES = {
-    "apex-voting": ("apex._certificates.Certificate", understate),
-    "apex-allocation": ("apex.place_menu.Menu.certificate", understate),
-    "apex-matching": ("apex.place_menu.Menu.certificate", understate),
-    "dynamic-game": ("dynamic.reach.split", swap_actions),
-    "maxmin": ("maxmin.judge.allocate_from_claims", reward_long_reports),
-    "unicast": ("network.contracts.unicast.UnicastContract.share", overcharge),
-    "multicast": ("network.contracts.multicast.MulticastContract.share", overcharge),
+    "apex-voting": ("apex._protocol.batch_certificates.GainCertificate", understate),
+    "apex-allocation": ("apex._protocol.assignment_menu.Menu.bound_deviation_gain", understate),
+    "apex-matching": ("apex._protocol.assignment_menu.Menu.bound_deviation_gain", understate),
+    "dynamic-game": ("dynamic._protocol.reachable_beliefs.split_player_arrays", swap_actions),
+    "maxmin": ("maxmin._evaluation.judge.allocate_from_claims", reward_long_reports),
+    "unicast": ("network._protocol.contracts.unicast.UnicastContract.share", overcharge),
+    "multicast": ("network._protocol.contracts.multicast.MulticastContract.share", overcharge),
 }
 
 

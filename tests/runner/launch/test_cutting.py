@@ -45,7 +45,7 @@ async def test_process_without_a_runner_cuts_the_links_listed_in_a_file(tmp_path
     heard = asyncio.Queue()
 
     class Host:
-        cut = staticmethod(heard.put_nowait)
+        set_blocked_links = staticmethod(heard.put_nowait)
 
     monkeypatch.setattr(standalone, "LIVENESS_TOUCH_INTERVAL", 0.001)
     alone = standalone.StandaloneHost({}, None, path := tmp_path / "cuts", stay=True, quiet=True)

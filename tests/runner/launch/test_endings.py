@@ -278,7 +278,7 @@ async def test_protocol_that_fails_before_its_first_message_is_named(broken):
 
 
 async def test_missing_protocol_is_named(broken):
-    with pytest.raises(RunFailed, match=r"tests\.processes\.broken:absent"):
+    with pytest.raises(RunFailed, match=r"tests\.runner\.launch\.broken:absent"):
         await broken("absent")
 
 

@@ -204,4 +204,4 @@ class NeverReadmits(AgentDriver):
 
     def __init__(self, part, *args, ask, **how):
         super().__init__(part, *args, ask=ask, **how)
-        self.membership = self.Membership(self, part.digest(), ask)
+        self.membership = self.MembershipHandler(self, part.digest(), ask)

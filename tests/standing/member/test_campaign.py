@@ -20,7 +20,7 @@ def test_guarantees_hold_under_random_faults(seed):
 
 @pytest.mark.parametrize("module", [decision_protocol, limits], ids=["lower before the vote", "guard time"])
 def test_campaign_detects_a_missing_rule(monkeypatch, module):
-    monkeypatch.setattr(module, "minimum", lambda *vectors: vectors[-1])
+    monkeypatch.setattr(module, "elementwise_minimum", lambda *vectors: vectors[-1])
     assert any(text.startswith("capacity") for seed in range(0, 100, 5) for text in Trial(seed).run())
 
 

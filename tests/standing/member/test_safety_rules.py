@@ -56,19 +56,19 @@ def clocks_differ_by_more_than_the_guard(street):
     street.set_input("c", {"weight": 33})
 
 
-@needs(DecisionProtocol._prepare, "minimum(share, self._blank.fallback)", "self._blank.fallback")
-@needs(Participation.abandon, "if self._in_doubt", "if False")
+@needs(DecisionProtocol._prepare, "elementwise_minimum(share, self._blank.fallback)", "self._blank.fallback")
+@needs(Participation.abandon, "if self._may_be_confirmed_elsewhere", "if False")
 def seller_misses_the_outcome(street):
     street.withhold_outcome("a")
 
 
-@needs(DecisionProtocol._prepare, "minimum(share, self._blank.fallback)", "share")
+@needs(DecisionProtocol._prepare, "elementwise_minimum(share, self._blank.fallback)", "share")
 def buyer_misses_a_rejection(street):
     street.set_input("b", {"extra": 1})
     street.withhold_outcome("c")
 
 
-@needs(DecisionProtocol._vote, "self._exceeds(votes.sums, roll.pool)", "False")
+@needs(DecisionProtocol._vote, "self._exceeds_capacity(votes.sums, roll.pool)", "False")
 def mechanism_hands_out_too_much_of_one_resource(street):
     street.set_input("b", {"extra": 1})
 
@@ -209,7 +209,7 @@ def others_decide_again_without_a_member_that_had_prepared(street):
     street.restart("a")
 
 
-@needs(Member._try_join_decision, "account.recall(number)", "pass")
+@needs(Member._try_join_decision, "account.restore_recent_limits(number)", "pass")
 def all_clocks_are_set_back(street):
     street.run_until(1005)
     # The isolated member c keeps decision 101 in its schedule, while a and b replace it with later decisions.

@@ -29,11 +29,11 @@ print(json.dumps(results))
 IMPORT_ALL = """
 import importlib, pathlib, vicinal
 root = pathlib.Path(vicinal.__file__).parent
-for layer in ("broker", "node", "interface", "topologies", "runner", "mechanisms"):
+for layer in ("broker", "node", "interface", "topologies", "runner", "_standing", "mechanisms", "_cli"):
     for path in (root / layer).rglob("*.py"):
         name = ".".join(("vicinal", *path.relative_to(root).with_suffix("").parts))
         if any(word in path.read_text("utf-8") for word in ("os.", "signal", "resource", "fcntl", "pwd")):
-            if not name.endswith("compose._entrypoints"):  # runs only in Linux containers
+            if not name.endswith("compose.entrypoints"):  # runs only in Linux containers
                 print(importlib.import_module(name.removesuffix(".__init__")).__name__)
 """
 STORE = """

@@ -125,7 +125,7 @@ def test_run_that_ends_while_watched_is_not_shown_as_interrupted(
 
         return asked
 
-    for name in ("alive", "ended"):
+    for name in ("read_live_info", "read_stored_outcome"):
         monkeypatch.setattr(scene, name, and_then_it_ends(getattr(scene, name)))
     follower = RunFollower(scene.read_scene(run_dir))
     follower.open()
