@@ -257,7 +257,7 @@ def test_metrics_that_are_asked_for_are_shown_and_a_figure_is_drawn(tmp_path, ca
     assert (out / "sweep.png").read_bytes().startswith(b"\x89PNG")
 
 
-def test_dollar_sign_in_a_value_is_not_rendered_as_a_formula(tmp_path):
+def test_dollar_sign_in_a_value_is_no_formula_in_the_figure(tmp_path):
     entries = [
         {"parameters": {"a": a, "b": "$_$"}, "runs": 1, "metrics": {"rounds": MeanEstimate(1, 2.0)}}
         for a in ("$_$", "plain")
