@@ -25,6 +25,7 @@ from vicinal.mechanisms.fair._protocol.heterogeneous.shares import (
     market_clearing_demands,
     share_upper_bound,
 )
+from vicinal.mechanisms.fair._protocol.heterogeneous.symmetry import find_identical_agents, symmetrise_taxes
 from vicinal.mechanisms.fair._protocol.heterogeneous.taxes import (
     find_best_misreport,
     solve_bayesian_taxes,
@@ -240,7 +241,11 @@ class FairSharing(SealedMechanism[float]):
             beliefs.append(np.array([self.belief(i, p) for p in profiles], float).reshape(shape))
             if not (np.isfinite(beliefs[-1]) & (beliefs[-1] > 0.0)).all():
                 raise ValueError(f"agent {i}: belief() returned a weight that is not finite and positive")
-        taxes = solve_bayesian_taxes(worth, beliefs, scale) if beliefs else solve_dominant_taxes(worth)
+        if beliefs:
+            swaps = find_identical_agents(sets, worth, beliefs)
+            taxes = symmetrise_taxes(solve_bayesian_taxes(worth, beliefs, scale), swaps)
+        else:
+            taxes = solve_dominant_taxes(worth)  # unique, and therefore symmetric
         gain, k, true, said = find_best_misreport(worth, taxes, beliefs)
         lie = f"agent {agents[k]} of type {sets[k][true]:g} would report {sets[k][said]:g}"
         return _SharingTable(shares.reshape(taxes.shape), taxes, scale, relative_error(gain, scale), lie)

@@ -55,6 +55,7 @@ def judge(run: FinishedRun) -> dict[str, object]:
         same_table: whether the agents' tables equal the recomputed ones.
         drift: the largest expected change of a belief in one stage, if types are constant. It should be 0.
         allowed: the largest regret allowed, relative to the largest reward.
+        unguaranteed: whether the scenario accepts a gain above the tolerance.
         misreported: a message for each field of an agent's result that differs from the replay.
     """
     part = run.finished_components[0]
@@ -117,6 +118,7 @@ def judge(run: FinishedRun) -> dict[str, object]:
         "same_table": first["table"] == book.mark,
         "drift": drift,
         "allowed": terms.tolerance,
+        "unguaranteed": dynamic_rules(game).get("unguaranteed", False),
         "misreported": list(find_replay_mismatches(run)),
     }
 
@@ -158,17 +160,7 @@ def guarantee_checks(found: Result) -> Iterator[Check]:
         "largest regret or Bellman error of any type at any grid point, recomputed",
         flaw,
     )
-    if found.gain is None:
-        yield unchecked(DEVIATION, "too many beliefs are reachable to search for the best strategy")
-    elif most < found.gain <= found.approximate + most and found.approximate:
-        reason = (
-            f"no exact equilibrium: the best strategy gains this much, more than {most:.1e}, because values "
-            "between grid points are interpolated; try a larger mechanism.grid or mechanism.refine"
-        )
-        yield Check(DEVIATION, "does not apply", found.gain, None, reason)
-    else:
-        reason = "largest expected gain of any type from its best unilateral deviation"
-        yield measured(DEVIATION, found.gain, most, reason)
+    yield _deviation_check(found, most)
     yield measured(
         BELIEFS,
         max(found.wrong, found.drift),
@@ -191,3 +183,18 @@ def guarantee_checks(found: Result) -> Iterator[Check]:
         found.learned,
         "largest distance of a final belief from the true type; not guaranteed to be small",
     )
+
+
+def _deviation_check(found: Result, most: float) -> Check:
+    """Check that no deviation gains more than ``most``. With ``unguaranteed``, a larger gain gets no verdict
+    if interpolation errors explain it.
+    """
+    if found.gain is None:
+        return unchecked(DEVIATION, "too many beliefs are reachable to search for the best strategy")
+    reason = "largest expected gain of any type from its best unilateral deviation"
+    if found.approximate and most < found.gain <= found.approximate + most:
+        reason = "no exact equilibrium was found, because values between grid points are interpolated"
+        if found.numbers.get("unguaranteed"):
+            return Check(DEVIATION, "does not apply", found.gain, None, f"{reason}; a deviation gains this")
+        reason += "; try another mechanism.grid or fewer stages, or accept this gain with --unguaranteed"
+    return measured(DEVIATION, found.gain, most, reason)

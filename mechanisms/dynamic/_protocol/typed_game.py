@@ -34,7 +34,7 @@ class TypedGame:
         kernels: Q(x' | x, a), indexed by all actions, the type and the next type; None if the type is
             constant.
         prior: the distributions of the initial types.
-        delta: the discount factor, in [0, 1).
+        delta: the discount factor, in [0, 1]; below 1 in an endless game.
         tried: for each type, the order in which the solver tries its actions.
         alone: whether every agent's reward is independent of the others' types.
         alike: whether the game is symmetric, so that equal beliefs give equal strategies.

@@ -41,7 +41,9 @@ PMF_DESCRIPTION = "a list of numbers >= 0 whose sum is 1, one for every type"
 class HorizonSection(Section):
     """The keys shared by all dynamic games: the discount factor and the horizon."""
 
-    delta: float = Field(default=0.9, ge=0, lt=1, description="a number in [0, 1): the discount factor")
+    delta: float = Field(
+        default=0.9, ge=0, le=1, description="a number in [0, 1]: the discount factor; below 1 if endless"
+    )
     stages: int = Field(
         default=10, ge=1, le=200, description="a whole number from 1 to 200: the number of stages to play"
     )
@@ -49,6 +51,12 @@ class HorizonSection(Section):
         default=False,
         description="true or false: whether agents play as if the game continued forever",
     )
+
+    @model_validator(mode="after")
+    def _check_endless_discount(self) -> HorizonSection:
+        if self.endless and self.delta == 1.0:
+            raise conflicting_key_error("delta", self.delta, "a number below 1, because the game is endless")
+        return self
 
 
 class ContributionSection(HorizonSection):
@@ -148,7 +156,7 @@ class DynamicMechanismSection(Section):
     )
     unguaranteed: bool = Field(
         default=False,
-        description="true or false: whether agents play although at some beliefs no exact solution was found",
+        description="true or false: whether to accept strategies that miss the tolerance",
     )
 
 

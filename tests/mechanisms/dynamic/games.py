@@ -6,6 +6,15 @@ import numpy as np
 
 from vicinal.mechanisms.dynamic._protocol.policy import SolverSettings
 from vicinal.mechanisms.dynamic._protocol.typed_game import TypedGame
+from vicinal.runner._judge.result import evaluate_reports
+from vicinal.runner._judge.run_statistics import RunReports
+from vicinal.runner._virtual.lockstep import run_scenario_in_lockstep
+
+
+def play_and_judge(loaded):
+    """Run a loaded scenario in lockstep without a record, and return its result."""
+    reports, seconds = run_scenario_in_lockstep(loaded.parts("run"))
+    return evaluate_reports(loaded, RunReports("run", "lockstep", reports, seconds))
 
 
 def rules(delta, *, endless=False, stages=3, prior=0.5, priors=None, players=("a", "b"), **more):

@@ -10,7 +10,7 @@ from dataclasses import asdict, replace
 import numpy as np
 import pytest
 
-from tests.mechanisms.dynamic.games import rules
+from tests.mechanisms.dynamic.games import play_and_judge, rules
 from vicinal._cli.entry_point import main
 from vicinal.interface.game import Game
 from vicinal.mechanisms.dynamic._evaluation.judge import guarantee_checks
@@ -165,21 +165,25 @@ def test_bundled_scenarios_meet_their_guarantees(name, tmp_path):
     assert found.astray == 0
 
 
-def test_infinite_game_does_not_pass_with_a_gain_between_grid_points(tmp_path):
-    """Test that the check for profitable deviations reports "not applicable" for beliefs that the solver did
-    not cover.
-
-    The solver works on a grid of beliefs. With a discount factor of 0.95 and a prior of 0.5, play reaches
-    beliefs between the grid points.
-    """
-    even = ["environment.prior=[0.5, 0.5]", "environment.priors={}"]
-    found = run(
-        "contribution-endless-ring-6", overrides=even, lockstep=True, plot=False, out=tmp_path / "run"
-    )
+@pytest.mark.parametrize(("unguaranteed", "verdict"), [(False, "fail"), (True, "does not apply")])
+def test_a_gain_between_grid_points_fails_unless_accepted(unguaranteed, verdict):
+    """With a discount factor of 0.95 and a prior of 0.5, play reaches beliefs between the grid points."""
+    even = {"environment.prior": [0.5, 0.5], "environment.priors": {}, "environment.stages": 3}
+    loaded = load_scenario("contribution-endless-ring-6", even | {"mechanism.unguaranteed": unguaranteed})
+    found = play_and_judge(loaded)
     held = {law.name: law for law in guarantee_checks(found)}
     assert held["equilibrium"].number <= 1e-6
-    assert held["best-deviation"].verdict == "does not apply"
+    assert (held["best-deviation"].verdict, found.passed) == (verdict, unguaranteed)
     assert 1e-6 < held["best-deviation"].number < found.approximate < 0.01
+
+
+def test_only_a_finite_game_may_be_undiscounted():
+    loaded = load_scenario("contribution-ring-5", ["environment.delta=1", "environment.stages=2"])
+    assert play_and_judge(loaded).passed
+    with pytest.raises(
+        ScenarioError, match=r"environment\.delta: got 1.*below 1, because the game is endless"
+    ):
+        load_scenario("contribution-endless-ring-6", ["environment.delta=1"])
 
 
 def test_deviator_is_evaluated_with_changing_types_and_no_planner(tmp_path):
@@ -205,8 +209,8 @@ def test_mechanism_passes_the_conformance_checks():
 
 
 CONTRIBUTION = [
-    ("environment.delta=1.0", r"environment\.delta: got 1\.0.*; expected a number in \[0, 1\)"),
-    ("environment.delta=-0.1", r"environment\.delta: got -0\.1.*; expected a number in \[0, 1\)"),
+    ("environment.delta=1.1", r"environment\.delta: got 1\.1.*; expected a number in \[0, 1\]"),
+    ("environment.delta=-0.1", r"environment\.delta: got -0\.1.*; expected a number in \[0, 1\]"),
     (
         "environment.costs=[0.2, 1.2]",
         r"environment\.costs: got \[0\.2, 1\.2\].*; expected decreasing numbers",

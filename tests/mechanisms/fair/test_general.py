@@ -136,3 +136,25 @@ def test_a_practically_unlimited_supply_saturates_all_agents(supply):
 def test_minimums_may_fill_the_capacity():
     keys = {"mechanism.minimums": {"a00": 0.1, "a01": 0.2}, "mechanism.capacity": 0.3}
     assert load_scenario("fair-unequal-3", keys).rules["capacity"] == 0.3
+
+
+def test_three_identical_households_pay_nothing():
+    own = configure(types={i: [2.0, 4.0] for i in "abc"}, capacity=6.0, incentives="bayesian")
+    assert own._tabulate_shares_and_taxes("abc").taxes[:, 1, 1, 1] == pytest.approx([0, 0, 0], abs=1e-12)
+
+
+@pytest.mark.parametrize("incentives", ["dominant", "bayesian"])
+def test_identical_agents_swap_taxes_when_they_swap_reports(incentives):
+    """Agents a, c and d list the same types and prior in different orders; b has another prior."""
+    types = {"a": [2.0, 3.0, 4.0], "b": [2.0, 3.0, 4.0], "c": [3.0, 4.0, 2.0], "d": [4.0, 3.0, 2.0]}
+    priors = {"a": [0.2, 0.3, 0.5], "c": [0.3, 0.5, 0.2], "d": [0.5, 0.3, 0.2]}
+    own = configure(types=types, priors=priors, capacity=6.0, incentives=incentives)
+    table = own._tabulate_shares_and_taxes("abcd")
+
+    def taxes(*reports):
+        return table.taxes[:, *(types[i].index(x) for i, x in zip("abcd", reports, strict=True))]
+
+    assert table.gain <= 1e-9
+    for a, b, c, d in itertools.product(types["a"], repeat=4):
+        assert taxes(c, b, a, d)[[2, 1, 0, 3]] == pytest.approx(taxes(a, b, c, d), abs=1e-12)
+        assert taxes(a, b, d, c)[[0, 1, 3, 2]] == pytest.approx(taxes(a, b, c, d), abs=1e-12)
