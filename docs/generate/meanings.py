@@ -41,6 +41,9 @@ MEANINGS: dict[str, dict[str, str]] = {
     "ConvexEnvironment": {
         "periods": "the number of periods",
         "hours": "the length of a period",
+        "start": "the time at which the first period begins",
+        "end": "the time at which the last period ends, instead of `periods`",
+        "timezone": "the zone of times without an offset, and of the results",
         "tariff": "the price of a unit of energy, paid to the outside",
         "limits": "the shared limits, by name",
         "agents": "each agent's device",

@@ -99,7 +99,9 @@ class Clearing(Mechanism):
             name: limit.model_dump(include={"upper", "lower", "equal"}, exclude_none=True)
             for name, limit in spec.environment.limits.items()
         }
-        return {**super().rules(spec), "periods": spec.environment.periods, "limits": limits}
+        rules = {**super().rules(spec), "periods": spec.environment.periods, "limits": limits}
+        times = spec.environment.model_dump(include={"start", "timezone", "hours"}, exclude_none=True)
+        return {**rules, "times": times} if "start" in times else rules
 
     judge = lazy_method("vicinal.mechanisms.convex._evaluation.judge:evaluate_run")
     checks = lazy_method("vicinal.mechanisms.convex._evaluation.judge:list_checks")

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Annotated, Any, Literal
+from typing import Annotated, Any, ClassVar, Literal
 
 from pydantic import BeforeValidator, Discriminator, Field, Tag
 
@@ -32,6 +32,10 @@ _VECTOR, _MATRIX = "a list of finite numbers", "a list of rows of finite numbers
 
 class ConvexDevice(Section):
     """One agent's device. Each kind of device takes some of these keys."""
+
+    # In a table, a unit or zone in the heading of these columns changes the meaning of the cells.
+    time_keys: ClassVar[tuple[str, ...]] = ("arrive", "depart")
+    price_keys: ClassVar[tuple[str, ...]] = ("linear", "wear")
 
     device: Literal["load", "vehicle", "battery", "heat-pump", "generator", "program", "model"] = Field(
         description='"load", "vehicle", "battery", "heat-pump", "generator", "program" or "model"'
@@ -93,6 +97,9 @@ class ConvexEnvironment(Section):
         description="a whole number from 1 to 750; split a longer horizon into several runs",
     )
     hours: float = Field(default=1.0, gt=0, description=_POSITIVE)
+    start: str | None = _optional_field("a date, or a date and time such as 2027-01-05T18:00:00+01:00")
+    end: str | None = _optional_field("a clock time, or a date and time")
+    timezone: str | None = _optional_field("a time zone such as Europe/Berlin, UTC or +01:00")
     tariff: _Profile = Field(default=0.0, description=_PROFILE)
     limits: dict[str, ConvexLimit] = Field(min_length=1, description="a table with at least one limit")
     agents: dict[str, ConvexDevice] = Field(description="a table with one device per agent")

@@ -1,0 +1,73 @@
+"""Recognise time zones in options, column headings and cells."""
+
+from __future__ import annotations
+
+import re
+import zoneinfo
+from datetime import UTC, timedelta, timezone
+from typing import TYPE_CHECKING
+
+from vicinal.interface.errors import format_for_error, invalid
+
+if TYPE_CHECKING:
+    from datetime import tzinfo
+
+EXPECTED_ZONE = "a time zone such as Europe/Berlin, UTC or +01:00"
+# The UTC offsets, in hours, of the abbreviations that European exports put after a time.
+ABBREVIATION_OFFSETS = {"WET": 0, "WEST": 1, "CET": 1, "MEZ": 1, "CEST": 2, "MESZ": 2, "EET": 2, "EEST": 3}
+# In a heading, the name of the winter time also stands for the summer time.
+_HEADING_ZONES = {
+    "WET": "Europe/Lisbon",
+    "CET": "Europe/Berlin",
+    "MEZ": "Europe/Berlin",
+    "EET": "Europe/Athens",
+}
+_OFFSET = re.compile(r"(?:UTC|GMT)? ?([-+])([01]?\d)(?::?([0-5]\d))?", re.I)
+_BRACKETS = re.compile(r"[(\[]([^(\[]*)[)\]]")
+
+
+def parse_zone(name: str) -> tzinfo | None:
+    """Return the zone with this name, abbreviation or UTC offset, or None if there is none."""
+    name = name.strip()
+    if name.upper() in ("UTC", "GMT", "Z"):
+        return UTC
+    if found := _OFFSET.fullmatch(name):
+        offset = timedelta(hours=int(found[2]), minutes=int(found[3] or 0))
+        return timezone(-offset if found[1] == "-" else offset)
+    winter, *summer = name.upper().split("/")
+    if winter in _HEADING_ZONES and ABBREVIATION_OFFSETS.keys() >= set(summer):
+        return zoneinfo.ZoneInfo(_HEADING_ZONES[winter])
+    if name.upper() in ABBREVIATION_OFFSETS:
+        return timezone(timedelta(hours=ABBREVIATION_OFFSETS[name.upper()]))
+    try:
+        return zoneinfo.ZoneInfo(name)
+    except (KeyError, ValueError, OSError):
+        return None
+
+
+def read_zone(key: str, name: object) -> tzinfo | None:
+    """Return the zone that the option ``key`` names, or None if it is not set. Raise ``Invalid``."""
+    if name is None:
+        return None
+    if not isinstance(name, str) or (zone := parse_zone(name)) is None:
+        raise invalid(key, f"got {format_for_error(name)}", EXPECTED_ZONE)
+    return zone
+
+
+def bracketed_text(heading: str) -> str:
+    """Return the unit or zone in a heading's last pair of brackets, or "" if it has none."""
+    return str(next(reversed(_BRACKETS.findall(heading)), "")).strip()
+
+
+def zone_in_heading(heading: str) -> tzinfo | None:
+    """Return the zone that a heading such as ``MTU (CET/CEST)`` or ``utc_timestamp`` names, or None."""
+    if (text := bracketed_text(heading)) and (zone := parse_zone(text)):
+        return zone
+    found = re.search(r"(?<![a-z])(?:(?:utc|gmt)(?:[-+][\d:]+)?|cet)(?![a-z])", heading, re.I)
+    return parse_zone(found[0]) if found else None
+
+
+def names_unknown_zone(heading: str) -> bool:
+    """Return whether a heading has an abbreviation, such as ``(PST)``, that does not identify one zone."""
+    text = bracketed_text(heading)
+    return bool(re.fullmatch(r"[A-Z]{1,3}T(/[A-Z]{1,3}T)?", text)) and parse_zone(text) is None
