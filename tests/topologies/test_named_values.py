@@ -153,3 +153,18 @@ def test_drawn_utilities_give_a_notice_in_the_log_and_on_the_result(tmp_path, ca
     assert json.loads((tmp_path / "run/result.json").read_text())["notices"] == result.notices
     negative = sum(x < 0 for (x,) in result.allocation.values())
     assert repr(result).endswith(f"; negative shares: {negative}; notices: 1>")
+
+
+def test_columns_that_name_no_alternative_are_matched_by_position():
+    rows = [{"agent": i, "s1": 0, "s2": 5, "s3": 1} for i in RING]
+    loaded = scenario_from_arguments(
+        RING, utilities=rows, mechanism="apex-voting", environment={"alternatives": ["z", "x", "y"]}
+    )
+    assert loaded.own["c"]["scores"] == [0, 5, 1]
+    assert any("s1, s2, s3 were matched by position to z, x, y" in note for note in loaded.notes)
+
+
+def test_columns_that_name_no_partner_are_matched_by_position():
+    rows = [{"agent": i, "s1": 2, "s2": 5} for i in "abcd"]
+    loaded = scenario_from_arguments(nx.cycle_graph("abcd"), utilities=rows, mechanism="apex-matching")
+    assert loaded.own["c"]["scores"] == [2, 5]

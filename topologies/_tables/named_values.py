@@ -80,6 +80,20 @@ class NamedValues:
             self.notes.append(f"values were matched by name, in the order {format_name_list(self.columns)}")
         return matched
 
+    def rows_by_position(self, names: Sequence[str]) -> dict[str, list[object]]:
+        """Return each agent's values in the order of the columns, with a notice, if there are as many columns
+        as ``names`` and none has one of these names. Otherwise return an empty dict.
+        """
+        shared = set(map(normalise_name, names)).intersection(map(normalise_name, self.columns))
+        numbered = _sort_numbered_columns(self.columns, 0)
+        if shared or numbered or len(self.columns) != len(names) or self.rows_differ_in_columns:
+            return {}
+        self.notes.append(
+            f"the columns {format_name_list(self.columns)} "
+            f"were matched by position to {format_name_list(names)}"
+        )
+        return self.ordered_rows()
+
     def rows_in_scenario_order(self, section: dict[str, object], key: str) -> dict[str, list[object]]:
         """Return each agent's values as a list in the scenario's order. ``section[key]`` is the scenario
         setting that lists the names, such as the goods, in that order.
@@ -89,7 +103,8 @@ class NamedValues:
         """
         declared = section.get(key)
         if isinstance(declared, list | tuple | dict):
-            return self.ordered_rows([str(name) for name in declared])
+            names = [str(name) for name in declared]
+            return self.rows_by_position(names) or self.ordered_rows(names)
         if declared in (None, len(self.columns)):
             section[key] = self.columns
         return self.ordered_rows()

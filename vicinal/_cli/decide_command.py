@@ -42,8 +42,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--capacity",
         action="append",
         default=[],
-        metavar="[ITEM=]N",
-        help="places in every item, or in one (repeatable; default: equal, and enough for all)",
+        metavar="N|ITEM=N|FILE",
+        help="places in every item, in one, or from a table (repeatable; default: equal, and enough for all)",
     )
     add(
         "--forbid",
@@ -54,9 +54,14 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="never give this agent this item or partner (repeatable)",
     )
     add("--only-ranked", action="store_true", help="forbid everything that an agent did not rank")
-    add("--cells", choices=("scores", "ranks"), help="whether a table's highest number is best, or 1")
+    add(
+        "--cells",
+        choices=("scores", "ranks", "choices"),
+        help="what a table's cells hold: scores (highest is best), ranks (1 is best) or the names of choices",
+    )
+    add("--keep-last", action="store_true", help="keep only each person's last response")
     add("--ranks", metavar="SCORES", help="scores of the ranks: linear (default), harmonic, or like 5,3,1")
-    add("--columns", nargs="+", metavar="NAME", help="the columns that hold scores or ranks")
+    add("--columns", nargs="+", metavar="NAME", help="the columns that hold scores, ranks or choices")
     add("--decimal", choices=(".", ","), metavar="MARK", help="decimal mark, . or , (default: detected)")
     add("--encoding", metavar="NAME", help="character encoding, such as cp1250 (default: detected)")
     add("--sheet", metavar="NAME", help="worksheet of an .xlsx workbook (default: the first)")

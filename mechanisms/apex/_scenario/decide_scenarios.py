@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 from vicinal.interface.errors import format_for_error, format_name_list, invalid
 from vicinal.interface.suggestions import did_you_mean
+from vicinal.mechanisms.apex._scenario.capacities import parse_capacities
 from vicinal.mechanisms.apex._scenario.preferences import read_preferences
 from vicinal.topologies._files.naming import assign_agent_ids, replace_control_characters
 from vicinal.topologies._files.table_loading import index_by_normalised_name, normalise_name
@@ -34,9 +35,10 @@ def build_voting_scenario(arguments: Namespace, notes: list[str]) -> dict[str, o
 
 def build_allocation_scenario(arguments: Namespace, notes: list[str]) -> dict[str, object]:
     """Return a scenario that gives each agent at most one item."""
-    found = read_preferences(arguments.files[0], arguments, notes)
+    places = parse_capacities(arguments.capacity, arguments.encoding, notes)
+    found = read_preferences(arguments.files[0], arguments, notes, capacities=places)
     items, scores = list(found.names), found.scores
-    capacities = _parse_capacities(arguments.capacity, items, len(scores), notes)
+    capacities = places.count_places(items, len(scores), notes)
     forbidden = _collect_forbidden_pairs(arguments, found.unranked, scores, items)
     missing = len(scores) - sum(capacities)
     if missing > 0:
@@ -117,26 +119,6 @@ def _score_below_worst(row: Sequence[float]) -> float:
     It is the lowest score minus the mean gap between adjacent scores.
     """
     return min(row) - ((max(row) - min(row)) / (len(row) - 1) or abs(row[0]) or 1.0)
-
-
-def _parse_capacities(given: Sequence[str], items: Sequence[str], agents: int, notes: list[str]) -> list[int]:
-    usual, named = 1, {}
-    if not given and agents > len(items):
-        usual = -(-agents // len(items))
-        notes.append(
-            f"each item takes {usual} agents, so that all {agents} fit; --capacity sets other limits"
-        )
-    for text in given:
-        name, _, count = (part.strip() for part in text.rpartition("="))
-        if not count.isdecimal() or int(count) < 1:
-            raise invalid(
-                "--capacity", f"got {format_for_error(text)}", "N or ITEM=N, with a whole number N >= 1"
-            )
-        if name:
-            named[_find_known_spelling(name, items, "--capacity")] = int(count)
-        else:
-            usual = int(count)
-    return [named.get(name, usual) for name in items]
 
 
 def _collect_forbidden_pairs(

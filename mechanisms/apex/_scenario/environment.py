@@ -14,6 +14,7 @@ from vicinal.interface.suggestions import did_you_mean
 from vicinal.mechanisms.apex._protocol.fixed_point import UNIT, normalise_scores
 from vicinal.mechanisms.apex._protocol.schema import typed_input, typed_inputs, typed_rules
 from vicinal.mechanisms.apex._scenario import forbidden_pairs, preference_files, sections
+from vicinal.mechanisms.apex._scenario.score_table import find_row_like_ranks
 from vicinal.topologies._sections.value_types import Uniform
 
 if TYPE_CHECKING:
@@ -98,6 +99,8 @@ def _read_scores(
         sheet=environment.sheet,
     )
     notes = list(found.notes)
+    if find_row_like_ranks([row for _, row in found.table]) is not None:
+        notes.append("the rows count 1, 2, ... like ranks, but are read as scores, so higher is better")
     voters = preference_files.match_voters_by_name(found, path.name, agents, labels)
     if voters is None:
         count = len(found.table) or sum(many for many, _ in found.orders)
@@ -105,14 +108,17 @@ def _read_scores(
             found, path.name, agents, environment.ranks, spec.seed
         )
         if count > len(agents):
-            if not (spec.defaults == 1 if environment.sample is None else environment.sample):
+            if environment.sample is False:
                 expected = f"topology.agents = {count}, or environment.sample = true to draw {len(agents)}"
                 raise invalid(
                     preference_files.FILE_KEY,
                     f"{path.name}: {count} voters for {len(agents)} agents",
                     expected,
                 )
-            notes.append(f"a sample of {len(agents)} of {count} voters takes part (seed {spec.seed})")
+            notes.append(
+                f"a sample of {len(agents)} of {count} voters takes part (seed {spec.seed}); "
+                f"topology.agents = {count} includes everybody"
+            )
         if names := {i: name for i, (name, _) in voters.items() if name}:
             column = format_for_error(found.voter_column or 1)
             notes.append(
@@ -133,7 +139,7 @@ def _resolve_capacities(
             expected = f"one of {format_name_list(items)}{did_you_mean(unknown[0], items)}"
             raise invalid(key, f"no item {format_for_error(unknown[0])}", expected)
         given = [given.get(name, 1) for name in items]
-    counts = given if isinstance(given, list) else [given or 1] * len(items)
+    counts = given if isinstance(given, list) else [1 if given is None else given] * len(items)
     if len(counts) != len(items):
         raise invalid(
             key, f"got {len(counts)} numbers", f"{len(items)}, one for each of {format_name_list(items)}"
@@ -228,7 +234,7 @@ class Items(Environment):
             items = environment.items or tuple(f"{k + 1}" for k in range(max(count, 2)))
             rows = given_or_sampled_scores(scores, agents, len(items), spec.seed, environment.common)
         capacities = _resolve_capacities(environment.capacities, items, len(agents))
-        public = {"names": list(items), **({"capacities": capacities} if max(capacities) > 1 else {})}
+        public = {"names": list(items), **({"capacities": capacities} if set(capacities) != {1} else {})}
         banned = forbidden_pairs.apply_forbidden_items(spec, graph, rows, items, capacities)
         return {i: {"family": "scores", "scores": row, **public, **banned} for i, row in rows.items()}
 

@@ -37,7 +37,7 @@ def apply_forbidden_items(
     """Apply the scenario's list of items that each agent must not get.
 
     Return that list as the ``forbidden`` entry of the agents' inputs. In ``rows``, which holds each agent's
-    scores, give forbidden items the agent's lowest score.
+    scores, give forbidden items and items without places the agent's lowest score.
 
     Raises:
         Invalid: for unknown names, or if some agents have too few permitted places.
@@ -45,6 +45,8 @@ def apply_forbidden_items(
     banned: dict[str, set[int]] = {i: set() for i in rows}
     for agent, item in _read_forbidden_pairs(spec, graph, {name: name for name in items}, "item"):
         banned[agent].add(items.index(item))
+    if closed := {k for k, count in enumerate(capacities) if count == 0}:
+        _lower_forbidden_scores(rows, dict.fromkeys(rows, closed))
     if not any(banned.values()):
         return {}
     places = np.repeat(np.arange(len(items)), np.minimum(capacities, len(rows)))

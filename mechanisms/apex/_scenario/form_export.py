@@ -45,6 +45,7 @@ _METADATA_HEADER = re.compile(
 )
 # Online forms export a grid question as several columns, each with a header "question [row]".
 GRID_HEADER = re.compile(r"(.*)\[(.+)\]")
+KEEP_LAST_HINT = "vicinal decide --keep-last to keep each person's last response"
 
 
 @dataclass(frozen=True, slots=True)
@@ -104,6 +105,13 @@ def can_hold_preferences(name: str, cells: Sequence[str]) -> bool:
     return not holds_only_dates(cells)
 
 
+def find_grid_siblings(header: Sequence[str], columns: Sequence[int]) -> list[int]:
+    """Return the indices of all columns that belong to the same grid question as one of ``columns``."""
+    question = {k: match[1] for k, name in enumerate(header) if (match := GRID_HEADER.fullmatch(name))}
+    asked = {question[k] for k in columns if k in question}
+    return [k for k in question if question[k] in asked]
+
+
 def holds_only_dates(cells: Sequence[str]) -> bool:
     """Return whether the cells hold dates or times, and nothing else."""
     return any(cells) and all(DATE_PATTERN.fullmatch(cell) for cell in cells if cell)
@@ -123,19 +131,42 @@ def find_voter_names(file: str, header: Sequence[str], body: Rows, answers: Sequ
     names = [" ".join(cells[k] for k in columns).strip() for _, cells in body]
     if not columns:
         return VoterNames(names, ())
-    # When looking for duplicates, compare ids exactly but ignore case in people's names. "Ann" and "ann"
-    # count as two responses from one person.
-    exact = _AGENT_HEADER.fullmatch(header[columns[0]]) or ID_COLUMN_PATTERN.fullmatch(header[columns[0]])
     seen: dict[str, int] = {}
     for (line, _), name in zip(body, names, strict=True):
-        first = seen.setdefault(name if exact else name.casefold(), line)
+        first = seen.setdefault(identify_voter(header[columns[0]], name), line)
         if not name or first != line:
             got = (
                 f"{file}, line {line}: "
                 f"got {format_for_error(name)} in column {format_for_error(header[columns[0]])}"
             )
-            raise table_error(f"{got}, as in line {first}" if name else got, "a different name in every row")
+            expected = "a different name in every row"
+            if not name:
+                raise table_error(got, expected)
+            raise table_error(f"{got}, as in line {first}", f"{expected}, or {KEEP_LAST_HINT}")
     return VoterNames(names, columns)
+
+
+def identify_voter(header: str, name: str) -> str:
+    """Return a key that is equal for two responses of one person. Ids are compared exactly, whereas "Ann" and
+    "ann" are the same name.
+    """
+    return name if _AGENT_HEADER.fullmatch(header) or ID_COLUMN_PATTERN.fullmatch(header) else name.casefold()
+
+
+def find_identity_columns(
+    header: Sequence[str], rows: Sequence[Sequence[str]]
+) -> tuple[list[int], int | None]:
+    """Return the columns whose headers say that they identify a person, and the column of email addresses.
+
+    Addresses take precedence over ids, because forms also number their responses.
+    """
+    agent, first, last, name, identifier, email = (
+        [k for k, text in enumerate(header) if pattern.fullmatch(text) and any(row[k] for row in rows)]
+        for pattern in _VOTER_NAME_HEADERS
+    )
+    email = [k for k in email if any("@" in row[k] for row in rows)]
+    columns = [*agent, *name][:1] or [*first[:1], *last[:1]] or [*email, *identifier][:1]
+    return columns, next(iter(email), None)
 
 
 def _find_name_columns(header: Sequence[str], body: Rows, answers: Sequence[int]) -> tuple[int, ...]:
@@ -164,3 +195,9 @@ def _find_name_columns(header: Sequence[str], body: Rows, answers: Sequence[int]
 def table_error(got: str, expected: str) -> Invalid:
     """Return an exception that describes a problem in the file of preferences."""
     return invalid("environment.file", got, expected)
+
+
+def cell_error(file: str, line: int, column: str, cell: str, expected: str) -> Invalid:
+    """Return an exception that names a cell of the file of preferences."""
+    got = f"{file}, line {line}: got {format_for_error(cell)} in column {format_for_error(column)}"
+    return table_error(got, expected)

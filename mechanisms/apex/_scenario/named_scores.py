@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
+from vicinal.topologies._files.table_loading import normalise_name
+
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
@@ -40,6 +42,11 @@ def order_scores_by_partner(section: dict[str, Any], table: NamedValues) -> dict
         section["side"] = [table.ids.get(str(name), str(name)) for name in section["side"]]
         first = set(section["side"])
     scores = table.with_agent_id_columns()
-    return {
-        i: scores.ordered_row(i, [j for j in agents if (j in first) != (i in first)]) for i in scores.rows
-    }
+    sides = [[j for j in agents if j in first], [j for j in agents if j not in first]]
+    if len(sides[0]) == len(sides[1]) and set(map(normalise_name, agents)).isdisjoint(
+        map(normalise_name, scores.columns)
+    ):
+        placeholders = [f"partner {k}" for k in range(1, len(sides[0]) + 1)]
+        if rows := scores.rows_by_position(placeholders):
+            return rows
+    return {i: scores.ordered_row(i, sides[i in first]) for i in scores.rows}

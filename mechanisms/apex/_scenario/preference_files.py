@@ -101,10 +101,12 @@ def read_preference_file(
     decimal: str | None = None,
     encoding: str | None = None,
     sheet: str | None = None,
+    keep_last: bool = False,
 ) -> PreferenceFile:
     """Read a preference file in the format given by its suffix.
 
-    The optional arguments are the keys of ``[environment]`` with the same names.
+    With ``keep_last``, a person's last row in a table replaces the earlier ones. The other optional arguments
+    are the keys of ``[environment]`` with the same names.
 
     Raises:
         Invalid: with the file, the line, and the found and expected content.
@@ -120,7 +122,7 @@ def read_preference_file(
     notes: list[str] = []
     text = read_text(path, notes, encoding, sheet)
     if path.suffix.lower() in (CSV_SUFFIX, ".tsv", ".xlsx"):
-        table = parse_score_table(path.name, text, columns, decimal)
+        table = parse_score_table(path.name, text, columns, decimal, keep_last)
         return PreferenceFile(
             table.names, table=table.rows, voter_column=table.voter_column, notes=(*notes, *table.notes)
         )
@@ -206,26 +208,20 @@ def assign_voters_in_order(
         raise Invalid(
             Problem("environment.ranks", f"got {len(ranks)} numbers", f"{places}, one for each rank")
         )
-    if found.table:
-        every = [list(row) for _, row in found.table]
-    else:
-        scored = [
-            (count, ranking_to_scores(order, width, ranks, found.categories)) for count, order in found.orders
-        ]
-        every = [row for count, row in scored for _ in range(count)]
-    if len(every) < len(agents):
+    ends = np.cumsum([count for count, _ in found.orders])
+    voters = len(found.table) or int(ends[-1])
+    if voters < len(agents):
         raise Invalid(
-            Problem(
-                FILE_KEY, f"{where}: {len(every)} voters for {len(agents)} agents", "a voter for every agent"
-            )
+            Problem(FILE_KEY, f"{where}: {voters} voters for {len(agents)} agents", "a voter for every agent")
         )
-    chosen = range(len(every))
-    if len(every) > len(agents):
-        rng = np.random.default_rng(seed)
-        chosen = np.sort(rng.choice(len(every), len(agents), replace=False)).tolist()
+    chosen = list(range(len(agents)))
+    if voters > len(agents):
+        chosen = np.sort(np.random.default_rng(seed).choice(voters, len(agents), replace=False)).tolist()
+    if found.table:
+        return {i: (found.table[k][0], list(found.table[k][1])) for i, k in zip(agents, chosen, strict=True)}
     return {
-        i: (found.table[k][0] if found.table else "", list(every[k]))
-        for i, k in zip(agents, chosen, strict=True)
+        i: ("", ranking_to_scores(found.orders[k][1], width, ranks, found.categories))
+        for i, k in zip(agents, np.searchsorted(ends, chosen, "right").tolist(), strict=True)
     }
 
 

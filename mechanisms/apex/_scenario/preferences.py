@@ -12,11 +12,17 @@ from vicinal.interface.errors import format_for_error, format_name_list, invalid
 from vicinal.mechanisms.apex._scenario import preference_files
 from vicinal.mechanisms.apex._scenario.form_export import GRID_HEADER
 from vicinal.mechanisms.apex._scenario.ranking_table import parse_ranking_table
+from vicinal.mechanisms.apex._scenario.score_table import find_row_like_ranks
+from vicinal.mechanisms.apex._scenario.sections import MAX_ALTERNATIVES
+from vicinal.topologies._files.graph_data import format_count
 from vicinal.topologies._files.table_loading import normalise_name
 
 if TYPE_CHECKING:
     from argparse import Namespace
     from pathlib import Path
+
+    from vicinal.mechanisms.apex._scenario.capacities import Capacities
+    from vicinal.mechanisms.apex._scenario.ranking_table import RankingTable
 
 # The maximum number of agents. It limits memory use: all agents run in one process, and each stores the sum
 # of bids of every round.
@@ -33,64 +39,59 @@ class Preferences:
 
 
 def read_preferences(
-    path: Path, arguments: Namespace, notes: list[str], *, named: bool = False
+    path: Path,
+    arguments: Namespace,
+    notes: list[str],
+    *,
+    named: bool = False,
+    capacities: Capacities | None = None,
 ) -> Preferences:
-    """Read the agents' preferences from a file. If the file does not name the agents, number them in file
-    order, or raise an error if ``named`` is true.
+    """Read the agents' preferences from a file. The first notice that this adds says how the file was read.
+
+    Args:
+        named: whether the file must name the agents. Otherwise they may be numbered in file order.
+        capacities: the items' places, which can add items that nobody chose.
     """
-    choices = _read_ranking_table(path, arguments)
-    options = {key: getattr(arguments, key) for key in ("decimal", "encoding", "sheet")}
+    table = _read_ranking_table(path, arguments)
+    options = {key: getattr(arguments, key) for key in ("decimal", "encoding", "sheet", "keep_last")}
     found = (
-        choices[0] if choices else preference_files.read_preference_file(path, arguments.columns, **options)
+        table.ballots if table else preference_files.read_preference_file(path, arguments.columns, **options)
     )
-    agents = choices[1] if choices else [name for name, _ in found.table]
-    notes += [f"{path.name}: {note}" for note in found.notes]
-    count = len(agents) or sum(many for many, _ in found.orders)
-    if count > _MAX_AGENTS:
-        expected = f"at most {_MAX_AGENTS}, or a scenario with environment.sample = true"
-        raise invalid(path.name, f"has {count} voters", expected)
-    if not any(agents):
-        if named:
-            raise invalid(path.name, "does not name its agents", 'a table with a column "Name"')
-        agents = [f"voter-{k:0{len(str(count))}}" for k in range(1, count + 1)]
-    names, width = found.names, len(found.names)
-    grid = {name: match for name in names if (match := GRID_HEADER.fullmatch(name))}
-    others = [name for name in names if name not in grid and normalise_name(name) != "alone"]
-    if not others and len({match[1] for match in grid.values()}) == 1:
-        short = tuple(grid[name][2] if name in grid else name for name in names)
-        names = short if len(set(short)) == width else names
+    agents = _name_agents(path, found, table.voters if table else [i for i, _ in found.table], named)
+    _check_alternative_count(path, len(found.names), least=1)
+    names, remarks = _shorten_grid_headers(found.names), list(found.notes)
     if found.table and arguments.cells == "ranks":
-        found = replace(
-            found,
-            table=(),
-            orders=tuple(
-                (1, _group_by_rank(path, i, row)) for i, (_, row) in zip(agents, found.table, strict=True)
-            ),
+        orders = (_group_by_rank(path, i, row) for i, (_, row) in zip(agents, found.table, strict=True))
+        found = replace(found, table=(), orders=tuple((1, order) for order in orders))
+        layout = f"the numbers for {format_name_list(names)} are ranks, so 1 is best"
+    elif found.table:
+        _check_scores(path, arguments, agents, names, [row for _, row in found.table])
+        layout = f"the numbers for {format_name_list(names)} are scores, so higher is better"
+    else:
+        layout = table.layout if table else "each line is a PrefLib ballot, best first"
+    if capacities and (
+        unchosen := capacities.find_unchosen_items(names, complete=not table or table.complete)
+    ):
+        remarks.append(
+            f"nobody chose {format_name_list(unchosen)}; --capacity adds them at each agent's last rank"
         )
+        names = (*names, *unchosen)
+    width = len(names)
+    _check_alternative_count(path, width, least=2)
     if found.table:
-        if arguments.ranks or arguments.only_ranked:
-            raise invalid(
-                path.name, "is read as scores", "--cells ranks, or neither --ranks nor --only-ranked"
-            )
-        filled = [sorted(filter(None, row)) for _, row in found.table]
-        if (
-            arguments.cells is None
-            and max(map(len, filled)) > 1
-            and all(row == list(range(1, len(row) + 1)) for row in filled)
-        ):
-            expected = "--cells ranks if 1 is best, or --cells scores if 1 is worst"
-            raise invalid(path.name, "every row counts 1, 2, ..., so it may hold ranks or scores", expected)
-        notes.append(
-            f"{path.name}: the numbers for {format_name_list(names)} are scores, so higher is better"
-        )
-        rows, unranked = [list(row) for _, row in found.table], [list[str]() for _ in agents]
+        rows = [[*row, *[min(0.0, *row)] * (width - len(row))] for _, row in found.table]
+        unranked = [list[str]() for _ in agents]
     else:
         ranks = _parse_ranks(arguments.ranks or "linear", found.categories or width)
         if arguments.ranks is None:
-            notes.append(f"{path.name}: ranks become scores in equal steps; --ranks sets other scores")
-        orders = [order for many, order in found.orders for _ in range(many)]
-        rows = [preference_files.ranking_to_scores(order, width, ranks, found.categories) for order in orders]
-        unranked = [[names[k] for k in sorted(set(range(width)).difference(*order))] for order in orders]
+            remarks.append("ranks become scores in equal steps; --ranks sets other scores")
+        ballots = [order for many, order in found.orders for _ in range(many)]
+        rows = [
+            preference_files.ranking_to_scores(order, width, ranks, found.categories) for order in ballots
+        ]
+        unranked = [[names[k] for k in sorted(set(range(width)).difference(*order))] for order in ballots]
+    reading = f"{len(agents)} agents and {width} alternatives; {layout}"
+    notes += [f"{path.name}: {note}" for note in (reading, *remarks)]
     # Sort a spreadsheet's columns by name, so that their order affects neither ties nor the random outcome.
     kept = sorted(range(width), key=names.__getitem__) if _is_table(path) else range(width)
     return Preferences(
@@ -98,6 +99,48 @@ def read_preferences(
         {i: [row[k] for k in kept] for i, row in zip(agents, rows, strict=True)},
         dict(zip(agents, unranked, strict=True)),
     )
+
+
+def _name_agents(
+    path: Path, found: preference_files.PreferenceFile, given: list[str], named: bool
+) -> list[str]:
+    count = len(given) or sum(many for many, _ in found.orders)
+    if count > _MAX_AGENTS:
+        expected = f"at most {_MAX_AGENTS}, or a scenario with environment.sample = true"
+        raise invalid(path.name, f"has {count} voters", expected)
+    if any(given):
+        return given
+    if named:
+        raise invalid(path.name, "does not name its agents", 'a table with a column "Name"')
+    return [f"voter-{k:0{len(str(count))}}" for k in range(1, count + 1)]
+
+
+def _check_alternative_count(path: Path, count: int, *, least: int) -> None:
+    if not least <= count <= MAX_ALTERNATIVES:
+        got = f"has {format_count(count, 'alternative')}"
+        raise invalid(path.name, got, f"at least 2 and at most {MAX_ALTERNATIVES}")
+
+
+def _shorten_grid_headers(names: tuple[str, ...]) -> tuple[str, ...]:
+    """Replace "Question [Park]" by "Park" if all alternatives belong to one question."""
+    grid = {name: match for name in names if (match := GRID_HEADER.fullmatch(name))}
+    others = [name for name in names if name not in grid and normalise_name(name) != "alone"]
+    if others or len({match[1] for match in grid.values()}) != 1:
+        return names
+    short = tuple(grid[name][2] if name in grid else name for name in names)
+    return short if len(set(short)) == len(names) else names
+
+
+def _check_scores(
+    path: Path, arguments: Namespace, agents: list[str], names: tuple[str, ...], rows: list[tuple[float, ...]]
+) -> None:
+    """Raise an error if the options or the numbers suggest that a table holds ranks instead of scores."""
+    if arguments.ranks or arguments.only_ranked:
+        raise invalid(path.name, "is read as scores", "--cells ranks, or neither --ranks nor --only-ranked")
+    if arguments.cells is None and (k := find_row_like_ranks(rows)) is not None:
+        example = f"{agents[k]} has 1 for {format_for_error(names[rows[k].index(1)])}"
+        got = f"the rows count 1, 2, ..., so they may hold ranks or scores ({example})"
+        raise invalid(path.name, got, "--cells ranks if 1 is best, or --cells scores if 1 is worst")
 
 
 def _is_table(path: Path) -> bool:
@@ -128,13 +171,18 @@ def _parse_ranks(text: str, count: int) -> str | list[float]:
     return scores
 
 
-def _read_ranking_table(
-    path: Path, arguments: Namespace
-) -> tuple[preference_files.PreferenceFile, list[str]] | None:
-    """Return the ballots and voters of a table whose cells hold words; None for other files."""
+def _read_ranking_table(path: Path, arguments: Namespace) -> RankingTable | None:
+    """Return the rankings in a table whose cells hold choices or places; None for other files."""
     if path.suffix.lower() not in preference_files.SUFFIXES or not _is_table(path):
         return None
     notes: list[str] = []
     text = preference_files.read_text(path, notes, arguments.encoding, arguments.sheet)
-    found = parse_ranking_table(path.name, text, arguments.columns, arguments.cells)
-    return found and (replace(found[0], notes=(*notes, *found[0].notes)), found[1])
+    table = parse_ranking_table(
+        path.name,
+        text,
+        arguments.columns,
+        arguments.cells,
+        keep_last=arguments.keep_last,
+        vote=arguments.decision == "vote",
+    )
+    return table and replace(table, ballots=replace(table.ballots, notes=(*notes, *table.ballots.notes)))

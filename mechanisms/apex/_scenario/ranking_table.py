@@ -4,84 +4,117 @@ from __future__ import annotations
 
 import re
 from collections import Counter
+from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from vicinal.interface.errors import format_for_error, format_name_list
+from vicinal.mechanisms.apex._scenario import cell_words
 from vicinal.mechanisms.apex._scenario.form_export import (
     can_hold_preferences,
+    cell_error,
+    find_grid_siblings,
     find_voter_names,
     pad_rows,
     split_header_and_rows,
     table_error,
 )
 from vicinal.mechanisms.apex._scenario.preference_files import PreferenceFile
-from vicinal.mechanisms.apex._scenario.score_table import holds_approval_marks, holds_numbers
+from vicinal.mechanisms.apex._scenario.repeated_responses import keep_last_responses
+from vicinal.mechanisms.apex._scenario.score_table import holds_numbers, is_score
 from vicinal.topologies._files.table_loading import normalise_name
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
+    from collections.abc import Callable, Sequence
 
+    from vicinal.interface.errors import Invalid
     from vicinal.topologies._files.cells import Rows
 
-_ORDINALS = ("first", "second", "third", "fourth", "fifth", "sixth", "seventh", "eighth", "ninth", "tenth")
-_ORDINAL_PATTERN = "|".join(_ORDINALS)
-_CHOICE_HEADER = re.compile(
-    rf"\b({_ORDINAL_PATTERN}|\d\d?)(?:st|nd|rd|th|\.)?[ _](?:choice|preference)"
-    r"|(?:choice|preference)[ _#]*(\d\d?)\b"
-)
-_RANK_CELL = re.compile(rf"({_ORDINAL_PATTERN})|(\d\d?)(?:st|nd|rd|th)")
+_NUMBER_LIST = re.compile(r"\d+(, ?\d+)+,?")
+# Data frames write whole numbers as "3.0" in a column that has empty cells.
+_WHOLE_NUMBER = re.compile(r"(\d+)(?:[.,]00?)?")
 
 # One voter's groups of equally good choices, best first.
 Ranking = list[list[str]]
 
 
+@dataclass(frozen=True, slots=True)
+class RankingTable:
+    """The rankings in a table.
+
+    Attributes:
+        voters: the voters' names, each "" if the table has none.
+        layout: a description of how the table was read.
+        complete: whether the table declares its alternatives. Otherwise only the chosen ones are known.
+    """
+
+    ballots: PreferenceFile
+    voters: list[str]
+    layout: str
+    complete: bool
+
+
+@dataclass(frozen=True, slots=True)
+class _Table:
+    """A table, the user's options, and the cells of the columns that may hold preferences, by index."""
+
+    file: str
+    header: list[str]
+    body: Rows
+    columns: dict[int, list[str]]
+    selected: bool
+    cells: str | None
+
+    def list_headers(self, used: Sequence[int]) -> str:
+        return format_name_list([self.header[k] for k in used])
+
+    def first_cell_error(self, used: Sequence[int], expected: str) -> Invalid:
+        line, k, cell = next((line, k, row[k]) for line, row in self.body for k in used if row[k])
+        return cell_error(self.file, line, self.header[k], cell, expected)
+
+
 def parse_ranking_table(
-    file: str, text: str, selected: Sequence[str] | None, cells: str | None
-) -> tuple[PreferenceFile, list[str]] | None:
-    """Return the rankings in a table and the voters' names, or None if the table holds numbers or marks.
+    file: str,
+    text: str,
+    selected: Sequence[str] | None,
+    cells: str | None,
+    *,
+    keep_last: bool = False,
+    vote: bool = False,
+) -> RankingTable | None:
+    """Return the rankings in a table, or None if the table holds numbers or marks for each alternative.
 
     Args:
         selected: the headers of the columns that hold preferences; None detects them.
-        cells: whether several names in one cell are in order ("ranks") or equally good ("scores").
+        cells: the option ``--cells``.
+        keep_last: whether a person's last response replaces the earlier ones.
+        vote: whether the table holds a vote, in which "None" can be an answer to a single question.
 
     Raises:
         Invalid: naming the line or column that is malformed or ambiguous.
     """
     notes: list[str] = []
     header, body, _ = split_header_and_rows(file, text, notes)
-    body = pad_rows(header, body)
+    body = pad_rows(header, keep_last_responses(file, header, body, notes) if keep_last else body)
     if selected and any(header.count(name) != 1 for name in selected):
         return None  # the parser of score tables reports the missing or duplicate column
-    columns = {k: [row[k] for _, row in body] for k in range(len(header))}
-    columns = {
-        k: column
-        for k, column in columns.items()
-        if (header[k] in selected if selected else can_hold_preferences(header[k], column))
-    }
-    filled = {k: column for k, column in columns.items() if any(column)}
-    places = [k for k, column in filled.items() if all(_parse_rank(cell) for cell in column if cell)]
-    numbers = any(map(holds_numbers, filled.values())) or sum(map(holds_approval_marks, filled.values())) > 1
+    indices = [header.index(name) for name in selected] if selected else range(len(header))
+    columns = {k: [row[k] for _, row in body] for k in indices}
+    if not selected:
+        columns = {k: column for k, column in columns.items() if _is_answer_column(header[k], column)}
+    table = _Table(file, header, body, columns, bool(selected), cells)
     names: list[str] = []
-    if len(places) > 1:
-        used, names = places, [header[k] for k in places]
-        rankings = [_group_by_rank({header[k]: row[k] for k in used}) for _, row in body]
-        notes.append(f"the columns {format_name_list(names)} give each agent's place for that choice")
-    elif (used := _find_choice_columns(file, header, columns)) and not (selected and numbers):
-        rankings = [[[row[k]] for k in used if row[k]] for _, row in body]
-        notes.append(
-            f"the columns {format_name_list([header[k] for k in used])} name each agent's choices, best first"
-        )
-    elif numbers or not filled:
-        return None
+    if used := _find_place_columns(table):
+        names, rankings = [header[k] for k in used], _parse_places(table, used, notes)
+        layout = f"the columns {format_name_list(names)} give each agent's place for that choice"
+    elif used := _find_choice_columns(table) or _find_unlabelled_columns(table):
+        if len(used) == 1 and cell_words.parse_choice_header(header[used[0]]) is None:
+            rankings, layout = _parse_list_answers(table, used[0])
+        else:
+            rankings = [[[_strip_decimals(row[k])] for k in used if row[k]] for _, row in body]
+            layout = f"the columns {table.list_headers(used)} name each agent's choices, best first"
+        rankings = _remove_placeholders(rankings, notes, keep_none=vote and len(used) == 1)
     else:
-        used = [k for k in filled if k not in find_voter_names(file, header, body, [max(filled)]).columns]
-        if len(used) > 1:
-            got = (
-                f"{file}: got no numbers, "
-                f"and text in the columns {format_name_list([header[k] for k in used])}"
-            )
-            raise table_error(got, "scores as numbers, or --columns with the one column that names choices")
-        rankings = _parse_list_answers(file, header[used[0]], filled[used[0]], cells, notes)
+        return None
     voters = find_voter_names(file, header, body, used)
     unread = (
         name
@@ -89,72 +122,224 @@ def parse_ranking_table(
         if k not in (*used, *voters.columns) and any(row[k] for _, row in body)
     )
     notes += [f"column {format_for_error(name)} is not read" for name in unread]
-    if not names:
+    complete = bool(names)
+    if not complete:
         names, rankings = _unify_spellings(rankings, body, notes)
-    if len(set(names)) < max(2, len(names)):
+    if not names or len(set(names)) < len(names):
         raise table_error(
             f"{file}: got the choices {format_name_list(names) or 'nothing'}", "at least 2, all different"
         )
     index = {name: k for k, name in enumerate(names)}
     orders = tuple((1, tuple(tuple(index[name] for name in tie) for tie in each)) for each in rankings)
-    return PreferenceFile(tuple(names), orders, notes=tuple(notes)), voters.names
+    ballots = PreferenceFile(tuple(names), orders, notes=tuple(notes))
+    return RankingTable(ballots, voters.names, layout, complete)
 
 
-def _parse_rank(cell: str) -> int:
-    """Return 2 for "2nd", "second" or "Second choice", and 0 for text that is not a place."""
-    match = _CHOICE_HEADER.fullmatch(cell.lower()) or _RANK_CELL.fullmatch(cell.lower())
-    return _parse_ordinal(match) if match else 0
+def _is_answer_column(name: str, column: Sequence[str]) -> bool:
+    """Return whether a column can hold preferences. Dates and times can if its header names a rank."""
+    parsers = (cell_words.parse_choice_header, cell_words.parse_rank_header, cell_words.parse_option_header)
+    return can_hold_preferences(name, column) or any(parse(name) is not None for parse in parsers)
 
 
-def _parse_ordinal(match: re.Match[str]) -> int:
-    word = match[1] or match[2]
-    return int(word) if word.isdecimal() else _ORDINALS.index(word) + 1
+def _strip_decimals(cell: str) -> str:
+    return cell[:-2] if cell.endswith(".0") and cell[:-2].isdecimal() else cell
 
 
-def _group_by_rank(cells: Mapping[str, str]) -> Ranking:
-    places = {name: _parse_rank(cell) for name, cell in cells.items() if cell}
-    return [[name for name in places if places[name] == place] for place in sorted(set(places.values()))]
+def _find_place_columns(table: _Table) -> list[int]:
+    """Return the indices of the alternatives' columns if the cells hold places such as "2nd"."""
+    found = [k for k, column in table.columns.items() if any(map(cell_words.parse_rank_cell, column))]
+    cells = [cell for k in found for cell in table.columns[k] if cell and not cell_words.is_placeholder(cell)]
+    places = [cell for cell in cells if cell_words.parse_rank_cell(cell)]
+    if table.cells == "choices" or len(found) < 2 or 2 * len(places) <= len(cells):
+        return []
+    found += find_grid_siblings(table.header, found)
+    return [
+        k
+        for k, column in table.columns.items()
+        if table.selected or k in found or any(map(cell_words.is_rejection, column))
+    ]
 
 
-def _find_choice_columns(file: str, header: Sequence[str], columns: Mapping[int, object]) -> list[int]:
-    """Return the indices of columns such as "First choice" and "Choice 2", best first."""
-    rank = {k: _parse_ordinal(match) for k in columns if (match := _CHOICE_HEADER.search(header[k].lower()))}
+def _parse_places(table: _Table, used: Sequence[int], notes: list[str]) -> list[Ranking]:
+    rankings, unranked = [], set()
+    for line, row in table.body:
+        places: dict[int, list[str]] = {}
+        for k in used:
+            if (
+                place := int(row[k])
+                if row[k].isdecimal() and len(row[k]) < 3
+                else cell_words.parse_rank_cell(row[k])
+            ):
+                places.setdefault(place, []).append(table.header[k])
+            elif cell_words.is_placeholder(row[k]):
+                unranked.add(row[k])
+            elif row[k]:
+                expected = 'a place such as "2nd", an empty cell, or --columns with the alternatives'
+                raise cell_error(table.file, line, table.header[k], row[k], expected)
+        rankings.append([places[place] for place in sorted(places)])
+    notes += [f"{format_for_error(cell)} is read as unranked" for cell in sorted(unranked)]
+    return rankings
+
+
+def _find_choice_columns(table: _Table) -> list[int]:
+    """Return the indices of the columns whose headers name a rank, best first, if their cells name choices.
+
+    Raises:
+        Invalid: if the headers may just as well name alternatives.
+    """
+    if used := _order_by_header(table, cell_words.parse_choice_header):
+        if table.selected and table.cells in ("ranks", "choices") and len(used) < len(table.columns):
+            return list(table.columns)
+        # "Choice 1" is the name of an alternative only if the user's options suggest so.
+        scores = table.cells == "scores" or (
+            table.selected and table.cells != "choices" and not _may_name_choices(table, used)
+        )
+        return [] if scores and len(used) > 1 and _holds_scores(table, used) else used
+    used = _order_by_counting_header(table, cell_words.parse_rank_header)
+    names_ranks = len(used) > 1
+    if not names_ranks:
+        used = _order_by_counting_header(table, cell_words.parse_option_header)
+    if len(used) < 2 or (table.selected and len(used) < len(table.columns)):
+        return []
+    scores = _holds_scores(table, used)
+    if table.cells == "choices" or (names_ranks and (table.cells == "ranks" or not scores)):
+        return used
+    if table.cells is None and scores and _may_name_choices(table, used):
+        expected = (
+            "--cells choices if the numbers name items, best first. If the columns are the items: "
+            "--cells scores if higher is better"
+        )
+        raise table.first_cell_error(
+            used, expected + ("" if names_ranks else ", or --cells ranks if 1 is best")
+        )
+    return []
+
+
+def _order_by_header(table: _Table, parse: Callable[[str], int | None]) -> list[int]:
+    rank = {k: place for k in table.columns if (place := parse(table.header[k])) is not None}
     if len(set(rank.values())) < len(rank):
         raise table_error(
-            f"{file}: got the columns {format_name_list([header[k] for k in rank])}", "one for each rank"
+            f"{table.file}: got the columns {table.list_headers(list(rank))}", "one for each rank"
         )
     return sorted(rank, key=rank.__getitem__)
 
 
-def _parse_list_answers(
-    file: str, name: str, column: Sequence[str], cells: str | None, notes: list[str]
-) -> list[Ranking]:
-    """Read the answers to one question: a single choice, ticked boxes, or a ranking such as "B;C;A;"."""
-    # A comma may be part of a choice's name. Treat commas as separators only if one of the resulting parts
-    # also occurs in a different answer.
-    parts = Counter(part.strip() for cell in set(column) for part in set(cell.split(",")))
-    commas = not any(";" in cell for cell in column) and max(parts.values()) > 1
-    lists = [[*filter(None, map(str.strip, cell.split("," if commas else ";")))] for cell in column]
+def _order_by_counting_header(table: _Table, parse: Callable[[str], int | None]) -> list[int]:
+    """Return the indices of the columns whose headers count from 0 or 1, and [] for "5th" and "7th"."""
+    used = _order_by_header(table, parse)
+    ranks = [parse(table.header[k]) for k in used]
+    return used if ranks in ([*range(len(used))], [*range(1, len(used) + 1)]) else []
+
+
+def _holds_scores(table: _Table, used: Sequence[int]) -> bool:
+    """Return whether at least half of the filled cells in these columns are numbers or marks of approval."""
+    cells = Counter(
+        cell for k in used for cell in table.columns[k] if cell and not cell_words.is_placeholder(cell)
+    )
+    scores = sum(count for cell, count in cells.items() if is_score(cell))
+    return 2 * scores >= cells.total()
+
+
+def _may_name_choices(table: _Table, used: Sequence[int]) -> bool:
+    """Return whether the cells can be the numbers of items: whole numbers that hardly any row repeats."""
+    rows = [
+        [row[k] for k in used if row[k] and not cell_words.is_placeholder(row[k])] for _, row in table.body
+    ]
+    odd = sum(len(set(row)) < len(row) or not all(map(_WHOLE_NUMBER.fullmatch, row)) for row in rows)
+    return any(rows) and odd <= max(1, len(rows) // 10) and odd < len(rows)
+
+
+def _find_unlabelled_columns(table: _Table) -> list[int]:
+    """Return the indices of the columns that name choices although no header says so, best first.
+
+    Raises:
+        Invalid: if several columns hold text, and no option says that they hold choices.
+    """
+    filled = [k for k, column in table.columns.items() if any(column)]
+    numbers = [k for k in filled if holds_numbers(table.columns[k])]
+    marks = [k for k in filled if cell_words.holds_approval_marks(table.columns[k])]
+    in_order = table.cells == "choices" or (
+        table.cells == "ranks" and table.selected and not _holds_scores(table, filled)
+    )
+    if not filled or (not in_order and max(len(numbers), len(marks)) > 1):
+        return []
+    if not table.selected:
+        voters = find_voter_names(table.file, table.header, table.body, [max(filled)])
+        filled = [k for k in filled if k not in voters.columns]
+    if in_order or (
+        len(filled) == 1 and not (table.selected and len(table.columns) > 1 and (numbers or marks))
+    ):
+        return filled
+    if len(filled) == 1 or (numbers and _holds_scores(table, numbers)):
+        return []  # the parser of score tables reads a selected empty column, or reports too few alternatives
+    raise table_error(
+        f"{table.file}: got no numbers, and text in the columns {table.list_headers(filled)}",
+        "scores as numbers, or --columns with the columns that name choices; "
+        "for several, best first, add --cells choices",
+    )
+
+
+def _parse_list_answers(table: _Table, k: int) -> tuple[list[Ranking], str]:
+    """Read the answers to one question: a single choice, ticked boxes, or a ranking such as "B;C;A;".
+
+    Return the rankings and a description of the layout.
+    """
+    column, name = table.columns[k], format_for_error(table.header[k])
+    lists = _split_lists(table, k)
     longest = max(lists, key=len)
+    settled = table.cells == "choices" or (table.cells is not None and len(longest) > 1)
+    if not settled and holds_numbers(column) and _holds_scores(table, [k]):
+        expected = "scores in at least 2 columns, or --cells choices if the numbers name choices, best first"
+        raise table.first_cell_error([k], expected)
     if len(longest) < 2:
-        notes.append(f"column {format_for_error(name)} names each agent's only choice")
-        return [[each] if each else [] for each in lists]
+        return [[each] if each else [] for each in lists], f"column {name} names each agent's only choice"
     # Online forms always list ticked boxes in the same order. If all answers hold the same choices but in
     # different orders, they must therefore be rankings.
     reordered = (
         len({frozenset(each) for each in lists if each}) == 1 < len({(*each,) for each in lists if each})
     )
-    if cells is None and not reordered:
+    if table.cells is None and not reordered:
         raise table_error(
-            f"{file}: column {format_for_error(name)} lists several choices in a cell, "
+            f"{table.file}: column {name} lists several choices in a cell, "
             f"such as {format_for_error(longest)}",
             "--cells ranks if the first is best, or --cells scores if they are equally good",
         )
-    if cells == "scores":
-        notes.append(f"column {format_for_error(name)} lists the choices that each agent approves of")
-        return [[each] if each else [] for each in lists]
-    notes.append(f"column {format_for_error(name)} lists each agent's choices, best first")
-    return [[[choice] for choice in each] for each in lists]
+    if table.cells == "scores":
+        layout = f"column {name} lists the choices that each agent approves of"
+        return [[each] if each else [] for each in lists], layout
+    layout = f"column {name} lists each agent's choices, best first"
+    return [[[choice] for choice in each] for each in lists], layout
+
+
+def _split_lists(table: _Table, k: int) -> list[list[str]]:
+    """Split each cell of a column at its semicolons or commas."""
+    column = table.columns[k]
+    # A comma may be part of a choice's name. Treat commas as separators only between numbers, or if one of
+    # the resulting parts also occurs in a different answer.
+    parts = Counter(part.strip() for cell in set(column) for part in set(cell.split(",")))
+    commas = not any(";" in cell for cell in column) and (
+        max(parts.values()) > 1 or any(map(_NUMBER_LIST.fullmatch, column))
+    )
+    lists = [[*filter(None, map(str.strip, cell.split("," if commas else ";")))] for cell in column]
+    known = {choice for each in lists for choice in each}
+    for (line, row), each in zip(table.body, lists, strict=True):
+        if any("," in choice and known.intersection(map(str.strip, choice.split(","))) for choice in each):
+            raise cell_error(
+                table.file, line, table.header[k], row[k], '";" between choices, as in other rows'
+            )
+    return lists
+
+
+def _remove_placeholders(rankings: Sequence[Ranking], notes: list[str], *, keep_none: bool) -> list[Ranking]:
+    """Remove answers such as "N/A" from the rankings. With ``keep_none``, "None" remains a choice."""
+    names = {name for ranking in rankings for tie in ranking for name in tie}
+    blank = {
+        name
+        for name in names
+        if cell_words.is_placeholder(name) and not (keep_none and name.lower() == "none")
+    }
+    notes += [f"{format_for_error(name)} is read as no choice" for name in sorted(blank)]
+    return [[[name for name in tie if name not in blank] for tie in ranking] for ranking in rankings]
 
 
 def _unify_spellings(

@@ -8,15 +8,24 @@ from typing import TYPE_CHECKING
 
 from vicinal.interface.errors import format_for_error, format_name_list, invalid
 from vicinal.interface.suggestions import did_you_mean
+from vicinal.mechanisms.apex._scenario.cell_words import (
+    holds_approval_marks,
+    is_placeholder,
+    is_rejection,
+    parse_approval_mark,
+)
 from vicinal.mechanisms.apex._scenario.form_export import (
     GRID_HEADER,
     can_hold_preferences,
+    cell_error,
+    find_grid_siblings,
     find_voter_names,
     holds_only_dates,
     pad_rows,
     split_header_and_rows,
     table_error,
 )
+from vicinal.mechanisms.apex._scenario.repeated_responses import keep_last_responses
 from vicinal.topologies._files.graph_data import format_count
 from vicinal.topologies._files.number_formats import (
     detect_table_decimal_mark,
@@ -37,10 +46,6 @@ if TYPE_CHECKING:
 
 # Matches a rating followed by its label, such as "5 - Love it" or "1 (poor)".
 _LABELLED_RATING = re.compile(r"(-?\d+)(?: [-\u2013] | ?[:=] ?| \()[^\W\d]\D*")
-# Maps each mark in an approval table, such as "x" or "yes", to its score.
-_APPROVAL_SCORES = dict.fromkeys(("x", "yes", "y", "true", "\u2713", "\u2714"), "1") | dict.fromkeys(
-    ("no", "n", "false", "-", ""), "0"
-)
 _SELECT_COLUMNS_HINT = "environment.columns = [...] to name the columns that hold scores"
 
 
@@ -62,18 +67,26 @@ class ScoreTable:
 
 
 def parse_score_table(
-    file: str, text: str, columns: Sequence[str] | None = None, decimal: str | None = None
+    file: str,
+    text: str,
+    columns: Sequence[str] | None = None,
+    decimal: str | None = None,
+    keep_last: bool = False,
 ) -> ScoreTable:
     """Parse a table with a header and one row per voter.
 
     Args:
         columns: the headers of the score columns; None detects them.
         decimal: the decimal mark; None detects it.
+        keep_last: whether a person's last response replaces the earlier ones.
+
     Raises:
         Invalid: naming the line or column that is malformed or ambiguous.
     """
     notes: list[str] = []
     header, body, separator = _split_csv(file, text, notes)
+    if keep_last:
+        body = keep_last_responses(file, header, body, notes)
     scored = (
         _detect_score_columns(file, header, body)
         if columns is None
@@ -99,7 +112,13 @@ def parse_score_table(
         elif k not in voters.columns:
             notes.append(f"column {format_for_error(header[k] or k + 1)} is not read as scores")
     rows = [(line, [cells[k] for k in scored]) for line, cells in body]
-    scores = _parse_score_cells(file, names, _convert_marks_to_scores(rows, notes), notes, separator, decimal)
+    marks = [parse_approval_mark(cell) for _, cells in rows for cell in cells if cell]
+    if marks.count(None) < len(marks) / 2:
+        scores = _parse_mark_cells(file, names, rows, notes)
+    else:
+        scores = _parse_score_cells(
+            file, names, _remove_rating_labels(rows, notes), notes, separator, decimal
+        )
     if columns is None:
         _reject_id_columns(file, names, scores)
     voter_column = header[voters.columns[0]] if voters.columns else ""
@@ -111,9 +130,26 @@ def holds_numbers(cells: Sequence[str]) -> bool:
     return any(possible_decimal_marks(cell) or NUMBER_WITH_UNIT_PATTERN.fullmatch(cell) for cell in cells)
 
 
-def holds_approval_marks(cells: Sequence[str]) -> bool:
-    """Return whether the cells hold marks of approval, such as "x" or "Yes", and nothing else."""
-    return any(cells) and all(cell.casefold() in _APPROVAL_SCORES for cell in cells)
+def is_score(cell: str) -> bool:
+    """Return whether a cell is a number, a labelled rating or a mark of approval."""
+    rating = possible_decimal_marks(cell) or _LABELLED_RATING.fullmatch(cell)
+    return bool(rating) or parse_approval_mark(cell) is not None
+
+
+def find_row_like_ranks(rows: Sequence[Sequence[float]]) -> int | None:
+    """Return the index of a row that counts 1, 2, ..., if at least half of the rows do, and otherwise None.
+
+    Such a row may have one tie, and zeros for empty cells. Rows with nothing but a 1 say nothing.
+    """
+    filled = {k: sorted(filter(None, row)) for k, row in enumerate(rows)}
+    filled = {k: row for k, row in filled.items() if row not in ([], [1])}
+    counting = [
+        k
+        for k, row in filled.items()
+        if len(set(row)) >= max(2, len(row) - 1)
+        and all(1 <= cell <= place and cell.is_integer() for place, cell in enumerate(row, 1))
+    ]
+    return counting[0] if counting and 2 * len(counting) >= len(filled) else None
 
 
 def _split_csv(file: str, text: str, notes: list[str]) -> tuple[list[str], Rows, str]:
@@ -154,7 +190,15 @@ def _detect_score_columns(file: str, header: list[str], body: Rows) -> list[int]
     }
     scored = [k for k, cells in answers.items() if holds_numbers(cells)]
     # In a table of numeric scores, a column of "Yes" is not a score. It may record consent, for example.
-    scored = scored or [k for k, cells in answers.items() if holds_approval_marks(cells)]
+    marked = [k for k, cells in answers.items() if holds_approval_marks(cells)]
+    scored = marked if set(scored) <= set(marked) else scored
+    # A column that holds only unexpected words is still an alternative if its neighbours in a grid are.
+    siblings = find_grid_siblings(header, scored)
+    scored = [
+        k
+        for k, cells in answers.items()
+        if k in scored or (k in siblings and any(cells)) or any(map(is_rejection, cells))
+    ]
     grids: dict[str, list[int]] = {}
     for k, cells in answers.items():
         if (k in scored or not any(cells)) and (match := GRID_HEADER.fullmatch(header[k])):
@@ -179,11 +223,24 @@ def _detect_score_columns(file: str, header: list[str], body: Rows) -> list[int]
     return scored
 
 
-def _convert_marks_to_scores(body: Rows, notes: list[str]) -> Rows:
-    """Replace approval marks such as "x", and labelled ratings such as "1 (poor)", by their scores."""
-    if holds_approval_marks([cell for _, cells in body for cell in cells]):
-        notes.append("marks such as x or yes are read as 1, and the other cells as 0")
-        return [(line, [_APPROVAL_SCORES[cell.casefold()] for cell in cells]) for line, cells in body]
+def _parse_mark_cells(
+    file: str, names: Sequence[str], body: Rows, notes: list[str]
+) -> list[tuple[float, ...]]:
+    """Convert marks of approval, such as "x" and "Maybe", to scores."""
+    scores: dict[str, float] = {}
+    for line, cells in body:
+        for name, cell in zip(names, cells, strict=True):
+            score = parse_approval_mark(cell)
+            if score is None and not is_placeholder(cell):
+                raise cell_error(file, line, name, cell, f"yes, no, maybe or x, or {_SELECT_COLUMNS_HINT}")
+            scores[cell] = score or 0.0
+    halves = "".join(f"{format_for_error(cell)} as 0.5, " for cell in sorted(scores) if scores[cell] == 0.5)
+    notes.append(f"marks such as x or yes are read as 1, {halves}and the other cells as 0")
+    return [tuple(scores[cell] for cell in cells) for _, cells in body]
+
+
+def _remove_rating_labels(body: Rows, notes: list[str]) -> Rows:
+    """Replace labelled ratings, such as "1 (poor)", by their numbers."""
     labelled = {
         cell: match[1] for _, cells in body for cell in cells if (match := _LABELLED_RATING.fullmatch(cell))
     }
@@ -210,15 +267,13 @@ def _parse_score_cells(
             if not cell:
                 empty.append(f"line {line}, column {format_for_error(name)}")
             elif cell not in values:
-                got = f"{file}, line {line}: got {format_for_error(cell)} in column {format_for_error(name)}"
                 if not possible_decimal_marks(cell):
-                    raise table_error(got, f"a number, or {_SELECT_COLUMNS_HINT}")
+                    raise cell_error(file, line, name, cell, f"a number, or {_SELECT_COLUMNS_HINT}")
                 try:
                     values[cell] = parse_number(cell, point)
                 except ValueError:
-                    raise table_error(
-                        got, f"a finite number with the decimal mark {format_for_error(point)}"
-                    ) from None
+                    expected = f"a finite number with the decimal mark {format_for_error(point)}"
+                    raise cell_error(file, line, name, cell, expected) from None
     values[""] = min([0.0, *values.values()])
     if empty:
         notes.append(f"{format_count(len(empty), 'empty cell')} read as {values['']:g} (first: {empty[0]})")

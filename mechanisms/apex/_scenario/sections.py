@@ -68,7 +68,7 @@ def _validate_ranks(value: Any) -> str | tuple[float, ...]:
 def _validate_capacities(value: Any) -> int | list[int] | dict[str, int]:
     value = list(value) if isinstance(value, tuple) else value
     counts = value.values() if isinstance(value, dict) else value if isinstance(value, list) else [value]
-    if not all(type(count) is int and count >= 1 for count in counts):
+    if not all(type(count) is int and count >= 0 for count in counts):
         raise PydanticCustomError("capacities", "not whole numbers of places")
     return value  # type: ignore[no-any-return]
 
@@ -100,7 +100,8 @@ class ScoresSection(Section):
     encoding: str | None = Field(default=None, min_length=1, description='an encoding such as "cp1252"')
     sheet: str | None = Field(default=None, description="the name of a worksheet; by default the first")
     sample: bool | None = Field(
-        default=None, description="true to draw a sample if the file has more voters than there are agents"
+        default=None,
+        description="false to refuse a file with more voters than agents; by default it is sampled",
     )
 
     @classmethod
@@ -146,7 +147,7 @@ class ItemsEnvironment(ScoresSection):
     capacities: Annotated[int | list[int] | dict[str, int], PlainValidator(_validate_capacities)] | None = (
         Field(
             default=None,
-            description="how many agents an item takes: a whole number >= 1 for all items, "
+            description="how many agents an item takes: a whole number >= 0 for all items, "
             "a list with one for each, or a table by name; by default 1",
         )
     )

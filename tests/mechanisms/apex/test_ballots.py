@@ -103,8 +103,9 @@ def scenario(folder, file, more=""):
 def test_voters_are_assigned_to_agents_and_sampled_if_too_many(tmp_path):
     written(tmp_path, ".soc", "4: 1,2,3,4", "1: 4,3,2,1")
     with pytest.raises(ScenarioError, match=r"5 voters for 3 agents; expected topology.agents = 5"):
-        scenario(tmp_path, "lunch.soc")
-    loaded = scenario(tmp_path, "lunch.soc", "sample = true")
+        scenario(tmp_path, "lunch.soc", "sample = false")
+    loaded = scenario(tmp_path, "lunch.soc")
+    assert loaded.utilities == scenario(tmp_path, "lunch.soc", "sample = true").utilities
     assert "a sample of 3 of 5 voters" in loaded.notes[0]
     assert {own["scores"][0] for own in loaded.utilities.values()} <= {1.0, 0.0}
     assert loaded.resolved()["environment"]["alternatives"] == ["Noodles", "Soup", "Salad", "Bread"]
