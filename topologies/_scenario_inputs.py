@@ -79,6 +79,19 @@ def inline_utilities_file(data: dict[str, Any], folder: Path) -> ParsedAgents:
     return parsed
 
 
+def expand_environment(data: dict[str, Any], folder: Path) -> list[str]:
+    """Let the scenario's environment rewrite its unvalidated section, and return its notices."""
+    notes: list[str] = []
+    section, filled = data.get("environment"), fill_default_plugins(data).get("environment")
+    if isinstance(section, dict) and isinstance(filled, dict):
+        try:
+            kind = plugins.environment(str(filled.get("kind", plugins.DEFAULT_PLUGIN_NAME)))
+        except KeyError:
+            return notes  # validation reports the unknown kind
+        kind.plugin_hooks.expand_section(section, folder, notes)
+    return notes
+
+
 def warn_of_default_sampling(
     path: Path, spec: Scenario, kind: Environment, graph: nx.DiGraph, private: Mapping[str, object]
 ) -> list[str]:

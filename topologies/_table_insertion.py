@@ -29,6 +29,7 @@ from vicinal.topologies._tables.agent_table import (
 )
 from vicinal.topologies._tables.named_values import NamedValues, order_parameters_by_good
 from vicinal.topologies._tables.table_columns import drop_non_value_columns, match_columns_to_parameters
+from vicinal.topologies._tables.units import apply_time_headings, check_price_headings
 from vicinal.topologies._validation_errors import fields_by_key
 
 if TYPE_CHECKING:
@@ -87,7 +88,8 @@ def insert_agent_table(
     tables = kind.takes_utilities or takes_parameter_tables(kind.section, keys[1:])
     where = {i: f"{row.place}, agent {i}" if row.place else f"agent {i}" for i, row in rows.items()}
     if not (is_file_reference(utilities) and utilities.get("columns")) or tables:
-        _match_columns(data, kind, keys, rows, notes)
+        columns = utilities.get("columns") if is_file_reference(utilities) else None
+        _match_columns(data, kind, keys, rows, notes, columns if isinstance(columns, dict) else {})
     if tables:
         told = {agent: _nested_row(agent, row) for agent, row in rows.items()}
     else:
@@ -123,9 +125,11 @@ def _match_columns(
     keys: Sequence[str],
     rows: Mapping[str, AgentRow],
     notes: list[str],
+    headings: Mapping[str, str],
 ) -> None:
     """Rename the columns of a file or data frame to the parameters that the environment expects, and drop
-    unrelated columns. Rows that were passed in a dict stay unchanged.
+    unrelated columns. Rows that were passed in a dict stay unchanged. ``headings`` has the original names of
+    the columns that the user renamed.
     """
     cells = [row.said for row in rows.values() if row.place and isinstance(row.said, dict)]
     if kind.takes_utilities:
@@ -137,6 +141,10 @@ def _match_columns(
         match_columns_to_parameters(cells, known | {"floor", "ceiling"}, notes)
     elif models := parameter_table_models(kind.section, keys[1:]):
         if not any(model.model_config.get("extra") == "allow" for model in models):
+            names = dict.fromkeys(headings.get(name, name) for row in cells for name in row)
+            for model in models:
+                check_price_headings(names, getattr(model, "price_keys", ()), notes)
+                apply_time_headings(cells, getattr(model, "time_keys", ()), headings)
             match_columns_to_parameters(
                 cells, {key for model in models for key in fields_by_key(model)}, notes
             )

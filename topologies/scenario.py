@@ -24,7 +24,11 @@ from vicinal.topologies import _membership_checks as membership
 from vicinal.topologies import _sizes, faults
 from vicinal.topologies._files.text_decoding import TextDecodingError, decode_text
 from vicinal.topologies._graph_building import build_graph
-from vicinal.topologies._scenario_inputs import inline_utilities_file, warn_of_default_sampling
+from vicinal.topologies._scenario_inputs import (
+    expand_environment,
+    inline_utilities_file,
+    warn_of_default_sampling,
+)
 from vicinal.topologies._sections.overrides import Overrides, apply_overrides, to_builtin_types
 from vicinal.topologies._sections.utility_families import CustomFamily, MixedFamily, QuadraticFamily
 from vicinal.topologies._user_code import loading
@@ -329,13 +333,18 @@ def resolve_scenario(
         import_user_plugins(data, path.parent)
         table = inline_utilities_file(data, path.parent)
         origin.update(table.places)
+        expanded = expand_environment(data, path.parent)
         spec, graph, directed = resolve_public(data, path.parent)
         environment = plugins.environment(spec.environment.kind)
         _sizes.check_size_before_building(spec, graph)
         utilities = environment.build(spec, graph, path.parent)
         _sizes.check_built_size(spec, graph, utilities)
         notes = graph.graph.get("notes", ())
-        added = (*table.notes, *warn_of_default_sampling(path, spec, environment, graph, utilities))
+        added = (
+            *table.notes,
+            *expanded,
+            *warn_of_default_sampling(path, spec, environment, graph, utilities),
+        )
         if added:
             graph.graph["notes"] = (*notes, *(f"{path.name}: {note}" for note in added))
         loaded = LoadedScenario(spec, path, text, graph, directed, utilities)

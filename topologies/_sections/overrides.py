@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import tomllib
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
@@ -64,10 +65,36 @@ def _iterate_overrides(overrides: Overrides) -> Iterator[tuple[str, object, str]
         yield key if equals else "", parse_toml_value(value), f"--set {override}"
 
 
+class TimedValues(list[Any]):
+    """The values of a pandas Series with an index of times. It is a list that remembers those times."""
+
+    def __init__(self, values: Sequence[Any] = (), times: Sequence[Any] = (), name: object = None) -> None:
+        super().__init__(values)
+        self.times, self.name = times, name
+
+    @staticmethod
+    def has_time_index(table: Any) -> bool:
+        """Return whether the index of a pandas Series or frame holds times, as objects or as text."""
+        if table.index.inferred_type == "string":
+            return all(re.search(r"\d:\d\d", label) for label in table.index)
+        return table.index.inferred_type in (
+            "datetime64",
+            "datetime",
+            "date",
+            "time",
+            "period",
+            "timedelta64",
+        )
+
+
 def to_builtin_types(value: Any) -> Any:
     """Convert a value to the built-in numbers, strings, lists and dicts that a scenario file would give."""
     if isinstance(value, Mapping):
         return {str(key): to_builtin_types(item) for key, item in value.items()}
+    if isinstance(value, TimedValues):
+        return value
+    if hasattr(value, "iloc") and value.ndim == 1 and len(value) and TimedValues.has_time_index(value):
+        return TimedValues(to_builtin_types(value.tolist()), value.index.tolist(), value.name)
     if hasattr(value, "tolist"):  # NumPy's numbers and arrays, a pandas Series
         value = value.tolist()
     elif hasattr(value, "to_list"):  # a polars Series

@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import re
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import UTC, date, datetime, timedelta, timezone
 from typing import TYPE_CHECKING
 
-from vicinal.interface.errors import format_for_error
+from vicinal.interface.errors import format_for_error, invalid
+from vicinal.topologies._tables.time_zones import ABBREVIATION_OFFSETS, parse_zone
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Iterable, Iterator
     from datetime import tzinfo
 
 SECONDS_PER_DAY = 86_400.0
@@ -28,6 +30,9 @@ _CLOCK = re.compile(
     r" ?(?P<offset>Z|(?:UTC|GMT)?(?P<sign>[-+])(?P<hours>[01]\d)(?::?(?P<minutes>[0-5]\d))?|UTC|GMT)?",
     re.I,
 )
+# A zone after a time: "18:00 CET", "18:00 (CEST)" or "18:00 [Europe/Berlin]".
+_ZONE_SUFFIX = re.compile(r"(.*\S) ?\[([^\[]+)\]|(.*\S) (?:\(([A-Z/]+)\)|([A-Z]{3,4}))")
+_DAY_FIRST_HINT = ", or --set inputs.day_first=true or false"
 _DAYS = re.compile(r"(\d{1,4}) days?")  # Python, pandas and workbooks write durations as "1 day, 2:00:00"
 _WEEKDAY = re.compile(r"\A(mon|tue|wed|thu|fri|sat|sun)[a-z]*,? ", re.I)
 _SLASHED = re.compile(r"(\d{1,2})[/-](\d{1,2})(?:/|-(?=\d{4}))(\d{4}|\d\d)")
@@ -64,12 +69,43 @@ class WrittenTime:
         Raises:
             TimeError: if daylight saving time skips or repeats this clock time.
         """
-        clock = datetime.combine(self.day or day, datetime.min.time(), self.zone or zone)
-        clock += timedelta(seconds=self.seconds)
+        clock = self.on_day(day, zone)
         if clock.timestamp() != clock.replace(fold=1).timestamp():
             got = f"{clock:%Y-%m-%d %H:%M} is skipped or repeated by daylight saving time"
             raise TimeError(got, "a time with its UTC offset")
         return clock.timestamp()
+
+    def on_day(self, day: date, zone: tzinfo | None) -> datetime:
+        """Return the date and time, using the given day and zone if the cell has none."""
+        midnight = datetime.combine(self.day or day, datetime.min.time(), self.zone or zone)
+        return midnight + timedelta(seconds=self.seconds)
+
+    def next_after(self, time: float, zone: tzinfo | None, *, days: int = 0) -> float:
+        """Return the Unix time. A bare clock time is its first occurrence after the Unix time ``time``, moved
+        by ``days`` calendar days. Raises the same error as ``to_unix_time``.
+        """
+        now = datetime.fromtimestamp(time, self.zone or zone)
+        passed = self.seconds <= 3600 * now.hour + 60 * now.minute + now.second
+        return self.to_unix_time(now.date() + timedelta(days=passed + days), zone)
+
+
+@contextlib.contextmanager
+def locate_time_errors(key: str, place: str = "", *, options: str | None = None) -> Iterator[None]:
+    """Convert a ``TimeError`` to ``Invalid``.
+
+    Args:
+        place: precedes the description of the value.
+        options: the table with the key ``day_first``, or "" if there is none. The default is a study's.
+    """
+    try:
+        yield
+    except TimeError as error:
+        expected = error.expected
+        if options is not None:
+            expected = expected.replace(
+                _DAY_FIRST_HINT, options and f", or {options}.day_first = true or false"
+            )
+        raise invalid(key, f"{place}{error}", expected) from None
 
 
 def parse_time(text: str, *, day_first: bool | None) -> WrittenTime:
@@ -81,6 +117,13 @@ def parse_time(text: str, *, day_first: bool | None) -> WrittenTime:
         TimeError: if the text is not a time.
     """
     text = " ".join(text.split())
+    if suffix := _ZONE_SUFFIX.fullmatch(text):
+        name = suffix[2] or suffix[4] or suffix[5]
+        hours = None if suffix[2] else ABBREVIATION_OFFSETS.get(name)
+        named = parse_zone(name) if hours is None else timezone(timedelta(hours=hours))
+        if named is not None:
+            written = parse_time(suffix[1] or suffix[3], day_first=day_first)
+            return replace(written, zone=written.zone or named)
     if re.fullmatch(r"\d+(\.\d*)?", text) and UNIX_TIME_RANGE[0] <= float(text) < UNIX_TIME_RANGE[1]:
         return WrittenTime(date(1970, 1, 1), float(text), UTC)
     if not (found := _CLOCK.fullmatch(text)):
@@ -109,18 +152,26 @@ def detect_day_first(texts: Iterable[str]) -> bool | None:
     return orders.pop() if len(orders) == 1 else None
 
 
+@functools.lru_cache(maxsize=64)
+def _strptime_date(text: str, form: str) -> date | None:
+    """Return the date, or None if it has another format. The rows of a long series repeat their dates."""
+    try:
+        return datetime.strptime(text, form).replace(tzinfo=UTC).date()
+    except ValueError:
+        return None
+
+
 def _parse_date(text: str, cell: str, day_first: bool | None) -> date:
     text, formats = _WEEKDAY.sub("", text).replace(",", ""), (*_NUMERIC_DATE_FORMATS, *_NAMED_MONTH_FORMATS)
     candidates = [(text, form) for form in formats]
     if found := _SLASHED.fullmatch(text):
         if day_first is None and int(found[1]) != int(found[2]):
-            expected = "a date such as 2027-01-05, or --set inputs.day_first=true or false"
+            expected = f"a date such as 2027-01-05{_DAY_FIRST_HINT}"
             raise TimeError(f"{format_for_error(cell)} can begin with the day or the month", expected)
         form = f"{'%d %m' if day_first else '%m %d'} {'%Y' if len(found[3]) == 4 else '%y'}"
         candidates = [(" ".join(found.groups()), form)]
     for written, form in candidates:
-        with contextlib.suppress(ValueError):
-            day = datetime.strptime(written, form).replace(tzinfo=UTC).date()
+        if day := _strptime_date(written, form):
             break
     else:
         raise TimeError(f"got {format_for_error(cell)}")

@@ -69,6 +69,11 @@ class Environment(Plugin):
         """
         return {i: row[0] if len(row) == 1 else row for i, row in table.ordered_rows().items()}
 
+    def expand_section(self, section: dict[str, Any], folder: Path, notes: list[str]) -> None:
+        """Rewrite the ``[environment]`` table in place before it is validated, for example to replace the
+        name of a file in ``folder`` with its numbers. Notices go into ``notes``. Raises Invalid.
+        """
+
     def estimate_problem_size(self, spec: Scenario, size: ProblemSize) -> ProblemSize:
         """Return lower bounds on the problem's size without building the problem. The argument ``size``
         covers only the ``[topology]`` section. Override this method to add the agents, edges and input

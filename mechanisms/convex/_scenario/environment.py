@@ -53,6 +53,12 @@ class ConvexDevices(Environment):
         """
         return {"limits": {name: {"upper": capacity} for name, capacity in capacities.items()}}
 
+    def expand_section(self, section: dict[str, Any], folder: Path, notes: list[str]) -> None:
+        """Replace time series and clock times with values per period and period numbers."""
+        from vicinal.mechanisms.convex._scenario.timed_inputs import expand_times
+
+        expand_times(section, folder, notes)
+
     def build(self, spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, PrivateInput]:
         """Return each agent's private input. This validates the devices and limits, compiles any cvxpy
         models, and chooses the price search.

@@ -8,6 +8,16 @@ from pydantic import BeforeValidator, Discriminator, Field, Tag
 
 from vicinal.interface.section import Section
 
+# Programs are dense matrices, so their memory grows with the square of the number of periods.
+MAX_PERIODS = 750
+# The keys that take a time series, and what they measure. A heat pump's `low` and `high` are temperatures.
+PROFILE_QUANTITIES: dict[str, Literal["price", "power", "other"]] = {
+    "tariff": "price",
+    "linear": "price",
+    **dict.fromkeys(("upper", "lower", "equal", "power", "low", "high", "u"), "power"),
+    "outside": "other",
+}
+
 
 def _to_integer(value: object) -> object:
     """Accept 2.0 for 2, because a data frame stores a column with empty cells as floats."""
@@ -89,11 +99,10 @@ class ConvexEnvironment(Section):
     """Devices with private constraints and costs, under shared limits."""
 
     kind: Literal["convex"] = Field(description='"convex"')
-    # Programs are dense matrices, so their memory grows with the square of the number of periods.
     periods: int = Field(
         default=1,
         ge=1,
-        le=750,
+        le=MAX_PERIODS,
         description="a whole number from 1 to 750; split a longer horizon into several runs",
     )
     hours: float = Field(default=1.0, gt=0, description=_POSITIVE)

@@ -5,6 +5,8 @@ plans several periods ahead (the horizon), but only its first period takes effec
 from __future__ import annotations
 
 import math
+from dataclasses import replace
+from datetime import UTC
 from typing import TYPE_CHECKING, Any
 
 from vicinal._standing.adapters.base import StandingAdapter
@@ -19,11 +21,18 @@ from vicinal.mechanisms.convex._standing.horizon import (
     is_period_index,
     parse_time_series,
     parse_unix_time,
+    profile_quantity,
+    series_end,
+    series_to_json,
 )
 from vicinal.node.consensus.spanning_tree import MAX_INPUT_MAGNITUDE
+from vicinal.topologies._tables.series_reading import SeriesReader, is_series
+from vicinal.topologies._tables.time_series import TimeSeries, format_time, utc_offset
+from vicinal.topologies._tables.time_zones import read_zone
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping
+    from datetime import tzinfo
 
     from vicinal._standing.member.mechanism_interface import DecisionContext, MechanismRun, Vector
     from vicinal.interface.environment import Environment
@@ -43,18 +52,21 @@ class HorizonAdapter(StandingAdapter):
     kind_key = "device"
     common_keys = ("tariff",)
     time_keys = _TIME_KEYS["vehicle"]
+    price_keys = ("tariff", "linear", "wear")
 
     @classmethod
     def fill_required_keys(
         cls, section: dict[str, object], environment: Environment, *, pooled: bool
     ) -> None:
         section["agents"] = {}
+        for key in sorted(section.keys() & {"start", "end"}):
+            raise invalid(f"environment.{key}", "given", "no such key: the horizon moves with each decision")
         # Scenario validation rejects a time series with a start time, so replace each such series with a
         # placeholder number. ``check_public_settings`` reads the original series from the network file.
         limits = section.get("limits")
         for table in (section, *(limits.values() if isinstance(limits, dict) else ())):
             for key in ("tariff", *_BOUND_KEYS):
-                if isinstance(table, dict) and isinstance(table.get(key), dict):
+                if isinstance(table, dict) and is_series(table.get(key)):
                     table[key] = -MAX_INPUT_MAGNITUDE if key == "lower" else MAX_INPUT_MAGNITUDE
 
     def check_public_settings(self) -> None:
@@ -68,10 +80,14 @@ class HorizonAdapter(StandingAdapter):
         )
         if self.network.pooled:
             self._check_limits()
-        self._tariff = self._read_profile("environment.tariff", written.get("tariff", 0.0))
+        self._reader = SeriesReader(
+            self.network.folder, read_zone("environment.timezone", written.get("timezone")), []
+        )
+        self._files: list[TimeSeries] = []
+        self._tariff = self._read_public_profile("environment.tariff", written.get("tariff", 0.0))
         self._limits = {
             name: {
-                key: self._read_profile(f"environment.limits.{name}.{key}", limit[key])
+                key: self._read_public_profile(f"environment.limits.{name}.{key}", limit[key])
                 for key in _BOUND_KEYS
                 if key in limit
             }
@@ -84,7 +100,7 @@ class HorizonAdapter(StandingAdapter):
         """
         for name, limit in self.network.written["limits"].items():
             key = format_key_path(("environment", "limits", name))
-            if limit.keys() & {"lower", "equal"} or isinstance(limit["upper"], list | dict):
+            if limit.keys() & {"lower", "equal"} or isinstance(limit["upper"], list | dict | str):
                 expected = 'only one number, upper, with [fallback]; a member with device = "load" can vary'
                 raise invalid(key, f"got {format_for_error(limit)}", expected)
             if min(limit.get("coefficients", {}).values(), default=0.0) < 0.0:
@@ -173,6 +189,8 @@ class HorizonAdapter(StandingAdapter):
                 tuple(self.step / weight for weight in public["coefficients"].values()),
             )
         plan = plan_device(private, horizon, grants, occasion.memory)
+        if (ended := series_end(private["tariff"])) <= horizon.first * horizon.interval:
+            plan = replace(plan, report={**plan.report, "tariff_ended": ended})
         own = {
             **public,
             "device": plan.device,
@@ -192,7 +210,47 @@ class HorizonAdapter(StandingAdapter):
         return Horizon(first, self.spec.environment.periods, self.network.interval)
 
     def _read_profile(self, key: str, value: Any) -> Any:
-        return parse_time_series(key, value, self.network.interval, anchored=self.network.pooled)
+        network = self.network
+        zone = network.written.get("timezone")
+        return parse_time_series(key, value, network.interval, anchored=network.pooled, zone=zone)
+
+    def _read_public_profile(self, key: str, value: Any) -> Any:
+        """Read a profile of the network file. Unlike a member's input, it may name a file."""
+        if not is_series(value) or (isinstance(value, dict) and not value.keys() & {"file", "data"}):
+            return self._read_profile(key, value)
+        self._files.append(self._reader.read(key, value, profile_quantity(key)))
+        return series_to_json(key, self._files[-1], None, by_clock=True)
+
+    def list_time_notices(self, start: float, end: float, zone: tzinfo | None) -> list[str]:
+        notices = [*self._reader.notes, *(x for file in self._files for x in file.describe_gaps(start, end))]
+        profiles = {f"the limit {name}": x for name, limit in self._limits.items() for x in limit.values()}
+        for name, profile in {"the tariff": self._tariff, **profiles}.items():
+            if not isinstance(profile, dict):
+                continue
+            if series_end(profile) < end:
+                notices.append(
+                    f"{name} ends on {format_time(series_end(profile), zone)}; its last value is kept"
+                )
+            if not profile["repeat"] and profile["start"] > start:
+                notices.append(
+                    f"{name} begins on {format_time(profile['start'], zone)}; its first value applies before"
+                )
+            offsets = {utc_offset(time, zone) for time in (profile["start"], start, end)}
+            if profile["repeat"] and "timezone" not in profile and len(offsets) > 1:
+                notices.append(
+                    f'{name} ignores daylight saving time; environment.timezone = "{zone}" changes that'
+                )
+        return notices
+
+    def list_input_warnings(self, private: PrivateInput, now: float) -> list[str]:
+        zone, warnings = self._reader.zone or UTC, []
+        if private["device"].get("energy") and (depart := private["times"].get("depart", math.inf)) <= now:
+            warnings.append(
+                f"depart: {format_time(depart, zone)} is in the past, so the vehicle does not charge"
+            )
+        if (ended := series_end(private["tariff"])) <= now:
+            warnings.append(f"tariff: ended on {format_time(ended, zone)}; its last value is kept")
+        return warnings
 
     def _max_power_within_shares(self, member: str, shares: Vector) -> float:
         """Return the largest power that stays within a member's share of each limit."""

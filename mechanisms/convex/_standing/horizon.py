@@ -5,19 +5,30 @@ standing network plans. Those periods move forward with every decision.
 from __future__ import annotations
 
 import math
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
-from typing import Any
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
 from vicinal._standing.adapters.base import check_input_keys
 from vicinal.interface.errors import format_for_error, invalid
+from vicinal.mechanisms.convex._scenario.sections import PROFILE_QUANTITIES
+from vicinal.topologies._tables.series_reading import SeriesReader
+from vicinal.topologies._tables.time_series import TimeSeries, utc_offset
+from vicinal.topologies._tables.time_zones import parse_zone, read_zone
+
+if TYPE_CHECKING:
+    from vicinal.topologies._tables.series_reading import Quantity
 
 EXPECTED_TIME_TEXT = "a time with its UTC offset, such as 2027-01-05T07:00:00+01:00, or Unix seconds"
 # The range of accepted Unix times, in seconds. A smaller number is read as a period index. A larger number is
 # probably a time in milliseconds.
 _UNIX_TIME_RANGE = (1e9, 1e10)
+_OPTIONAL_SERIES_KEYS = ("every", "repeat", "timezone", "unit", "per", "scale", "add")
+# Ten years of quarter hours fit.
+_MAX_SERIES_VALUES = 400_000
 
 
 def is_period_index(value: Any) -> bool:
@@ -40,34 +51,65 @@ def parse_unix_time(key: str, value: Any) -> float:
     return time.timestamp()
 
 
-def parse_time_series(key: str, value: Any, interval: float, *, anchored: bool) -> Any:
-    """Validate a time series given as a table with ``start`` and ``values``, and return it as JSON data.
-    Return other values unchanged.
+def parse_time_series(
+    key: str, value: Any, interval: float, *, anchored: bool, zone: str | None = None
+) -> Any:
+    """Validate a time series given as a table with ``start`` and ``values``, or as one of time = value, and
+    return it as JSON data. Return other values unchanged. This function reads no files.
 
     Args:
         anchored: whether to refuse a bare list, whose entries would move with the horizon.
+        zone: the network's time zone.
     """
     if anchored and isinstance(value, list):
         expected = "a number, or { start = TIME, values = [...] }, because the horizon moves"
         raise invalid(key, f"got {format_for_error(value)}", expected)
     if not isinstance(value, dict):
         return value
-    check_input_keys(value, ["start", "values"], ["every", "repeat"], within=key)
-    values, every, repeat = value["values"], value.get("every", interval), value.get("repeat", False)
-    if not isinstance(values, list) or not values or not all(map(_is_number, values)):
-        raise invalid(f"{key}.values", f"got {format_for_error(values)}", "a list of finite numbers")
-    if not _is_number(every) or every < interval:
-        raise invalid(
-            f"{key}.every", f"got {format_for_error(every)}", f"at least decisions.interval, {interval:g} s"
-        )
-    if not isinstance(repeat, bool):
-        raise invalid(f"{key}.repeat", f"got {format_for_error(repeat)}", "true or false")
-    start = parse_unix_time(f"{key}.start", value["start"])
-    return {"start": start, "every": float(every), "repeat": repeat, "values": [*map(float, values)]}
+    if not value or not all(str(name)[:1].isdigit() for name in value):
+        check_input_keys(value, ["start", "values"], _OPTIONAL_SERIES_KEYS, within=key)
+        if not value.get("timezone", zone):
+            parse_unix_time(f"{key}.start", value["start"])
+    reader = SeriesReader(Path(), read_zone("environment.timezone", zone), [])
+    series = reader.read(key, value, profile_quantity(key), every=interval)
+    by_clock = bool(value.get("timezone", zone))
+    return series_to_json(key, series, value.get("every", interval) if "values" in value else None, by_clock)
 
 
-def _is_number(value: Any) -> bool:
-    return type(value) in (int, float) and math.isfinite(value)
+def profile_quantity(key: str) -> Quantity:
+    """Return what the profile with this dotted key measures."""
+    return PROFILE_QUANTITIES[key.rpartition(".")[2]]
+
+
+def series_to_json(key: str, series: TimeSeries, every: float | None, by_clock: bool) -> dict[str, Any]:
+    """Return a series as a table of equally spaced values.
+
+    Args:
+        every: their spacing, if the series already has one.
+        by_clock: whether a repeating series follows the clocks of its zone.
+    """
+    if series.zone is None:
+        raise invalid(key, f"{series.source} has times without a zone", "their zone as environment.timezone")
+    start, values = series.edges[0], list(series.values)
+    if every is None:
+        every = math.gcd(*(round(1000 * (edge - start)) for edge in series.edges)) / 1000
+        count = round((series.edges[-1] - start) / every)
+        if count > _MAX_SERIES_VALUES:
+            got = f"{series.source} spans {count} steps of {every:g} s"
+            raise invalid(key, got, f"at most {_MAX_SERIES_VALUES}; use rounder times or fewer rows")
+        values = replace(series, repeat=False).means([start + k * every for k in range(count + 1)])
+    if not series.dated:
+        start -= utc_offset(start, series.zone)
+    table = {"start": start, "every": float(every), "repeat": series.repeat, "values": values}
+    named = getattr(series.zone, "key", None)
+    return {**table, "timezone": named} if series.repeat and by_clock and named else table
+
+
+def series_end(profile: Any) -> float:
+    """Return the Unix time after which a profile merely keeps its last value, which may be infinity."""
+    if not isinstance(profile, dict) or profile["repeat"]:
+        return math.inf
+    return float(profile["start"] + profile["every"] * len(profile["values"]))
 
 
 @dataclass(frozen=True)
@@ -86,11 +128,19 @@ class Horizon:
         return self.interval / 3600
 
     def sample_profile(self, profile: Any) -> Any:
-        """Return the value of the time series ``profile`` in the middle of each period. If ``profile`` is
-        not a dict, return it unchanged.
+        """Return the value of the time series ``profile`` in each period. If ``profile`` is not a dict,
+        return it unchanged.
+
+        A series that is finer than the periods or follows a time zone is averaged. Of any other, the value in
+        the middle of the period counts.
         """
         if not isinstance(profile, dict):
             return profile
+        if profile["every"] < self.interval or "timezone" in profile:
+            edges = profile["start"] + profile["every"] * np.arange(len(profile["values"]) + 1)
+            zone = parse_zone(profile.get("timezone", "UTC"))
+            series = TimeSeries(edges.tolist(), profile["values"], zone, profile["repeat"])
+            return series.means([(self.first + k) * self.interval for k in range(self.periods + 1)])
         times = (self.first + np.arange(self.periods) + 0.5) * self.interval
         entries = ((times - profile["start"]) // profile["every"]).astype(int)
         count = len(profile["values"])

@@ -23,6 +23,7 @@ from vicinal.node.consensus.sealed import derive_secret
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping, Sequence
+    from datetime import tzinfo
     from pathlib import Path
 
     import networkx as nx
@@ -68,6 +69,7 @@ class StandingAdapter:
         kind_key: the input key that decides which other keys exist. An update that changes it replaces the
             whole input, except for ``common_keys``.
         time_keys: the input keys whose values are times.
+        price_keys: the input keys whose values are prices of energy.
         lottery_rule: the key of the rules that seeds a common lottery. Members draw it for each decision.
         resolution: the finest step that the verdict supports, as a fraction of the largest capacity.
     """
@@ -77,6 +79,7 @@ class StandingAdapter:
     kind_key: ClassVar[str] = "family"
     common_keys: ClassVar[tuple[str, ...]] = ()
     time_keys: ClassVar[tuple[str, ...]] = ()
+    price_keys: ClassVar[tuple[str, ...]] = ()
     lottery_rule: ClassVar[str | None] = None
     resolution: ClassVar[float] = 0.0
 
@@ -152,7 +155,15 @@ class StandingAdapter:
         smallest = min((capacity for capacity in capacities if capacity > 0.0), default=1.0)
         return float(f"1e{math.floor(math.log10(max(smallest, 1e6 * finest))) - 4}")
 
+    def list_time_notices(self, start: float, end: float, zone: tzinfo | None) -> list[str]:
+        """Return notices about the network's time series between two Unix times, shown in ``zone``."""
+        return []
+
     # The private half.
+
+    def list_input_warnings(self, private: PrivateInput, now: float) -> list[str]:
+        """Return warnings about a valid input that is out of date at the Unix time ``now``."""
+        return []
 
     def list_user_code(self, member: str, values: Mapping[str, object]) -> Mapping[str, str]:
         """Return the user's classes and functions that would receive this unvalidated private input. The

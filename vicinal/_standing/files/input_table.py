@@ -8,6 +8,7 @@ import contextlib
 import json
 import math
 from dataclasses import dataclass, field
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -40,6 +41,8 @@ from vicinal.topologies._table_insertion import parameter_table_models
 from vicinal.topologies._tables.agent_table import AGENT_COLUMN_PATTERN, build_agent_rows, nest_dotted_columns
 from vicinal.topologies._tables.table_columns import match_columns_to_parameters
 from vicinal.topologies._tables.table_file import find_column, parse_numeric_cells, read_cells
+from vicinal.topologies._tables.time_zones import read_zone
+from vicinal.topologies._tables.units import check_price_headings
 from vicinal.topologies._validation_errors import fields_by_key
 
 if TYPE_CHECKING:
@@ -129,7 +132,22 @@ def _read_input_table(
     members = _match_members(rows, names)
     written = [" ".join(row.said.pop(name, "") for name in time_columns).strip() for row in rows]
     _match_input_columns(network.adapter, table, header, [row.said for row in rows], notes)
-    timeline = TableTimeline(timing, time_columns[-1], rows, written, members, notes)
+    check_price_headings(header, network.adapter.price_keys, notes)
+    headings = {normalise_column_name(name): name for name in header}
+    if isinstance(table.columns, dict):
+        headings |= table.columns
+    timeline = TableTimeline(
+        timing,
+        time_columns[-1],
+        rows,
+        written,
+        members,
+        notes,
+        {key: headings[key] for key in ("expires", *network.adapter.time_keys) if key in headings},
+        read_zone("environment.timezone", getattr(network.spec.environment, "timezone", None))
+        if network.adapter.time_keys
+        else None,
+    )
     # Remove the metadata and time cells before parsing numbers, so that a tag or a date such as 1.5.2027 is
     # not read as a number.
     keys = (*_METADATA_COLUMNS, *network.adapter.time_keys)
@@ -144,13 +162,19 @@ def _read_input_table(
     for member, history in histories.items():
         if history.changes and (first := history.changes[0].time) > min(timeline.times):
             notes.append(f"{member} is offline until its first row, at {timeline.format_time(first)}")
+    until = timeline.read_end_time()
+    notes += network.adapter.list_time_notices(
+        min(timeline.times),
+        until or max(timeline.deadline, *timeline.times),
+        timeline.zone or datetime.fromtimestamp(min(timeline.times), UTC).astimezone().tzinfo,
+    )
     return InputTable(
         {
             member: history.pool or _create_empty_pool(network, member)
             for member, history in histories.items()
         },
         sorted(changes, key=lambda change: change.time),
-        timeline.read_end_time(),
+        until,
         timeline.deadline,
         timeline.zone,
     )

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import contextlib
+import bisect
 import itertools
 import math
-import re
-import zoneinfo
-from datetime import UTC, date, datetime, timedelta
+from dataclasses import replace
+from datetime import UTC, date, datetime
 from typing import TYPE_CHECKING, Any
 
 from pydantic import BaseModel, Field, ValidationError
@@ -24,28 +23,26 @@ from vicinal.topologies._tables.table_times import (
     TimeError,
     WrittenTime,
     detect_day_first,
+    locate_time_errors,
     parse_time,
 )
+from vicinal.topologies._tables.time_zones import (
+    bracketed_text,
+    names_unknown_zone,
+    read_zone,
+    zone_in_heading,
+)
+from vicinal.topologies._tables.units import seconds_per_unit
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
+    from collections.abc import Mapping, Sequence
     from datetime import tzinfo
     from pathlib import Path
 
     from vicinal.topologies._tables.agent_table import AgentRow
 
 INPUTS_KEY = "inputs"
-# Seconds per unit of a column of elapsed times, such as "time (min)" or "hour".
-_SECONDS_PER_UNIT = {
-    "s": 1,
-    "sec": 1,
-    "second": 1,
-    "min": 60,
-    "minute": 60,
-    "h": 3600,
-    "hr": 3600,
-    "hour": 3600,
-}
+_EXPECTED_ZONE_OPTION = f"a time with its offset, or the local zone as --set {INPUTS_KEY}.timezone=ZONE"
 _TIME_COLUMNS = (("time", "timeofday", "clock"), ("timestamp", "datetime", "date/time"), ("hour", "hours"))
 
 
@@ -97,8 +94,10 @@ class TableTimeline:
     """The times of a table's rows. All methods raise ``Invalid``, naming the cell.
 
     Args:
-        column: the heading of the column of times, which may name a unit or UTC.
+        column: the heading of the column of times, which may name a unit or a zone.
         rows, texts, members: for each row, its other cells, its time as written, and its member.
+        headings: the heading of each other column of times, by its key.
+        default_zone: the network's zone, which applies without the option ``timezone``.
     Attributes:
         times: the Unix time of each row.
         zone: the zone of times without an offset; None is the local one.
@@ -113,21 +112,35 @@ class TableTimeline:
         texts: Sequence[str],
         members: Sequence[str],
         notes: list[str],
+        headings: Mapping[str, str] | None = None,
+        default_zone: tzinfo | None = None,
     ) -> None:
         self._options, self._places, self.deadline = options, [row.place for row in rows], -math.inf
         cells = itertools.chain(texts, *(row.said.values() for row in rows))
         self._day_first = detect_day_first(cells) if options.day_first is None else options.day_first
-        word = re.sub(r".*[(\[]|[)\]]", "", normalise_name(column))
-        unit = _SECONDS_PER_UNIT.get(word) or _SECONDS_PER_UNIT.get(word.removesuffix("s"))
+        unit = seconds_per_unit(bracketed_text(column) or normalise_name(column))
+        option = read_zone(f"{INPUTS_KEY}.timezone", options.timezone) or default_zone
+        self._headings = headings or {}
+        for heading in (column, *self._headings.values()):
+            if option is None and names_unknown_zone(heading):
+                expected = f"its name, as in --set {INPUTS_KEY}.timezone=America/Chicago"
+                raise invalid(INPUTS_KEY, f"unknown zone in the column {format_for_error(heading)}", expected)
         written = [
             self._parse_row(place, text, unit) for place, text in zip(self._places, texts, strict=True)
         ]
-        offsets = [
-            each.zone
-            for each, text in zip(written, texts, strict=True)
+        offsets = {
+            k: each.zone
+            for k, (each, text) in enumerate(zip(written, texts, strict=True))
             if each.zone and not possible_decimal_marks(text)
-        ]
-        self.zone = _read_zone(options.timezone) or (UTC if word == "utc" else next(iter(offsets), None))
+        }
+        stated = zone_in_heading(column)
+        self.zone = option or stated or next(iter(offsets.values()), None)
+        # If only the rows' offsets tell the zone and they differ, no single offset fits all local times.
+        self._offsets = offsets if not (option or stated) and len(set(offsets.values())) > 1 else {}
+        for k, each in enumerate(written):
+            if self._offsets and each.zone is None:
+                got = f"{format_for_error(texts[k])} has no UTC offset, and those of the other rows differ"
+                raise invalid(self._places[k], got, _EXPECTED_ZONE_OPTION)
         bare = [k for k, each in enumerate(written) if each.day is None]
         if 0 < len(bare) < len(written):
             got = f"{format_for_error(texts[bare[0]])} has no date, but other rows have one"
@@ -137,8 +150,8 @@ class TableTimeline:
             written = self._cross_midnight(written, members, notes)
         self.times = []
         for place, each in zip(self._places, written, strict=True):
-            with _locate_errors(place):
-                self.times.append(each.to_unix_time(day, self.zone))
+            with locate_time_errors(place):
+                self.times.append(each.to_unix_time(day, stated or self.zone))
         if options.timezone is None and self.zone is None and any(each.zone is None for each in written):
             zone = datetime.fromtimestamp(min(self.times), UTC).astimezone()
             notes.append(
@@ -157,13 +170,15 @@ class TableTimeline:
         """
         found: dict[str, Any] = {key: cells[key] for key in cells.keys() & {"tag", "online"}}
         for key in sorted(cells.keys() - found.keys(), key=lambda key: key == "arrive"):
-            text, after = cells[key], self.times[row]
+            text, after, days = cells[key], self.times[row], 0
             if key == "measured":
-                after -= SECONDS_PER_DAY
+                days = -1
             elif key == "arrive":
-                after = found.get("depart", after + SECONDS_PER_DAY) - SECONDS_PER_DAY - 1
-            with _locate_errors(f"{self._places[row]}, column {key!r}"):
-                found[key] = self._to_unix_time(parse_time(text, day_first=self._day_first), after)
+                after, days = (found["depart"] - 1, -1) if "depart" in found else (after - 1, 0)
+            with locate_time_errors(f"{self._places[row]}, column {key!r}"):
+                written = parse_time(text, day_first=self._day_first)
+                zone = written.zone or zone_in_heading(self._headings.get(key, ""))
+                found[key] = self._to_unix_time(replace(written, zone=zone), after, days)
         self.deadline = max(self.deadline, found.get("depart", -math.inf))
         return found
 
@@ -173,7 +188,7 @@ class TableTimeline:
         """
         if self._options.until is None:
             return None
-        with _locate_errors(f"{INPUTS_KEY}.until"):
+        with locate_time_errors(f"{INPUTS_KEY}.until"):
             end = self._to_unix_time(
                 parse_time(self._options.until, day_first=self._day_first), min(self.times)
             )
@@ -183,16 +198,26 @@ class TableTimeline:
                 )
         return end
 
-    def _to_unix_time(self, written: WrittenTime, after: float) -> float:
-        """Convert a cell's time to Unix time. A clock time without a date means its first occurrence after
-        the Unix time ``after``.
-        """
-        now = datetime.fromtimestamp(after, written.zone or self.zone)
-        passed = written.seconds <= 3600 * now.hour + 60 * now.minute + now.second
-        return written.to_unix_time(now.date() + timedelta(days=passed), self.zone)
+    def _to_unix_time(self, written: WrittenTime, after: float, days: int = 0) -> float:
+        """Convert a cell's time to Unix time, as ``WrittenTime.next_after`` does."""
+        if written.zone or not self._offsets:
+            return written.next_after(after, self.zone, days=days)
+        # Accept an offset if the rows just before and after the resulting time both have it.
+        rows = sorted(self._offsets, key=self.times.__getitem__)
+        times = set()
+        for zone in set(self._offsets.values()):
+            time = written.next_after(after, zone, days=days)
+            k = bisect.bisect_right(rows, time, key=self.times.__getitem__)
+            if all(self._offsets[row] == zone for row in rows[max(k - 1, 0) : k + 1]):
+                times.add(time)
+        if len(times) != 1:
+            raise TimeError(
+                "has no UTC offset, and those of the rows around it differ", _EXPECTED_ZONE_OPTION
+            )
+        return times.pop()
 
     def _parse_row(self, place: str, text: str, unit: int | None) -> WrittenTime:
-        with _locate_errors(place):
+        with locate_time_errors(place):
             if not text:
                 raise TimeError("has no time")
             if (marks := possible_decimal_marks(text)) and 0 <= (
@@ -214,7 +239,7 @@ class TableTimeline:
     def _read_day(self) -> date:
         if self._options.date is None:
             return datetime.now(self.zone).date()
-        with _locate_errors(f"{INPUTS_KEY}.date"):
+        with locate_time_errors(f"{INPUTS_KEY}.date"):
             written = parse_time(self._options.date, day_first=self._day_first)
             if written.day is None or written.seconds:
                 raise TimeError(f"got {format_for_error(self._options.date)}", "a date such as 2027-01-05")
@@ -243,7 +268,7 @@ class TableTimeline:
             return None
 
         if self._options.day_start is not None:
-            with _locate_errors(f"{INPUTS_KEY}.day_start"):
+            with locate_time_errors(f"{INPUTS_KEY}.day_start"):
                 start = parse_time(self._options.day_start, day_first=False)
                 if start.day is not None:
                     raise TimeError(
@@ -264,24 +289,3 @@ class TableTimeline:
         )
         got = "the clock time is earlier than one above it, so it can belong to the same day or the next"
         raise invalid(self._places[disorder or moved or 0], got, expected)
-
-
-def _read_zone(name: str | None) -> tzinfo | None:
-    if name is None:
-        return None
-    with contextlib.suppress(TimeError):
-        if zone := parse_time(f"00:00 {name}", day_first=None).zone:
-            return zone
-    try:
-        return zoneinfo.ZoneInfo(name)
-    except (KeyError, ValueError, OSError):
-        expected = str(TimeOptions.model_fields["timezone"].description)
-        raise invalid(f"{INPUTS_KEY}.timezone", f"got {format_for_error(name)}", expected) from None
-
-
-@contextlib.contextmanager
-def _locate_errors(place: str) -> Iterator[None]:
-    try:
-        yield
-    except TimeError as error:
-        raise invalid(place, str(error), error.expected) from None

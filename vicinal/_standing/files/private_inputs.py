@@ -92,6 +92,9 @@ class MechanismWithInput(MemberMechanism):
             self._refuse_new_user_code(values)
             return self._adapter.read_input(self._member, values, self._fallback)
 
+    def list_input_warnings(self, checked: Mapping[str, Any], now: float) -> list[str]:
+        return self._adapter.list_input_warnings(dict(checked), now)
+
     def create_mechanism_run(self, checked: Mapping[str, object], occasion: DecisionContext) -> MechanismRun:
         try:
             return self._adapter.create_mechanism_run(self._member, dict(checked), occasion)

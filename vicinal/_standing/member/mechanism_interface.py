@@ -166,6 +166,10 @@ class MemberMechanism(ABC):
             InputError: naming the key, the value and what was expected.
         """
 
+    def list_input_warnings(self, checked: Mapping[str, Any], now: float) -> list[str]:
+        """Return warnings about a checked input that is out of date at the Unix time ``now``."""
+        return []
+
     @abstractmethod
     def create_mechanism_run(self, checked: Mapping[str, object], occasion: DecisionContext) -> MechanismRun:
         """Return the object (a ``MechanismRun``) that runs the mechanism for one decision. ``checked`` is the

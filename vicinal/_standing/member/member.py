@@ -104,6 +104,7 @@ class Member:
             raise ValueError(f"{name!r} is not a member of the network {config.name!r}")
         ledger.check_owner(config, name)
         pool.check_input({})
+        self.input_warnings: list[str] = []  # about the latest update of the input
         self.config, self.name, self.ledger, self._pool = config, name, ledger, pool
         self.problems: dict[str, str] = {}
         self._on_schedule, self._on_decision, self._on_problem = on_schedule, on_decision, on_problem
@@ -200,7 +201,8 @@ class Member:
             self._pool,
             *(pool for config, pool in self._pending_terms if config.first_decision <= first),
         ]
-        pools[-1].check_input(parsed.values)
+        checked = pools[-1].check_input(parsed.values)
+        self.input_warnings = pools[-1].list_input_warnings(checked, self._clock.wall())
         self._process_event(partial(self._account.store_input, parsed, on_stored))
         return first
 

@@ -136,9 +136,12 @@ class AgentService:
         answer = self._owner.make_input_replier()
 
         def confirm(error: BaseException | None) -> None:
-            answer(accepted=True, first_decision=first, tag=update.get("tag"), stored=error is None)
+            answer(
+                accepted=True, first_decision=first, tag=update.get("tag"), stored=error is None, **warnings
+            )
 
         first = self.member.set_input(update, confirm)
+        warnings = {"warnings": self.member.input_warnings} if self.member.input_warnings else {}
         self._set_timer()
         return first
 

@@ -1,0 +1,109 @@
+"""A quantity that is constant between given times, and its means over the periods of a schedule."""
+
+from __future__ import annotations
+
+import bisect
+import itertools
+import math
+from dataclasses import dataclass, replace
+from datetime import UTC, datetime
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+    from datetime import tzinfo
+
+# Every zone changes its UTC offset at a multiple of a quarter of an hour.
+_OFFSET_CHANGE_GRID = 900
+
+
+@dataclass(frozen=True)
+class TimeSeries:
+    """A step function of time. Times are Unix seconds; those without a zone are counted as if in UTC.
+
+    Attributes:
+        edges: the increasing times at which each value begins, and the time at which the last one ends.
+        zone: the zone of the times, or None if they have none.
+        repeat: whether the values repeat, by the clocks of ``zone``.
+        dated: False for a table of clock times, whose edges count from midnight of any day.
+        gaps: (start, end, row) of each stretch without data, in which the preceding value is kept.
+        source: the file's name, for messages.
+        rows: the locations of the first and the last value, for messages.
+        offset_change: describes the first row whose UTC offset is not ``zone``, if the rows name no zone.
+    """
+
+    edges: Sequence[float]
+    values: Sequence[float]
+    zone: tzinfo | None = None
+    repeat: bool = False
+    dated: bool = True
+    gaps: Sequence[tuple[float, float, str]] = ()
+    source: str = "the series"
+    rows: tuple[str, str] = ("first value", "last value")
+    offset_change: str = ""
+
+    def means(self, edges: Sequence[float]) -> list[float]:
+        """Return the mean between each two consecutive times. Unless the series repeats, its first and last
+        values continue indefinitely.
+        """
+        periods = itertools.pairwise(edges)
+        if not self.repeat:
+            return [_weighted_mean(self._pieces(*period)) for period in periods]
+        cycle = self
+        if self.dated:
+            # The cycle is a span of clock time, so a day of 23 or 25 hours repeats after 24.
+            clock = (edge + utc_offset(edge, self.zone) for edge in self.edges)
+            cycle = replace(self, edges=list(itertools.accumulate(clock, max)))
+        return [_weighted_mean(cycle._repeated_pieces(*period)) for period in periods]
+
+    def describe_gaps(self, start: float, end: float) -> list[str]:
+        """Return a notice if data are missing between two times."""
+        gaps = [gap for gap in self.gaps if self.repeat or (gap[0] < end and start < gap[1])]
+        if not gaps:
+            return []
+        first, last = (format_time(x, self.zone if self.dated else None) for x in gaps[0][:2])
+        span = f"{first} to {last}" if self.dated else f"{first[11:]} to {last[11:]}"
+        more = f", nor in {len(gaps) - 1} later gaps" if gaps[1:] else ""
+        return [f"{self.source} has no value from {span}{more}; the one before ({gaps[0][2]}) is kept"]
+
+    def _pieces(self, start: float, end: float) -> list[tuple[float, float]]:
+        """Return (duration, value) of each step between two times."""
+        count = len(self.values)
+        first = bisect.bisect_right(self.edges, start, 1, count) - 1
+        last = bisect.bisect_left(self.edges, end, first + 1, count)
+        cuts = itertools.pairwise([start, *self.edges[first + 1 : last], end])
+        return [(b - a, x) for (a, b), x in zip(cuts, self.values[first:last], strict=True) if b > a]
+
+    def _repeated_pieces(self, start: float, end: float) -> list[tuple[float, float]]:
+        """Like ``_pieces``, for a repeating series whose edges are clock times."""
+        first, length = self.edges[0], self.edges[-1] - self.edges[0]
+        pieces: list[tuple[float, float]] = []
+        while start < end:
+            stop = min(end, (start // _OFFSET_CHANGE_GRID + 1) * _OFFSET_CHANGE_GRID)
+            phase, left = (start + utc_offset(start, self.zone) - first) % length, stop - start
+            while left > 0:
+                part, cycles = min(left, length - phase), 1 if phase else max(left // length, 1)
+                pieces += [
+                    (cycles * time, x) for time, x in self._pieces(first + phase, first + phase + part)
+                ]
+                phase, left = 0.0, left - cycles * part
+            start = stop
+        return pieces
+
+
+def _weighted_mean(pieces: Sequence[tuple[float, float]]) -> float:
+    if all(value == pieces[0][1] for _, value in pieces):
+        return pieces[0][1]  # without the rounding error of a sum
+    return math.fsum(time * value for time, value in pieces) / math.fsum(time for time, _ in pieces)
+
+
+def utc_offset(time: float, zone: tzinfo | None) -> float:
+    """Return the seconds by which the clocks of a zone are ahead of UTC at a Unix time."""
+    offset = datetime.fromtimestamp(time, zone or UTC).utcoffset()
+    return offset.total_seconds() if offset else 0.0
+
+
+def format_time(time: float, zone: tzinfo | None) -> str:
+    """Return a Unix time as text, with its UTC offset unless ``zone`` is None."""
+    text = datetime.fromtimestamp(time, zone or UTC).isoformat(" ", "seconds" if time % 60 else "minutes")
+    return text if zone else text.removesuffix("+00:00")

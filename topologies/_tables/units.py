@@ -1,0 +1,122 @@
+"""Recognise units of time, price, power and energy, and apply those in the headings of a table of agents."""
+
+from __future__ import annotations
+
+import re
+from typing import TYPE_CHECKING, Any
+
+from vicinal.interface.errors import format_for_error, invalid
+from vicinal.interface.suggestions import closest_name
+from vicinal.topologies._files.table_loading import DATE_PATTERN, normalise_column_name
+from vicinal.topologies._tables.time_zones import (
+    bracketed_text,
+    names_unknown_zone,
+    parse_zone,
+    zone_in_heading,
+)
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Mapping, Sequence
+
+_SECONDS_PER_UNIT = {
+    **dict.fromkeys(("s", "sec", "second"), 1),
+    **dict.fromkeys(("min", "minute"), 60),
+    **dict.fromkeys(("h", "hr", "hour"), 3600),
+    **dict.fromkeys(("d", "day"), 86_400),
+}
+_WATTS = {"": 1, "k": 1000, "m": 1_000_000}
+_POWER_OR_ENERGY = re.compile(r"([km]?)w(h?)", re.I)
+_PRICE = re.compile(r"(.+?) ?(?:/|per) ?([km]?)wh", re.I)
+_HUNDREDTH = re.compile(r"(eur?o? ?|€ ?)?(c|ct|cents?)\.?|¢|p|pence|rp\.?|øre|öre|ore|snt|gr", re.I)
+_UNIT_SUFFIX = re.compile(r"(?:^|[ _])(?:([^ _]+?)(?:/|[ _]per[ _])|(eur|usd|gbp|ct)_)?([km]?wh?)$", re.I)
+
+
+def seconds_per_unit(unit: str) -> int | None:
+    """Return the length of a unit of time such as ``min`` or ``hours``, or None for any other text."""
+    return _SECONDS_PER_UNIT.get(unit.lower()) or _SECONDS_PER_UNIT.get(unit.lower().removesuffix("s"))
+
+
+def parse_power_unit(unit: str) -> tuple[int, bool] | None:
+    """Return the watts or watt-hours in a unit such as ``kW``, and whether it is one of energy."""
+    found = _POWER_OR_ENERGY.fullmatch(unit)
+    return (_WATTS[found[1].lower()], bool(found[2])) if found else None
+
+
+def parse_price_unit(unit: str) -> int | None:
+    """Return the watt-hours that cost one whole unit of currency at a price of 1. That is 1,000,000 for
+    ``EUR/MWh`` and 100,000 for ``ct/kWh``. Return None if ``unit`` is not a price of energy.
+    """
+    found = _PRICE.fullmatch(unit)
+    return _WATTS[found[2].lower()] * (100 if _HUNDREDTH.fullmatch(found[1]) else 1) if found else None
+
+
+def unit_in_heading(heading: str) -> str:
+    """Return the unit of a heading such as ``Price [EUR/MWh]`` or ``load_kw``, or "" if it has none."""
+    for unit in re.findall(r"[(\[] *([^(\[]*?) *[)\]]", heading):
+        if parse_price_unit(unit) or parse_power_unit(unit):
+            return str(unit)
+    if found := _UNIT_SUFFIX.search(heading):
+        currency = found[1] or found[2]
+        return f"{currency}/{found[3]}" if currency else found[3]
+    return ""
+
+
+def apply_time_headings(
+    rows: Sequence[dict[str, Any]], keys: Collection[str], headings: Mapping[str, str]
+) -> None:
+    """Move the unit or zone from the heading of each column of times into its cells, in place. Under
+    ``arrive (h)``, the cell 1 becomes "1 h".
+
+    Args:
+        keys: the parameters that hold times.
+        headings: the original heading of each column that the user renamed.
+    Raises:
+        Invalid: for a column of times whose name only resembles one of ``keys``.
+    """
+    names = list(dict.fromkeys(name for row in rows for name in row))
+    absent = set(keys) - set(map(normalise_column_name, names))
+    for name in names:
+        heading, folded = headings.get(name, name), normalise_column_name(name)
+        if folded not in keys:
+            similar = closest_name(folded, absent) or next((k for k in absent if k[:5] in folded), None)
+            if similar and any(_is_time_or_number(row.get(name)) for row in rows):
+                expected = f"the name {similar}, or the columns to read as utilities.columns"
+                raise invalid("utilities", f"unknown column {format_for_error(name)}", expected)
+            continue
+        if names_unknown_zone(heading):
+            expected = "a heading with a zone such as (UTC) or (America/Chicago), or environment.timezone"
+            raise invalid("utilities", f"unknown zone in the column {format_for_error(heading)}", expected)
+        unit, zone = bracketed_text(heading), zone_in_heading(heading)
+        for row in (row for row in rows if name in row):
+            if isinstance(row[name], int | float):
+                row[name] = f"{row[name]} {unit}" if seconds_per_unit(unit) else row[name]
+            elif zone is not None:
+                row[name] = f"{row[name]} [{unit if parse_zone(unit) else zone}]"
+
+
+def _is_time_or_number(cell: object) -> bool:
+    if isinstance(cell, str):
+        return bool(DATE_PATTERN.fullmatch(cell) or re.fullmatch(r"\d\d? ?([ap]m|h\d*)", cell, re.I))
+    return isinstance(cell, int | float) or hasattr(cell, "isoformat")
+
+
+def check_price_headings(headings: Collection[str], keys: Collection[str], notes: list[str]) -> None:
+    """Raise ``Invalid`` if a column of prices refers to another unit than the table's powers and energies.
+    Add a notice if the table does not settle whether they agree.
+    """
+    units = {heading: bracketed_text(heading) for heading in headings}
+    sizes = {
+        heading: found[0]
+        for heading, unit in units.items()
+        if normalise_column_name(heading) in ("power", "energy", "capacity", "high")
+        and (found := parse_power_unit(unit))
+    }
+    for heading, unit in units.items():
+        price = _PRICE.fullmatch(unit)
+        if price is None or normalise_column_name(heading) not in keys:
+            continue
+        if sizes and _WATTS[price[2].lower()] not in sizes.values():
+            got = f"the columns {format_for_error(heading)} and {format_for_error(next(iter(sizes)))} differ"
+            raise invalid("utilities", f"{got} in their units", "prices for the table's own unit of energy")
+        if parse_price_unit(unit) != _WATTS["k"]:
+            notes.append(f"the column {heading!r} is not converted, so all other prices must be in {unit}")
