@@ -72,7 +72,7 @@ class Capacities:
                 if name not in listed and name not in named:
                     raise invalid(
                         _OPTION,
-                        f"the table has no row for {format_for_error(name)}{did_you_mean(name, listed)}",
+                        f"the table has no row for {format_for_error(name)}{did_you_mean(name, unchosen)}",
                         "a row for every item, or also --capacity N for the others",
                     )
         return unchosen

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import unicodedata
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -148,9 +149,11 @@ def find_voter_names(file: str, header: Sequence[str], body: Rows, answers: Sequ
 
 def identify_voter(header: str, name: str) -> str:
     """Return a key that is equal for two responses of one person. Ids are compared exactly, whereas "Ann" and
-    "ann" are the same name.
+    "ann." are the same name.
     """
-    return name if _AGENT_HEADER.fullmatch(header) or ID_COLUMN_PATTERN.fullmatch(header) else name.casefold()
+    if _AGENT_HEADER.fullmatch(header) or ID_COLUMN_PATTERN.fullmatch(header):
+        return name
+    return unicodedata.normalize("NFKC", name).casefold().rstrip(".")
 
 
 def find_identity_columns(

@@ -72,9 +72,7 @@ def read_preferences(
     if capacities and (
         unchosen := capacities.find_unchosen_items(names, complete=not table or table.complete)
     ):
-        remarks.append(
-            f"nobody chose {format_name_list(unchosen)}; --capacity adds them at each agent's last rank"
-        )
+        remarks.append(f"nobody chose {format_name_list(unchosen)}, which --capacity adds as a last resort")
         names = (*names, *unchosen)
     width = len(names)
     _check_alternative_count(path, width, least=2)

@@ -30,6 +30,7 @@ if TYPE_CHECKING:
     from vicinal.topologies._files.cells import Rows
 
 _NUMBER_LIST = re.compile(r"\d+(, ?\d+)+,?")
+_FORMULA_ERROR = re.compile(r"#(DIV/0!|REF!|VALUE!|NAME\?|NUM!|NULL!)")
 # Data frames write whole numbers as "3.0" in a column that has empty cells.
 _WHOLE_NUMBER = re.compile(r"(\d+)(?:[.,]00?)?")
 
@@ -110,12 +111,14 @@ def parse_ranking_table(
         if len(used) == 1 and cell_words.parse_choice_header(header[used[0]]) is None:
             rankings, layout = _parse_list_answers(table, used[0])
         else:
-            rankings = [[[_strip_decimals(row[k])] for k in used if row[k]] for _, row in body]
+            rankings = _parse_choices(table, used, notes)
             layout = f"the columns {table.list_headers(used)} name each agent's choices, best first"
         rankings = _remove_placeholders(rankings, notes, keep_none=vote and len(used) == 1)
     else:
         return None
     voters = find_voter_names(file, header, body, used)
+    if blank := [str(line) for (line, _), ranking in zip(body, rankings, strict=True) if not any(ranking)]:
+        notes.append(f"agents without any choice count as indifferent (line {format_name_list(blank)})")
     unread = (
         name
         for k, name in enumerate(header)
@@ -139,6 +142,24 @@ def _is_answer_column(name: str, column: Sequence[str]) -> bool:
     """Return whether a column can hold preferences. Dates and times can if its header names a rank."""
     parsers = (cell_words.parse_choice_header, cell_words.parse_rank_header, cell_words.parse_option_header)
     return can_hold_preferences(name, column) or any(parse(name) is not None for parse in parsers)
+
+
+def _parse_choices(table: _Table, used: Sequence[int], notes: list[str]) -> list[Ranking]:
+    """Read the columns that name each agent's first, second and later choices."""
+    for line, row in table.body:
+        for k in used:
+            if _FORMULA_ERROR.fullmatch(row[k]):
+                raise cell_error(table.file, line, table.header[k], row[k], "a choice, or an empty cell")
+    rows = [[_strip_decimals(row[k]) for k in used if row[k]] for _, row in table.body]
+    # An item can have the number 0, but nobody would choose it twice.
+    if any(row[-2:] == ["0", "0"] for row in rows):
+        notes.append('"0" is read as no choice')
+        rows = [[cell for cell in row if cell != "0"] for row in rows]
+    choices = {cell for row in rows for cell in row if not cell_words.is_placeholder(cell)}
+    words = sorted(format_for_error(cell) for cell in choices if not cell.isdecimal())
+    if 0 < 2 * len(words) < len(choices):
+        notes.append(f"most choices are numbers, but these are choices too: {format_name_list(words)}")
+    return [[[cell] for cell in row] for row in rows]
 
 
 def _strip_decimals(cell: str) -> str:

@@ -70,6 +70,8 @@ def rankings(found):
         ),
         (f"Name,Pref1,Pref2,Pref3{NUMBERS}", "--cells ranks", NUMBERED),
         ("Name,Choice 1,Choice 2\nAda,3,1.0\nBo,1,\n", "", {"Ada": "3>1", "Bo": "1"}),
+        ("Name,Choice 1,Choice 2,Choice 3\nAda,3,0,0\nBo,1,2,0\n", "", {"Ada": "3", "Bo": "1>2"}),
+        ("Name,Choice 1\nAl.,Art\nBo,Art\nAl,Band\n", "--keep-last", {"Al": "Band", "Bo": "Art"}),
         (f"Name,Pref1,Pref2{NAMES}", "", NAMED),
         (f"Name,Pref1,Pref2{NAMES}", "--columns Pref1 Pref2 --cells ranks", NAMED),
         (f"Name,Erstwunsch,Zweitwunsch{NAMES}", "--cells choices", NAMED),
@@ -133,6 +135,12 @@ def test_plain_scores_need_no_option(text):
     assert read(text).scores["Ada"] == [float(cell) for cell in text.split("\n")[1].split(",")[1:]]
 
 
+def test_doubtful_choices_get_a_notice():
+    notes = "\n".join(load("Name,Choice 1,Choice 2\nAda,1,2\nBo,3,about 2\nCy,,\n").notes)
+    assert 'choices too: "about 2"' in notes
+    assert "indifferent (line 4)" in notes
+
+
 def test_the_first_notice_says_how_the_file_was_read():
     assert load(RANKS.format("1,1,3"), "--cells ranks").notes[0] == (
         "t.csv: 3 agents and 3 alternatives; the numbers for Park, Pool, Hall are ranks, so 1 is best"
@@ -159,6 +167,7 @@ def test_the_first_notice_says_how_the_file_was_read():
         (TWICE.format("1/2/26", "1/1/26", "2/1/26"), "--keep-last", "lines 2 and 4.*day and month"),
         ("Name,Email,Choice 1\nAl,a@x,Art\nAl,b@x,Band\n", "--keep-last", "different email addresses"),
         ("Class,Choice 1\n7a,Art\n7a,Band\n", "--keep-last", "no column that names people"),
+        (CHOICES.replace("Chess", "#REF!"), "", 'line 3: got "#REF!"'),
         (CHOICES, "--capacity Chesss=2", "did you mean Chess"),
         (CHOICES, "--capacity Chess=-1", "N >= 0"),
     ],
