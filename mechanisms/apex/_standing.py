@@ -22,7 +22,7 @@ class ScoresAdapter(StandingAdapter):
     scores. The alternatives, items, sides and forbidden pairs are public.
     """
 
-    private_keys = ("scores", "alone", "file", "common")
+    private_keys = ("scores", "alone", "file", "common", "stated_ranks")
     input_keys: ClassVar[Mapping[str, str]] = {"environment.scores": "scores", "environment.alone": "alone"}
     lottery_rule = "draw"
 

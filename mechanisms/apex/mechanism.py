@@ -16,7 +16,7 @@ from vicinal.interface.section import explicit_setting
 from vicinal.mechanisms.apex._experiments.deviations import ApexDeviations
 from vicinal.mechanisms.apex._protocol.bidding import create_bidder
 from vicinal.mechanisms.apex._protocol.fixed_point import UNIT, normalise_scores
-from vicinal.mechanisms.apex._protocol.schema import typed_inputs
+from vicinal.mechanisms.apex._protocol.schema import MAX_SCORE, TOTAL_RULE, typed_inputs
 from vicinal.mechanisms.apex._scenario import sections
 from vicinal.node.protocol.imports import import_object
 
@@ -38,6 +38,10 @@ MAX_ASSIGNMENT_AGENTS = 400
 # By default, no bid may exceed this multiple of the budget per round. This keeps sums of bids exact in
 # float64, even in the largest assignment problem.
 _MAX_BID = 4000
+
+
+def _used_total_rule(found: Result) -> bool:
+    return "tie" in found.numbers
 
 
 class ApexMechanismBase(Mechanism):
@@ -69,6 +73,11 @@ class ApexMechanismBase(Mechanism):
         "certificate",
         "utility",
         "least_utility",
+        "tally",
+        "ranks",
+        "rank_counts",
+        "scores",
+        "tie",
     }
     agreed = ("play_rounds", "beta")
     says = "sums of bids, in tokens, on their way up or down a spanning tree"
@@ -97,6 +106,8 @@ class ApexMechanismBase(Mechanism):
         if directed:
             expected = "an undirected graph; sums travel both ways on a spanning tree"
             raise Invalid(Problem("topology", "has one-way edges", expected))
+        if spec.mechanism.rule == TOTAL_RULE:
+            return
         try:
             create_bidder(spec.mechanism.rule)
         except ValueError as error:
@@ -106,6 +117,8 @@ class ApexMechanismBase(Mechanism):
     def rules(self, spec: Scenario) -> Rules:
         """Return the public rules: the ``[mechanism]`` settings and the seed for sampling the outcome."""
         rules = {**super().rules(spec), "draw": spec.seed}
+        if rules["rule"] == TOTAL_RULE:
+            rules["life"] = "vicinal.mechanisms.apex._protocol.highest_total:choose_highest_total"
         if spec.defaults > 1:
             rules["revision"] = 2
             rules.setdefault(
@@ -125,8 +138,12 @@ class ApexMechanismBase(Mechanism):
         """Reject token amounts that would overflow the fixed-point integers.
 
         Only scenarios with ``defaults = 1`` are affected, because they do not rescale tokens. Their budget,
-        cap and beta must not exceed 1e6.
+        cap and beta must not exceed 1e6. The rule ``total`` takes neither these defaults nor a regulariser.
         """
+        regulariser = getattr(spec.mechanism, "regulariser", None)
+        if spec.mechanism.rule == TOTAL_RULE and (spec.defaults == 1 or regulariser):
+            got = 'got "total" with mechanism.regulariser or defaults = 1'
+            raise Invalid(Problem("mechanism.rule", got, "neither of them"))
         for key in ("budget", "cap", "beta") if spec.defaults == 1 else ():
             if (value := explicit_setting(spec.mechanism, key) or 0.0) > 1e6:
                 raise Invalid(
@@ -137,6 +154,11 @@ class ApexMechanismBase(Mechanism):
 
     def precheck_game(self, game: Game, *, thorough: bool = False) -> Precheck | None:
         """Report agents that have no influence because all their scores are equal."""
+        if game.rules.get("rule") == TOTAL_RULE:
+            for i, own in typed_inputs(game.private).items():
+                if (size := max(map(abs, [*own["scores"], own.get("alone", 0.0)]))) > MAX_SCORE:
+                    expected = f'at most {MAX_SCORE:g} with the rule "total"'
+                    return Precheck(refuse=f"environment.scores.{i}: got {size:g}; expected {expected}")
         inert = [
             i
             for i, own in typed_inputs(game.private).items()
@@ -155,11 +177,23 @@ class ApexMechanismBase(Mechanism):
     def judge(self, run: FinishedRun) -> dict[str, Any]:
         """Compare the agents' results with a replay of their bids."""
         from vicinal.mechanisms.apex._evaluation.judge import evaluate_run
+        from vicinal.mechanisms.apex._evaluation.total_judge import evaluate_total_run
 
+        if run.game.rules.get("rule") == TOTAL_RULE:
+            return evaluate_total_run(run)
         again: ReplayFactory = import_object(self.again)
         return evaluate_run(run, again)
 
-    checks = lazy_method("vicinal.mechanisms.apex._evaluation.judge:list_checks")
+    def checks(self, found: Result) -> Iterable[Check]:
+        """Return the checks of the bidding, or those of the rule ``total``."""
+        from vicinal.mechanisms.apex._evaluation.judge import list_checks
+        from vicinal.mechanisms.apex._evaluation.total_judge import list_total_checks
+
+        return list_total_checks(found) if _used_total_rule(found) else list_checks(found)
+
+    def may_skip_measurements(self, rules: Rules) -> bool:
+        """Return whether a run may record nothing. The rule ``total`` has no rounds of bidding to record."""
+        return rules.get("rule") == TOTAL_RULE or super().may_skip_measurements(rules)
 
     def verify(self, evidence: RecordedRun) -> Iterable[Check]:
         """Yield the checks for ``vicinal check``. They also verify the diameter of the spanning tree that the
@@ -178,6 +212,9 @@ class ApexMechanismBase(Mechanism):
         """Yield the quantities to plot: bounds on the gain from deviating, outcomes, bids and charges."""
         from vicinal.mechanisms.apex._evaluation import gain_history
 
+        if _used_total_rule(found):
+            yield Quantity("score", "scores", "Scores", "score", {i: [x] for i, x in found.scores.items()})
+            return
         yield Quantity(
             "certificate",
             "certificates",

@@ -64,7 +64,8 @@ def format_outcome(result: Result, limit: int | None, *, private: bool = True) -
         _insert_target_column(named, result)
     vote = any(column.kind == "winner" for column in named)
     most = None if limit is None else _MAX_ENTRIES
-    common = []
+    # A mechanism's summary, such as the tally of a vote, is computed from private inputs.
+    common = list(result.numbers.get("outcome_summary", ())) if private else []
     columns = [("agent", False, [table.labels.get(i, i) for i in agents])]
     for column in named:
         title = column.name.replace("_", " ")

@@ -50,7 +50,9 @@ def build_template(mechanism: str) -> str:
         if isinstance(section, BaseModel) and not unused and (name in data or name in _SECTIONS):
             summary = " ".join((type(section).__doc__ or "").split()).replace("``", "`")
             lines += ["", *_format_comment(_SECTIONS.get(name, "")), *_format_comment(summary), f"[{name}]"]
-            lines += _format_section(section, data.get(name, {}))
+            # A section may recommend values for new files where its defaults must stay for existing ones.
+            recommended = getattr(section, "template_values", {})
+            lines += _format_section(section, {**recommended, **data.get(name, {})})
     return "\n".join(lines) + "\n"
 
 

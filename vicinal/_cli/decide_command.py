@@ -19,9 +19,11 @@ DESCRIPTION = """\
 Read preferences from a PrefLib file, a spreadsheet or a form's export, and
 print the winner (vote), each agent's item (assign) or the pairs (match).
 Agents bid equal budgets of tokens; the result is drawn from the lottery that
-their bids produce. All agents run in this process."""
+their bids produce. With --rule total, the outcome with the highest total score
+wins instead. All agents run in this process."""
 EXAMPLES = """examples:
   vicinal decide vote lunch.soc
+  vicinal decide vote poll.csv --rule total
   vicinal decide assign form.csv --capacity 2 --capacity Morning=4
   vicinal decide assign projects.soi --only-ranked
   vicinal decide match mentors.csv students.csv --forbid Ada Ben
@@ -52,6 +54,12 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         default=[],
         metavar="NAME",
         help="never give this agent this item or partner (repeatable)",
+    )
+    add(
+        "--rule",
+        choices=("lottery", "total"),
+        default="lottery",
+        help="lottery (default): bid with tokens, then draw; total: take the highest total score",
     )
     add("--only-ranked", action="store_true", help="forbid everything that an agent did not rank")
     add(
@@ -113,6 +121,8 @@ def build_scenario(arguments: argparse.Namespace) -> LoadedScenario:
     try:
         with as_scenario_errors(place, {}, {}):
             data = plugins.load_decision_builder(decision)(arguments, notes)
+        if arguments.rule == "total":
+            data["mechanism"]["rule"] = "total"
         data["title"] = f"{decision.capitalize()}: {', '.join(path.name for path in files)}"
         data["name"] = f"decide-{decision}"
         if arguments.seed is not None:

@@ -13,12 +13,12 @@ from vicinal.mechanisms.apex._protocol.assignment_protocol import (
     regulariser_settings,
 )
 from vicinal.mechanisms.apex._protocol.batch_certificates import ConstantBidMenus
-from vicinal.mechanisms.apex._protocol.fixed_point import UNIT, normalise_scores
+from vicinal.mechanisms.apex._protocol.fixed_point import UNIT
 from vicinal.mechanisms.apex._protocol.market import WEIGHT_SCALE, solve_round
 from vicinal.mechanisms.apex._protocol.regularised import RegularisedMenu
-from vicinal.mechanisms.apex._protocol.schema import typed_inputs, typed_rules
+from vicinal.mechanisms.apex._protocol.schema import list_candidates, typed_inputs, typed_rules
 from vicinal.mechanisms.apex._protocol.token_scaling import tokens_per_unit
-from vicinal.mechanisms.apex._protocol.voting import derive_voting_parameters
+from vicinal.mechanisms.apex._protocol.voting import candidate_utilities, derive_voting_parameters
 from vicinal.mechanisms.apex._protocol.voting_lottery import VotingMenu
 
 if TYPE_CHECKING:
@@ -56,10 +56,11 @@ def voting_gain_history(
     weights = _rounds_per_sample(record, rounds)
     for k, agent in enumerate(agents):
         known = ~np.isnan(chances[:, k]).any(axis=1) & ~np.isnan(bids[:, k])
-        true = np.array(normalise_scores(typed_inputs(game.private)[agent]["scores"])) / UNIT
+        own = typed_inputs(game.private)[agent]
+        true = np.array(candidate_utilities(own)) / UNIT
         if not known.any() or not true.any():
             continue
-        lottery, bid = chances[known, k], bids[known, k] / terms.unit
+        lottery, bid = chances[known, k].take(list_candidates(own), axis=1), bids[known, k] / terms.unit
         totals = beta * np.log(np.maximum(lottery, MIN_PROBABILITY)) * float(UNIT) ** 2
         menu = VotingMenu(totals, np.multiply.outer(bid, true) * float(UNIT) ** 2, beta)
         search = ConstantBidMenus(totals, bid[None] * UNIT, true[None] * UNIT, true[None], beta)

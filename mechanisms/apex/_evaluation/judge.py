@@ -11,6 +11,7 @@ import numpy as np
 from vicinal.interface.checks import DEVIATION, FEASIBILITY, Check, measured, shown, unchecked
 from vicinal.interface.errors import format_name_list
 from vicinal.mechanisms.apex._evaluation.result_fields import find_differing_fields, find_invalid_bids
+from vicinal.mechanisms.apex._evaluation.summary import measure_tally_inversion, summarise_decision
 from vicinal.mechanisms.apex._protocol import assignment_protocol, voting
 from vicinal.mechanisms.apex._protocol.pipelined_aggregation import ALARM_ALTERED, ALARM_FALSE
 from vicinal.mechanisms.apex._protocol.schema import typed_inputs, typed_results, typed_rules
@@ -32,6 +33,7 @@ if TYPE_CHECKING:
     ReplayFactory = Callable[[ApexRules, Mapping[str, ApexInput], Mapping[str, Sequence[int]]], "BidReplay"]
 
 AGREEMENT_CHECK, BUDGET_CHECK, REPORTS_CHECK = "agreement", "budget", "reports"
+TALLY_CHECK = "tally"
 # The tolerance for comparing the agents' results with the replay. It allows for the rounding of exponentials
 # and of sums over thousands of rounds.
 REPLAY_TOLERANCE = 1e-8
@@ -118,6 +120,8 @@ def evaluate_run(run: FinishedRun, again: ReplayFactory) -> dict[str, object]:
             component.
         gain, excess: the largest gain per round among ``tried`` misreports, and the largest excess of a gain
             over its agent's certificate. Both are None if no search was made.
+
+        The keys of ``summarise_decision`` and ``measure_tally_inversion`` are included too.
     """
     results, rules = typed_results(run.results), typed_rules(run.game.rules)
     terms = _bidding_parameters(run, run.finished_components[0].size)
@@ -142,10 +146,12 @@ def evaluate_run(run: FinishedRun, again: ReplayFactory) -> dict[str, object]:
         "alarm": list(alarms[0]) if alarms else None,
         **dict.fromkeys(("optimal_welfare", "differing", "mistaken", "gain", "excess", "delta")),
         **dict.fromkeys(("mistake", "inequality", "unequal")),
-        "drawn_names": _name_drawn_outcomes(run),
+        "drawn_names": name_drawn_outcomes(run),
         "max_gain": _max_accepted_gain(rules, terms),
         "tried": 0,
         **forbidden_pairs.measure_forbidden_probability(run),
+        **summarise_decision(run),
+        **measure_tally_inversion(run),
     }
     if any(part.unheard for part in run.finished_components):
         return found
@@ -206,7 +212,8 @@ def _max_accepted_gain(rules: ApexRules, terms: BiddingParameters) -> float | No
     )
 
 
-def _name_drawn_outcomes(run: FinishedRun) -> dict[str, str | None]:
+def name_drawn_outcomes(run: FinishedRun) -> dict[str, str | None]:
+    """Return the name of each agent's alternative, item or partner, or None if it has no partner."""
     found = {}
     for part in run.finished_components:
         for agent in part.reported:
@@ -253,6 +260,17 @@ def _check_certificates(found: Result, group: str) -> Check:
     return measured(_CERTIFICATE, found.bound, limit, text, flaw, group=group)
 
 
+def _check_tally(found: Result) -> Check:
+    flaw = None
+    if found.inversion > REPLAY_TOLERANCE:
+        flaw = (
+            f'{found.inverted}; set mechanism.rule = "steady" with lag = 1 and the default eta, start and '
+            'beta, or "total" for no lottery'
+        )
+    text = "largest lead in chance over an alternative with more votes; only rounding is allowed"
+    return measured(TALLY_CHECK, found.inversion, REPLAY_TOLERANCE, text, flaw)
+
+
 def _search_profitable_misreports(played: Sequence[BidReplay]) -> dict[str, object]:
     """Search for profitable misreports of utilities. The search is limited to about ``TOTAL_MISREPORTS``
     attempts, so in a large group it examines only an evenly spaced subset of the agents.
@@ -278,6 +296,8 @@ def list_checks(found: Result) -> Iterator[Check]:
         "welfare", found.welfare, f"sum of utilities, where each agent's favourite is 1; {text}", group=group
     )
     yield shown("least utility", found.least_utility, f"mean {found.utility:.6g}", group=group)
+    if "inversion" in found.numbers:
+        yield _check_tally(found)
     if found.delta is not None:
         text = (
             f"largest utility shortfall at market prices scaled by {found.price_scale:.3g}, in the second "

@@ -6,7 +6,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from vicinal.interface.outcome import ColumnLayout
-from vicinal.mechanisms.apex._protocol.schema import typed_inputs, typed_rules
+from vicinal.mechanisms.apex._protocol.schema import TOTAL_RULE, typed_inputs, typed_rules
 from vicinal.mechanisms.apex._protocol.token_scaling import uses_current_revision
 
 if TYPE_CHECKING:
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 def list_outcome_columns(game: Game, components: Sequence[Sequence[str]]) -> list[ColumnLayout]:
     """Return the columns of the outcome table: what each agent got, the lottery that this was drawn from, the
-    agent's utility and the tokens that it spent.
+    agent's utility and the tokens that it spent. The rule ``total`` has a score instead of the last three.
     """
     rules = typed_rules(game.rules)
     first = next(iter(typed_inputs(game.private).values()))
@@ -33,8 +33,12 @@ def list_outcome_columns(game: Game, components: Sequence[Sequence[str]]) -> lis
         drawn = ColumnLayout("winner", "drawn", "winner", list(first["names"]))
     else:
         drawn = ColumnLayout("item", "drawn", "choice", list(first.get("names", ())))
+    rank = [ColumnLayout("rank", "ranks")] if drawn.kind == "choice" else []
+    if rules["rule"] == TOTAL_RULE:
+        return [drawn, *rank, ColumnLayout("score", "scores")]
     return [
         drawn,
+        *(rank if "stated_ranks" in first else ()),
         replace(drawn, name="chance", key="allocation", kind="lottery"),
         ColumnLayout("utility", "utilities"),
         ColumnLayout("tokens_spent", "spent"),

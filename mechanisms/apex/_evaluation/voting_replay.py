@@ -12,11 +12,14 @@ from vicinal.mechanisms.apex._protocol.batch_certificates import certify_voters
 from vicinal.mechanisms.apex._protocol.fixed_point import (
     UNIT,
     extend_running_hash,
-    normalise_scores,
     start_running_hash,
 )
 from vicinal.mechanisms.apex._protocol.token_scaling import rescale_token_amounts, uses_current_revision
-from vicinal.mechanisms.apex._protocol.voting import derive_voting_parameters
+from vicinal.mechanisms.apex._protocol.voting import (
+    candidate_utilities,
+    derive_voting_parameters,
+    include_excluded,
+)
 from vicinal.mechanisms.apex._protocol.voting_lottery import GainCertificate, VotingMenu
 
 if TYPE_CHECKING:
@@ -46,7 +49,7 @@ class VotingReplay:
         self._index = {agent: k for k, agent in enumerate(self.agents)}
         self.terms, self.beta = derive_voting_parameters(rules, len(own))
         self._rules, self.certified = rescale_token_amounts(rules), self.terms.rounds
-        self._rows = np.array([normalise_scores(own[i]["scores"]) for i in self.agents], np.int64)
+        self._rows = np.array([candidate_utilities(own[i]) for i in self.agents], np.int64)
         self._bids = np.array([bids[i] for i in self.agents], np.int64)
         # This product is exact, because all values are integers below 2^63.
         totals = self._bids.T @ self._rows
@@ -54,7 +57,8 @@ class VotingReplay:
         exponents = totals / float(UNIT) ** 2 / self.beta
         weights = np.exp(exponents - exponents.max(axis=1, keepdims=True))
         self.lotteries: Matrix = weights / weights.sum(axis=1, keepdims=True)
-        self._mean: Vector = self.lotteries.mean(axis=0)
+        excluded = own[self.agents[0]].get("excluded", ())
+        self._mean: Vector = np.array(include_excluded(self.lotteries.mean(axis=0).tolist(), excluded))
 
     @property
     def budget(self) -> float:

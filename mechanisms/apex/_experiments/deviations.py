@@ -5,15 +5,16 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from vicinal.interface.deviations import DeviationModel
-from vicinal.mechanisms.apex._protocol.schema import typed_results
+from vicinal.mechanisms.apex._protocol.schema import TOTAL_RULE, typed_results
 from vicinal.mechanisms.apex._protocol.strategies import STRATEGIES, ApexStrategy
 from vicinal.node.protocol.imports import import_object
+from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
     from vicinal.interface.deviations import Payoff
-    from vicinal.interface.game import Game, Results
+    from vicinal.interface.game import Game, Results, Rules
 
 
 class ApexDeviations(DeviationModel):
@@ -31,6 +32,17 @@ class ApexDeviations(DeviationModel):
     def strategies(self) -> Mapping[str, type[ApexStrategy]]:
         """The APEX strategies, by name."""
         return STRATEGIES
+
+    def stopping(self, rules: Rules) -> Rules:
+        """Return the stopping rule for runs with deviating agents.
+
+        Raises:
+            UserError: for the rule ``total``, which has no bids to deviate from.
+        """
+        if rules.get("rule") == TOTAL_RULE:
+            expected = "a bidding rule; to try a misreport under this rule, run it with other scores"
+            raise UserError(f'mechanism.rule: got "total"; expected {expected}')
+        return super().stopping(rules)
 
     def unilateral_payoffs(self, game: Game, results: Results, agents: Sequence[str]) -> Mapping[str, Payoff]:
         """Return for each agent a function that gives its utility per round under a deviation strategy.

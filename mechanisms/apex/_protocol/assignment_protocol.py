@@ -90,6 +90,7 @@ def serialise_public_parameters(rules: ApexRules, own: ApexInput) -> str:
         rescale_token_amounts(rules),
         own.get("sides", own.get("capacities")),
         *own.get("forbidden", {}).items(),
+        *([key, value] for key, value in own.items() if key in ("complete", "excluded")),
     ]
     return json.dumps(shared, sort_keys=True)
 
@@ -101,7 +102,14 @@ def build_market(rules: ApexRules, own: ApexInput, wishes: tuple[AgentPreference
     """
     capacities = tuple(own["capacities"]) if "capacities" in own else None
     forbidden = tuple((i, k) for i, indices in own.get("forbidden", {}).items() for k in indices)
-    return get_cached_market(wishes, matching_sides(own), capacities, uses_current_revision(rules), forbidden)
+    return get_cached_market(
+        wishes,
+        matching_sides(own),
+        capacities,
+        uses_current_revision(rules),
+        forbidden,
+        own.get("complete", False),
+    )
 
 
 def normalised_preferences(agent: str, own: ApexInput) -> AgentPreferences:

@@ -73,6 +73,18 @@ class AdditiveBidder(Bidder):
         return seen.bid + seen.step * (seen.budget - seen.charge)
 
 
+class SteadyBidder(AdditiveBidder):
+    """An additive rule with a small constant step, which keeps the chances in the order of a vote's tally.
+
+    If two groups of voters are level, each member of the larger one bids less and pays less, so the larger
+    group's sum rises more. A smaller group can therefore get ahead only through a step that overshoots.
+    ``derive_voting_parameters`` chooses the step and the first bid to prevent that.
+    """
+
+    eta = 0.1
+    fading = (math.inf, 1.0)
+
+
 class MultiplicativeBidder(Bidder):
     """A bidding rule that scales the bid up or down so that the agent spends its per-round budget."""
 
@@ -190,6 +202,7 @@ BIDDING_RULES: Mapping[str, type[Bidder]] = {
     "root": SquareRootBidder,
     "pace": PacingBidder,
     "hold": _HoldingBidder,
+    "steady": SteadyBidder,
 }
 
 

@@ -70,6 +70,7 @@ class AssignmentMarket:
         capacities: the number of places in each item; None means one each. Every place is a column.
         symmetric: whether identical agents share their places, and agents on both sides may stay unmatched.
         forbidden: the (row agent, index of an item or partner) pairs that must not occur.
+        complete: whether every matching must have as many pairs as ``forbidden`` permits.
     """
 
     def __init__(
@@ -79,6 +80,7 @@ class AssignmentMarket:
         capacities: tuple[int, ...] | None = None,
         symmetric: bool = False,
         forbidden: tuple[tuple[str, int], ...] = (),
+        complete: bool = False,
     ) -> None:
         self.agents = tuple(agent for agent, _, _ in wishes)
         rows = [wish for wish in wishes if wish[1] == 0]
@@ -86,6 +88,9 @@ class AssignmentMarket:
         if sides is None:
             items = np.repeat(np.arange(len(rows[0][2])), [min(c, len(rows)) for c in capacities or (1,)])
             n = len(items)
+        elif complete:
+            # Provide just enough dummies for the agents that a largest matching leaves out.
+            n = len(wishes) - _count_possible_pairs(rows, columns, sides[1], forbidden)
         elif forbidden or (symmetric and any(row[-1] > min(row) for _, _, row in wishes)):
             n = len(wishes)  # agents on both sides may stay unmatched, so add one dummy per agent
         else:
@@ -252,6 +257,20 @@ class AssignmentMarket:
         return found
 
 
+def _count_possible_pairs(
+    rows: Sequence[AgentPreferences],
+    columns: Sequence[AgentPreferences],
+    names: tuple[str, ...],
+    forbidden: Sequence[tuple[str, int]],
+) -> int:
+    """Return the size of a largest matching without forbidden pairs. ``names`` is the second side."""
+    size, banned = max(len(rows), len(columns)), {(agent, names[k]) for agent, k in forbidden}
+    permitted = np.zeros((size, size), np.int64)
+    for k, (agent, _, _) in enumerate(rows):
+        permitted[k, : len(columns)] = [(agent, other) not in banned for other, _, _ in columns]
+    return int(permitted[np.arange(size), solve_assignment(permitted).column].sum())
+
+
 def _utilities_for_present_partners(
     row: FixedPointRow, others: Sequence[AgentPreferences], names: tuple[str, ...], size: int
 ) -> list[int]:
@@ -271,9 +290,10 @@ def get_cached_market(
     capacities: tuple[int, ...] | None = None,
     symmetric: bool = False,
     forbidden: tuple[tuple[str, int], ...] = (),
+    complete: bool = False,
 ) -> AssignmentMarket:
     """Return a cached market, shared by all agents in the process that have the same preference data."""
-    return AssignmentMarket(wishes, sides, capacities, symmetric, forbidden)
+    return AssignmentMarket(wishes, sides, capacities, symmetric, forbidden, complete)
 
 
 @functools.lru_cache(maxsize=128)

@@ -11,6 +11,11 @@ from typing import TYPE_CHECKING, NotRequired, TypedDict, cast
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
+# The value of ``mechanism.rule`` that replaces bidding by the highest total score.
+TOTAL_RULE = "total"
+# The largest magnitude of a score under that rule. Sums of such scores cannot overflow.
+MAX_SCORE = 1e100
+
 
 class ApexStopping(TypedDict):
     """The stopping settings. Only ``max_rounds`` affects APEX."""
@@ -40,7 +45,7 @@ class ApexRules(TypedDict):
 
 
 class ApexInput(TypedDict):
-    """An agent's scores. Only ``scores`` and ``alone`` differ between agents."""
+    """An agent's scores. Only ``scores``, ``alone`` and ``stated_ranks`` differ between agents."""
 
     family: NotRequired[str]
     scores: list[float]
@@ -49,6 +54,9 @@ class ApexInput(TypedDict):
     sides: NotRequired[list[list[str]]]  # the ids on the two sides of a matching
     alone: NotRequired[float]  # the score for staying unmatched
     forbidden: NotRequired[dict[str, list[int]]]  # agent -> indices of items or partners
+    excluded: NotRequired[list[int]]  # the indices of the alternatives that cannot win
+    complete: NotRequired[bool]  # whether a matching must have as many pairs as possible
+    stated_ranks: NotRequired[list[int]]  # for display; 0 means not ranked
 
 
 class ApexResultData(TypedDict):
@@ -72,6 +80,11 @@ class ApexResultData(TypedDict):
     play_rounds: int
     satisfied: bool
     tax: float
+
+
+def list_candidates(own: ApexInput) -> list[int]:
+    """Return the indices of the alternatives that can win a vote."""
+    return sorted(set(range(len(own["scores"]))).difference(own.get("excluded", ())))
 
 
 def typed_rules(rules: Mapping[str, object]) -> ApexRules:

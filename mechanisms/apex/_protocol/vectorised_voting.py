@@ -17,7 +17,6 @@ from vicinal.mechanisms.apex._protocol.bidding import BIDDING_RULES
 from vicinal.mechanisms.apex._protocol.fixed_point import (
     UNIT,
     extend_running_hash,
-    normalise_scores,
     start_running_hash,
 )
 from vicinal.mechanisms.apex._protocol.pipelined_aggregation import BiddingTimetable, WaveTotals
@@ -25,7 +24,9 @@ from vicinal.mechanisms.apex._protocol.schema import typed_input, typed_rules
 from vicinal.mechanisms.apex._protocol.token_scaling import rescale_token_amounts, uses_current_revision
 from vicinal.mechanisms.apex._protocol.voter_arrays import VoterArrays, sum_columns_exactly
 from vicinal.mechanisms.apex._protocol.voting import (
+    candidate_utilities,
     derive_voting_parameters,
+    include_excluded,
     initial_measurements,
     make_result_builder,
     voting,
@@ -79,7 +80,8 @@ class _VectorisedVote:
         self._index, self._trees = {i: k for k, i in enumerate(trees)}, list(trees.values())
         self._rules = rules = typed_rules(next(iter(parts.values())).rules)
         self._terms, self._beta = terms, beta = derive_voting_parameters(rules, len(parts))
-        rows = [normalise_scores(typed_input(parts[i].private)["scores"]) for i in trees]
+        rows = [candidate_utilities(typed_input(parts[i].private)) for i in trees]
+        self._excluded = typed_input(next(iter(parts.values())).private).get("excluded", ())
         self._voters = VoterArrays(rows, rules["rule"], terms, beta)
         self._schedule = BiddingTimetable(terms.rounds, terms.lag, self._trees[0].depth, terms.warm_up_rounds)
         self._mark = start_running_hash(json.dumps(rescale_token_amounts(rules), sort_keys=True))
@@ -96,7 +98,8 @@ class _VectorisedVote:
             measured = None if step else {name: np.full(count, x) for name, x in facts.items()}
             if (t := schedule.round_started_before(step, 2 * depth)) is not None:
                 self._mark = extend_running_hash(self._mark, t, voters.totals[t])
-                measured = {f"chance.{k}": np.full(count, x) for k, x in enumerate(voters.charge_voters(t))}
+                chances = include_excluded(voters.charge_voters(t), self._excluded)
+                measured = {f"chance.{k}": np.full(count, x) for k, x in enumerate(chances)}
                 measured |= {"bid": unit * voters.bids[t] / UNIT, "charge": unit * voters.charges[t]}
             if schedule.round_started_before(step, 0) is not None:
                 voters.compute_bids()
@@ -129,7 +132,7 @@ class _VectorisedVote:
     def _build_results(self) -> dict[AgentId, ApexResult]:
         voters, terms, beta = self._voters, self._terms, self._beta
         summed = WaveTotals(voters.totals, self._mark, None)
-        build = make_result_builder(self._rules, self._trees[0], summed)
+        build = make_result_builder(self._rules, self._trees[0], summed, self._excluded)
         realised, spent = (
             sum_columns_exactly(voters.utilities).tolist(),
             sum_columns_exactly(voters.charges).tolist(),

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 import numpy as np
 
 from vicinal.mechanisms.apex._protocol import voting_lottery
-from vicinal.mechanisms.apex._protocol.bidding import MIN_BID, SquareRootBidder
+from vicinal.mechanisms.apex._protocol.bidding import BIDDING_RULES, MIN_BID
 from vicinal.mechanisms.apex._protocol.fixed_point import UNIT
 from vicinal.mechanisms.apex._protocol.voting import create_token_budget
 
@@ -28,7 +28,8 @@ _UNIT_SQUARED = float(UNIT) * UNIT
 
 
 class VoterArrays:
-    """The state of all voters in a vote. The default bidding rule is vectorised; others run voter by voter.
+    """The state of all voters in a vote. The rules ``root`` and ``steady`` are vectorised; others run voter
+    by voter.
 
     Attributes:
         rows: (alternatives, voters) the utilities, from 0 to UNIT.
@@ -44,7 +45,8 @@ class VoterArrays:
         self.bids, self.charges, self.utilities = np.zeros(shape, np.int64), np.zeros(shape), np.zeros(shape)
         self.totals: list[FixedPointRow] = []
         self._terms, self._beta = terms, beta
-        self._budgets = [] if rule == "root" else [create_token_budget(rule, terms, beta) for _ in rows]
+        self._rule, vectorised = rule, rule in ("root", "steady")
+        self._budgets = [] if vectorised else [create_token_budget(rule, terms, beta) for _ in rows]
         self._wanted: Vector = np.full(len(rows), min(max(terms.start, MIN_BID), terms.cap))
         # The sum and the number of the charges that the bidding rule has processed.
         self._spent, self._counted = np.zeros(len(rows)), 0
@@ -52,7 +54,7 @@ class VoterArrays:
     def compute_bids(self) -> None:
         """Start the next round: compute every voter's bid, and the bid-weighted sum of their utilities."""
         t = len(self.totals)
-        self.bids[t] = [budget.next_bid() for budget in self._budgets] or self._bids_by_root_rule(t)
+        self.bids[t] = [budget.next_bid() for budget in self._budgets] or self._compute_bids_together(t)
         self.totals.append(tuple((self.rows @ self.bids[t]).tolist()))
 
     def charge_voters(self, t: int) -> list[float]:
@@ -79,21 +81,26 @@ class VoterArrays:
             budget.record_charge(self.charges.item(t, k), self.utilities.item(t, k))
         return lottery
 
-    def _bids_by_root_rule(self, t: int) -> Vector:
-        """Return the bids of round ``t`` under the rule ``SquareRootBidder``, reduced to fit the remaining
-        tokens.
-        """
+    def _apply_rule(self, charge: Vector, lag: int) -> Vector:
+        """Return the next bids under ``SteadyBidder`` or ``SquareRootBidder``, before any limit."""
+        terms = self._terms
+        step = (BIDDING_RULES[self._rule].eta if terms.eta is None else terms.eta) / lag
+        if self._rule == "steady":
+            return self._wanted + step * (terms.budget - charge)
+        per_round = (terms.budget * terms.rounds - self._spent) / (terms.rounds - self._counted)
+        aim = np.clip(per_round, 0.5 * terms.budget, 2.0 * terms.budget)
+        factor = _apply_elementwise(math.pow, aim / np.maximum(charge, 1e-9 * aim), 0.5 * step)
+        return self._wanted * np.clip(factor, 0.5, 2.0)
+
+    def _compute_bids_together(self, t: int) -> Vector:
+        """Return the bids of round ``t``, reduced to fit the remaining tokens."""
         terms, beta = self._terms, self._beta
         budget, lag = terms.budget * terms.rounds, terms.feedback_delay(t)
         if t - lag >= self._counted:
             charge = self.charges[self._counted]
             self._spent += charge
             self._counted += 1
-            step = (SquareRootBidder.eta if terms.eta is None else terms.eta) / lag
-            per_round = (budget - self._spent) / (terms.rounds - self._counted)
-            aim = np.clip(per_round, 0.5 * terms.budget, 2.0 * terms.budget)
-            factor = _apply_elementwise(math.pow, aim / np.maximum(charge, 1e-9 * aim), 0.5 * step)
-            self._wanted = np.clip(self._wanted * np.clip(factor, 0.5, 2.0), MIN_BID, terms.cap)
+            self._wanted = np.clip(self._apply_rule(charge, lag), MIN_BID, terms.cap)
         remaining, pending = budget - self._spent, self.bids[self._counted : t] / UNIT
         risks, left = np.minimum(pending, pending * pending / (8.0 * beta)), remaining / lag
         # Correctly rounded sums are slow. Compute them only for voters whose earlier, not yet charged bids

@@ -26,7 +26,7 @@ from vicinal.mechanisms.apex._protocol.fixed_point import (
     shared_random_number,
 )
 from vicinal.mechanisms.apex._protocol.pipelined_aggregation import BiddingTimetable, aggregate_rounds
-from vicinal.mechanisms.apex._protocol.schema import typed_input, typed_rules
+from vicinal.mechanisms.apex._protocol.schema import list_candidates, typed_input, typed_rules
 from vicinal.mechanisms.apex._protocol.token_scaling import (
     rescale_token_amounts,
     tokens_per_unit,
@@ -40,7 +40,7 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.apex._protocol.agent import ApexSnapshot
     from vicinal.mechanisms.apex._protocol.fixed_point import FixedPointRow
     from vicinal.mechanisms.apex._protocol.pipelined_aggregation import AggregationSnapshot, WaveTotals
-    from vicinal.mechanisms.apex._protocol.schema import ApexRules
+    from vicinal.mechanisms.apex._protocol.schema import ApexInput, ApexRules
     from vicinal.mechanisms.apex._protocol.strategies import ApexStrategy
     from vicinal.node.consensus.spanning_tree import ConvergecastResult
     from vicinal.node.protocol import Heard, Say
@@ -70,14 +70,21 @@ def derive_voting_parameters(rules: ApexRules, agents: int) -> tuple[BiddingPara
         raise ValueError(f"{agents} voters with bids up to {cap:g}: their sum may pass 2^63")
     # Choose a first bid that costs about one round's budget. A bid costs roughly bid^2 * variance / (2 beta),
     # where the variance is that of the voter's utility and beta is the weight of the entropy regulariser.
-    start = min(rules.get("start") or 4.0 * math.sqrt(beta * budget), cap)
+    start, eta = 4.0 * math.sqrt(beta * budget), rules.get("eta")
+    if rules["rule"] == "steady":
+        # This first bid cannot cost more than the budget. Bids then never fall below it, so no voter runs
+        # out of tokens. A group's charges react to its bids in proportion to its size / beta, which limits
+        # the step that does not overshoot.
+        start = voting_lottery.largest_safe_bid(budget, beta)
+        eta = eta or min(0.5, 2.0 * beta / (beta + agents * budget))
+    start = min(rules.get("start") or start, cap)
     lag = rules.get("lag") or (1 if agents <= MAX_VOTERS_WITHOUT_LAG else DEFAULT_LAG)
     return BiddingParameters(
         count_bidding_rounds(rules),
         budget,
         cap,
         start,
-        rules.get("eta"),
+        eta,
         STEP_DECAY_ROUNDS,
         STEP_DECAY_POWER,
         lag,
@@ -85,16 +92,38 @@ def derive_voting_parameters(rules: ApexRules, agents: int) -> tuple[BiddingPara
     ), beta
 
 
+def candidate_utilities(own: ApexInput) -> FixedPointRow:
+    """Return a voter's utilities for the alternatives that can win. Bids and lotteries cover only these."""
+    row = normalise_scores(own["scores"])
+    return tuple(row[k] for k in list_candidates(own))
+
+
+def include_excluded(lottery: Sequence[float], excluded: Sequence[int]) -> list[float]:
+    """Extend a lottery to all alternatives, with the chance 0 at the ascending indices ``excluded``."""
+    chances = list(lottery)
+    for k in excluded:
+        chances.insert(k, 0.0)
+    return chances
+
+
 class Voter:
     """One voter's role in the bidding rounds of a vote. It implements ``WaveParticipant``.
 
     Args:
         row, true: the reported and the true utilities.
+        excluded: the indices of the alternatives that these rows leave out.
     """
 
     def __init__(
-        self, row: FixedPointRow, true: FixedPointRow, beta: float, purse: TokenBudget, cap: float
+        self,
+        row: FixedPointRow,
+        true: FixedPointRow,
+        beta: float,
+        purse: TokenBudget,
+        cap: float,
+        excluded: Sequence[int] = (),
     ) -> None:
+        self._excluded = excluded
         self._row, self._true, self._beta, self.purse = row, [u / UNIT for u in true], beta, purse
         self._most = math.ceil(cap * UNIT) * UNIT
 
@@ -123,7 +152,7 @@ class Voter:
             total, self._weight_utilities(self.purse.bids[t]), self._beta, lottery
         )
         self.purse.record_charge(cost, math.fsum(u * x for u, x in zip(self._true, lottery, strict=True)))
-        found = {f"chance.{k}": x for k, x in enumerate(lottery)}
+        found = {f"chance.{k}": x for k, x in enumerate(include_excluded(lottery, self._excluded))}
         unit = self.purse.unit
         return {**found, "bid": unit * self.purse.bids[t] / UNIT, "charge": unit * cost}
 
@@ -144,7 +173,8 @@ class VotingSteps:
 
     def __init__(self, part: AgentConfig, strategy: ApexStrategy | None = None) -> None:
         self.part = part
-        self._true = normalise_scores(typed_input(part.private)["scores"])
+        self._true = candidate_utilities(typed_input(part.private))
+        self._excluded = typed_input(part.private).get("excluded", ())
         self._row = self._true if strategy is None else strategy.report(self._true)
         self._bend = () if strategy is None else (strategy.price,)
 
@@ -160,7 +190,7 @@ class VotingSteps:
         rules = typed_rules(self.part.contract)
         self._terms, self._beta = terms, beta = derive_voting_parameters(rules, tree.agents)
         self._purse = create_token_budget(rules["rule"], terms, beta, *self._bend)
-        voter = Voter(self._row, self._true, beta, self._purse, terms.cap)
+        voter = Voter(self._row, self._true, beta, self._purse, terms.cap, self._excluded)
         facts = initial_measurements(tree, terms.unit * beta)
         schedule = BiddingTimetable(terms.rounds, terms.lag, tree.depth, terms.warm_up_rounds)
         said = json.dumps(rescale_token_amounts(rules), sort_keys=True)
@@ -169,7 +199,7 @@ class VotingSteps:
     def build_result(self, tree: ConvergecastResult, known: None, summed: WaveTotals) -> ApexResult:
         """Compute the mean lottery, the sampled winner and the bounds on this voter's gain from deviating."""
         rules, purse = typed_rules(self.part.rules), self._purse
-        build, had = make_result_builder(rules, tree, summed), math.fsum(purse.utilities)
+        build, had = make_result_builder(rules, tree, summed, self._excluded), math.fsum(purse.utilities)
         totals: Any = np.fromiter(summed.totals, np.dtype((float, (len(self._row),))), len(summed.totals))
         bids, reported, true = (np.array([x], float) for x in (purse.bids, self._row, self._true))
         (found,) = certify_voters(
@@ -197,7 +227,7 @@ def initial_measurements(tree: ConvergecastResult, beta: float) -> dict[str, flo
 
 
 def make_result_builder(
-    rules: ApexRules, tree: ConvergecastResult, summed: WaveTotals
+    rules: ApexRules, tree: ConvergecastResult, summed: WaveTotals, excluded: Sequence[int] = ()
 ) -> Callable[[Sequence[int], float, float, voting_lottery.GainCertificate], ApexResult]:
     """Compute the outcome that all voters share. Return a function that builds one voter's result from its
     bids, total utility, total charge and certificate.
@@ -206,7 +236,9 @@ def make_result_builder(
     lotteries = np.empty((len(summed.totals[0]), len(summed.totals)))
     for t, total in enumerate(summed.totals):
         lotteries[:, t] = voting_lottery.compute_lottery(total, beta)
-    mean = tuple(math.fsum(column.tolist()) / len(column) for column in lotteries)
+    mean = tuple(
+        include_excluded([math.fsum(column.tolist()) / len(column) for column in lotteries], excluded)
+    )
     winner, budget = (
         sample_lottery(mean, shared_random_number(summed.mark, rules["draw"])),
         terms.budget * terms.rounds,

@@ -12,9 +12,10 @@ from vicinal.interface.errors import Invalid, Problem, format_for_error, format_
 from vicinal.interface.mechanism import lazy_method
 from vicinal.interface.suggestions import did_you_mean
 from vicinal.mechanisms.apex._protocol.fixed_point import UNIT, normalise_scores
-from vicinal.mechanisms.apex._protocol.schema import typed_input, typed_inputs, typed_rules
+from vicinal.mechanisms.apex._protocol.schema import list_candidates, typed_input, typed_inputs, typed_rules
 from vicinal.mechanisms.apex._scenario import forbidden_pairs, preference_files, sections
 from vicinal.mechanisms.apex._scenario.score_table import find_row_like_ranks
+from vicinal.mechanisms.apex._scenario.stated_ranks import read_stated_ranks, to_stated_ranks_setting
 from vicinal.topologies._sections.value_types import Uniform
 
 if TYPE_CHECKING:
@@ -52,20 +53,24 @@ class Alternatives(Environment):
         else:
             names = environment.alternatives
             rows = given_or_sampled_scores(environment.scores, agents, len(names), spec.seed)
-        return {i: {"family": "scores", "scores": row, "names": list(names)} for i, row in rows.items()}
+        public = {"names": list(names), **_resolve_excluded(environment.excluded, names)}
+        return {i: {"family": "scores", "scores": row, **public} for i, row in rows.items()}
 
     def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, object]:
         """Return the environment section with every agent's scores listed explicitly."""
-        names = next(iter(typed_inputs(own).values()))["names"]
+        first = next(iter(typed_inputs(own).values()))
+        names = first["names"]
+        excluded = {"excluded": [names[k] for k in first["excluded"]]} if "excluded" in first else {}
         scores = {i: o["scores"] for i, o in typed_inputs(own).items()}
-        return {"environment": {"kind": self.kind, "alternatives": names, "scores": scores}}
+        return {"environment": {"kind": self.kind, "alternatives": names, **excluded, "scores": scores}}
 
     def optimum(self, game: Game) -> Amounts:
         """Return for every agent the lottery that always picks the alternative with the largest sum of
         utilities. Ties go to the alternative listed first.
         """
         rows = [normalise_scores(own["scores"]) for own in typed_inputs(game.private).values()]
-        chosen = np.eye(len(rows[0]))[np.sum(rows, axis=0).argmax()].tolist()
+        candidates = list_candidates(next(iter(typed_inputs(game.private).values())))
+        chosen = np.eye(len(rows[0]))[max(candidates, key=np.sum(rows, axis=0).item)].tolist()
         return dict.fromkeys(game.private, chosen)
 
     def value(self, own: PrivateInput, amounts: Sequence[float]) -> float:
@@ -81,6 +86,18 @@ class Alternatives(Environment):
     def legend(self, game: Game) -> Legend:
         """Return a legend with the names of the alternatives."""
         return _build_names_legend("alternative", game)
+
+
+def _resolve_excluded(given: Sequence[str] | None, names: Sequence[str]) -> dict[str, list[int]]:
+    """Return the entry that ``environment.excluded`` adds to each voter's input."""
+    if not given:
+        return {}
+    if unknown := [name for name in given if name not in names]:
+        expected = f"one of {format_name_list(names)}{did_you_mean(unknown[0], names)}"
+        raise invalid("environment.excluded", f"no alternative {format_for_error(unknown[0])}", expected)
+    if set(given) == set(names):
+        raise invalid("environment.excluded", "names all alternatives", "at least one that can win")
+    return {"excluded": [k for k, name in enumerate(names) if name in given]}
 
 
 def _read_scores(
@@ -236,13 +253,16 @@ class Items(Environment):
         capacities = _resolve_capacities(environment.capacities, items, len(agents))
         public = {"names": list(items), **({"capacities": capacities} if set(capacities) != {1} else {})}
         banned = forbidden_pairs.apply_forbidden_items(spec, graph, rows, items, capacities)
-        return {i: {"family": "scores", "scores": row, **public, **banned} for i, row in rows.items()}
+        ranks = read_stated_ranks(environment.stated_ranks, rows)
+        return {
+            i: {"family": "scores", "scores": row, **public, **banned, **ranks[i]} for i, row in rows.items()
+        }
 
     def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, object]:
         """Return the environment section with every agent's scores listed explicitly."""
         first = next(iter(typed_inputs(own).values()))
         named: dict[str, object] = {"capacities": first["capacities"]} if "capacities" in first else {}
-        named |= forbidden_pairs.to_forbidden_setting(first)
+        named |= forbidden_pairs.to_forbidden_setting(first) | to_stated_ranks_setting(typed_inputs(own))
         if spec.environment.items is not None or (spec.environment.file is not None and spec.defaults > 1):
             named["items"] = first["names"]
         return {
@@ -309,8 +329,17 @@ class Partners(Environment):
             )
         banned = forbidden_pairs.apply_forbidden_partners(spec, graph, rows, sides)
         alone = {i: {"alone": score} for i, score in environment.alone.items()}
+        public = {**banned, **({"complete": True} if environment.complete else {})}
+        ranks = read_stated_ranks(environment.stated_ranks, rows)
         return {
-            i: {"family": "scores", "scores": rows[i], "sides": sides, **alone.get(i, {}), **banned}
+            i: {
+                "family": "scores",
+                "scores": rows[i],
+                "sides": sides,
+                **alone.get(i, {}),
+                **public,
+                **ranks[i],
+            }
             for i in agents
         }
 
@@ -323,6 +352,8 @@ class Partners(Environment):
                 "scores": {i: o["scores"] for i, o in typed_inputs(own).items()},
                 "alone": {i: o["alone"] for i, o in typed_inputs(own).items() if "alone" in o},
                 **forbidden_pairs.to_forbidden_setting(next(iter(typed_inputs(own).values()))),
+                **({"complete": True} if spec.environment.complete else {}),
+                **to_stated_ranks_setting(typed_inputs(own)),
             }
         }
 

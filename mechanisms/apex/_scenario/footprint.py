@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 from vicinal.interface.footprint import Footprint
 from vicinal.mechanisms.apex._protocol.fixed_point import normalise_scores
+from vicinal.mechanisms.apex._protocol.schema import TOTAL_RULE
 from vicinal.topologies._sections.value_types import Uniform
 
 if TYPE_CHECKING:
@@ -30,11 +31,15 @@ def _scores_per_agent(size: ProblemSize) -> int:
     return size.numbers // max(1, size.agents)
 
 
+def _count_rounds(spec: Scenario) -> int:
+    return 1 if spec.mechanism.rule == TOTAL_RULE else int(spec.mechanism.rounds)
+
+
 def estimate_vote_memory(spec: Scenario, size: ProblemSize) -> Footprint:
     """Estimate the memory use of a vote. Each voter stores the sum of bids of every round. In a lockstep
     run, all voters are in one process and share one copy of these sums.
     """
-    rounds, alternatives = spec.mechanism.rounds, _scores_per_agent(size)
+    rounds, alternatives = _count_rounds(spec), _scores_per_agent(size)
     totals = rounds * alternatives
     return Footprint(
         agent=5000 + 100 * alternatives + 250 * rounds + 8 * totals,
@@ -50,13 +55,16 @@ def estimate_assignment_memory(spec: Scenario, size: ProblemSize) -> Footprint:
     """Estimate the memory use of an allocation or a matching. Each agent solves the whole assignment problem
     in every round.
     """
-    rounds, width = spec.mechanism.rounds, _scores_per_agent(size)
+    rounds, width = _count_rounds(spec), _scores_per_agent(size)
     # The preferences of all agents are sent in one message. Each score is a fixed-point integer, and takes
     # five bytes in that message if it is 2^16 or more.
     scores = (normalise_scores(own["scores"]) for own in size.private.values() if "alone" not in own)
+    message = sum(5 if score >= 1 << 16 else 1 for row in scores for score in row)
+    if spec.mechanism.rule == TOTAL_RULE:  # this rule sends each score as a float of nine bytes
+        message = 9 * sum(len(own["scores"]) for own in size.private.values())
     return Footprint(
         agent=9 * width**2 + 250 * rounds + 8 * min(rounds * width, 2_000_000),
         judge=200 * width**2,
-        message=sum(5 if score >= 1 << 16 else 1 for row in scores for score in row),
+        message=message,
         advice="use fewer agents or items; environment.capacities lets one item stand for several equal ones",
     )

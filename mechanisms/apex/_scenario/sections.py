@@ -9,11 +9,13 @@ from pydantic_core import PydanticCustomError
 
 from vicinal.interface.section import Section, absent_reads_as, explicit_setting
 from vicinal.mechanisms.apex._protocol.bidding import BIDDING_RULES
+from vicinal.mechanisms.apex._protocol.schema import TOTAL_RULE
 from vicinal.topologies._sections.value_types import AgentId, Number, Uniform, conflicting_key_error, to_float
 
 MAX_ALTERNATIVES = 1024
 BIDDER_NAME_PATTERN = r"^([a-z]+|[A-Za-z_][\w.]*:[A-Za-z_]\w*)$"
-BIDDER_CHOICES_TEXT = ", ".join(f'"{name}"' for name in BIDDING_RULES) + ' or "module:Class"'
+BIDDER_CHOICES_TEXT = ", ".join(f'"{name}"' for name in (*BIDDING_RULES, TOTAL_RULE)) + ' or "module:Class"'
+_STATED_RANKS_TEXT = "a table: agent = a list with one rank per score, where 1 is best and 0 is not ranked"
 
 
 def _scores_tag(value: object) -> str:
@@ -134,6 +136,7 @@ class AlternativesEnvironment(ScoresSection):
         default=("1", "2", "3"),
         description=f"the number of alternatives, 2 to {MAX_ALTERNATIVES}, or a list of distinct names",
     )
+    excluded: list[str] | None = Field(default=None, description="a list of the alternatives that cannot win")
 
 
 class ItemsEnvironment(ScoresSection):
@@ -154,6 +157,7 @@ class ItemsEnvironment(ScoresSection):
     forbidden: dict[str, list[str]] | None = Field(
         default=None, description="a table: agent = a list of the items that it must not get"
     )
+    stated_ranks: dict[AgentId, list[int]] | None = Field(default=None, description=_STATED_RANKS_TEXT)
     common: float = Field(
         default=0.0,
         ge=0,
@@ -182,6 +186,8 @@ class PartnersEnvironment(Section):
     forbidden: dict[str, list[str]] | None = Field(
         default=None, description="a table: agent = a list of the partners that it must not get"
     )
+    complete: bool | None = Field(default=None, description="true to form as many pairs as possible")
+    stated_ranks: dict[AgentId, list[int]] | None = Field(default=None, description=_STATED_RANKS_TEXT)
     common: float = Field(
         default=0.0,
         ge=0,
@@ -232,8 +238,9 @@ class ApexSection(Section):
 
     @model_validator(mode="after")
     def _check_bid_settings(self) -> ApexSection:
-        if self.rule not in BIDDING_RULES and ":" not in self.rule:
-            raise conflicting_key_error("rule", self.rule, f"{', '.join(BIDDING_RULES)} or module:Class")
+        if self.rule not in (*BIDDING_RULES, TOTAL_RULE) and ":" not in self.rule:
+            expected = f"{', '.join(BIDDING_RULES)}, {TOTAL_RULE} or module:Class"
+            raise conflicting_key_error("rule", self.rule, expected)
         cap = explicit_setting(self, "cap")
         if self.start is not None and cap is not None and self.start > cap:
             raise conflicting_key_error("start", self.start, f"at most mechanism.cap = {cap:g}")
@@ -245,6 +252,7 @@ class VotingSection(ApexSection):
     """The settings of ``apex-voting``, which chooses one lottery for all agents."""
 
     legacy_defaults: ClassVar[dict[str, float]] = {"cap": 200.0}
+    template_values: ClassVar[dict[str, object]] = {"rule": "steady"}
 
     name: Literal["apex-voting"] = Field(description="the name of a mechanism")
     rule: str = Field(

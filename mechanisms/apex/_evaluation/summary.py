@@ -1,0 +1,129 @@
+"""Summarise a decision as its organiser reads it: the tally of a vote, or the rank of what each agent got."""
+
+from __future__ import annotations
+
+import math
+from collections import Counter
+from typing import TYPE_CHECKING
+
+from vicinal.mechanisms.apex._protocol.schema import list_candidates, typed_inputs, typed_rules
+from vicinal.mechanisms.apex._scenario.stated_ranks import NO_ITEM, rank_scores
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+    from vicinal.interface.game import FinishedRun
+    from vicinal.mechanisms.apex._protocol.schema import ApexInput
+
+# A line of the summary names at most this many alternatives.
+_MAX_LISTED = 20
+
+
+def summarise_decision(run: FinishedRun) -> dict[str, object]:
+    """Return the figures that lead the output.
+
+    Returns:
+        tally: in a vote, alternative -> its votes if all ballots are single choices of equal weight, and
+            otherwise its total score. It covers the largest component.
+        ranks: agent -> the rank that it gave to its item or partner; None if it gave none, or got nothing.
+        rank_counts: "1", "2", ..., "not ranked" or "nothing" -> the number of agents.
+        outcome_summary: the same as lines of text.
+    """
+    private = typed_inputs(run.game.private)
+    if typed_rules(run.game.rules)["mechanism"] == "apex-voting":
+        return _summarise_vote([private[i] for i in run.finished_components[0].agents])
+    labels = {i: _describe_rank(private[i], result["drawn"]) for i, result in run.results.items()}
+    counts = dict(sorted(Counter(labels.values()).items(), key=lambda pair: (len(pair[0]), pair[0])))
+    text = ", ".join(f"{f'rank {k}' if k.isdecimal() else k}: {count}" for k, count in counts.items())
+    return {
+        "ranks": {i: int(label) if label.isdecimal() else None for i, label in labels.items()},
+        "rank_counts": counts,
+        "outcome_summary": [f"agents with {text}"],
+    }
+
+
+def _describe_rank(own: ApexInput, drawn: int) -> str:
+    if not 0 <= drawn < len(own["scores"]) or ("names" in own and own["names"][drawn] == NO_ITEM):
+        return "nothing"
+    rank = (own.get("stated_ranks") or rank_scores(own["scores"]))[drawn]
+    return str(rank) if rank else "not ranked"
+
+
+def count_single_choices(voters: Sequence[ApexInput]) -> list[int] | None:
+    """Return each alternative's votes, or None if some voter scores several above its lowest score."""
+    votes = [0] * len(voters[0]["scores"])
+    for own in voters:
+        lowest = min(own["scores"])
+        chosen = [k for k, score in enumerate(own["scores"]) if score > lowest]
+        if len(chosen) > 1:
+            return None
+        for k in chosen:
+            votes[k] += 1
+    return votes
+
+
+def _summarise_vote(voters: Sequence[ApexInput]) -> dict[str, object]:
+    rows, votes = [own["scores"] for own in voters], count_single_choices(voters)
+    names = voters[0].get("names") or [str(k + 1) for k in range(len(rows[0]))]
+    tally: dict[str, float]
+    if votes is not None and len({max(row) - min(row) for row in rows} - {0.0}) <= 1:
+        tally = dict(zip(names, votes, strict=True))
+        lines = [f"votes: {_format_tally(tally)}"]
+    else:
+        # Scores near the limit of float64 have no finite sum, and JSON has no infinity.
+        tally = {name: sum(column) for name, column in zip(names, zip(*rows, strict=True), strict=True)}
+        tally = {name: total for name, total in tally.items() if math.isfinite(total)}
+        if all(score in (0, 1) for row in rows for score in row):
+            lines = [f"approvals: {_format_tally(tally)}"]
+        else:
+            first = Counter(names[row.index(max(row))] for row in rows if row.count(max(row)) == 1)
+            lines = [f"total scores: {_format_tally(tally)}"]
+            lines += [f"first choices: {_format_tally(first)}"] if first else []
+    if excluded := [names[k] for k in voters[0].get("excluded", ())]:
+        lines.append(f"excluded: {_join(excluded)}")
+    return {"tally": tally, "outcome_summary": lines}
+
+
+def _format_tally(tally: Mapping[str, float]) -> str:
+    return _join([f"{name} {tally[name]:.6g}" for name in sorted(tally, key=lambda name: -tally[name])])
+
+
+def _join(parts: Sequence[str]) -> str:
+    more = len(parts) - _MAX_LISTED
+    return ", ".join(parts[:_MAX_LISTED]) + (f" and {more} more" if more > 0 else "")
+
+
+def measure_tally_inversion(run: FinishedRun) -> dict[str, object]:
+    """Compare the chances in a one-choice vote with its tally. Return an empty dict for other decisions.
+
+    Returns:
+        inversion: the largest lead in chance of an alternative over one with more votes.
+        inverted: a description of these two alternatives, or None if there is no such lead.
+    """
+    if typed_rules(run.game.rules)["mechanism"] != "apex-voting":
+        return {}
+    private, leads = typed_inputs(run.game.private), list[tuple[float, str | None]]()
+    for part in run.finished_components:
+        voters = [private[i] for i in part.agents]
+        if not part.reported or (votes := count_single_choices(voters)) is None:
+            continue
+        chances = dict(enumerate(run.results[part.reported[0]]["allocation"]))
+        names = voters[0].get("names") or [str(k + 1) for k in range(len(votes))]
+        leads.append((0.0, None))
+        # In this order, an alternative is more likely than an earlier one only if it has fewer votes.
+        order = sorted(list_candidates(voters[0]), key=lambda k: (-votes[k], -chances.get(k, 0.0)))
+        least = order[0]
+        for k in order[1:]:
+            chance, lowest = chances.get(k, 0.0), chances.get(least, 0.0)
+            if chance <= lowest:
+                least = k
+                continue
+            text = (
+                f"{names[k]} has {votes[k]} votes and the chance {chance:.3g}, "
+                f"but {names[least]} has {votes[least]} votes and the chance {lowest:.3g}"
+            )
+            leads.append((chance - lowest, text))
+    if not leads:
+        return {}
+    inversion, inverted = max(leads, key=lambda lead: lead[0])
+    return {"inversion": inversion, "inverted": inverted}

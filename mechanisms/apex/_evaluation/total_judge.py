@@ -1,0 +1,163 @@
+"""Evaluate a run of the rule ``total``."""
+
+from __future__ import annotations
+
+import math
+from collections import Counter
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from vicinal.interface.checks import DEVIATION, EFFICIENCY, FEASIBILITY, inapplicable, measured, unchecked
+from vicinal.interface.errors import format_name_list
+from vicinal.mechanisms.apex._evaluation.judge import (
+    AGREEMENT_CHECK,
+    REPORTS_CHECK,
+    describe_alarm,
+    name_drawn_outcomes,
+)
+from vicinal.mechanisms.apex._evaluation.summary import summarise_decision
+from vicinal.mechanisms.apex._protocol.highest_total import (
+    TIE_TOLERANCE,
+    build_integer_market,
+    create_participant,
+    list_scores,
+)
+from vicinal.mechanisms.apex._protocol.schema import list_candidates, typed_inputs, typed_rules
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping
+
+    from vicinal.interface.checks import Check
+    from vicinal.interface.game import FinishedRun
+    from vicinal.mechanisms.apex._protocol.pipelined_aggregation import Aggregate
+    from vicinal.mechanisms.apex._protocol.schema import ApexInput
+    from vicinal.runner._judge.result import Result
+
+_MANIPULATION = "this rule can be manipulated: an agent may gain by misreporting its scores"
+
+
+def evaluate_total_run(run: FinishedRun) -> dict[str, object]:
+    """Compare the agents' outcome with the highest total score. Return the keys of ``summarise_decision``,
+    and the following ones.
+
+    Returns:
+        drawn_names: agent -> the name of its alternative, item or partner; None for no partner.
+        scores, welfare: each agent's score for its outcome, and their sum.
+        tie: whether several outcomes have the highest total.
+        optimal_welfare, resolution: the highest total, and the largest effect of rounding on it.
+        infeasible, misreported: the agents whose outcome is impossible, or differs from a recomputation.
+            These and ``optimal_welfare`` are None if an agent did not report.
+        alarm: the first inconsistency that the agents found between their sums, or None.
+    """
+    rules, private, results = typed_rules(run.game.rules), typed_inputs(run.game.private), run.results
+    vote = rules["mechanism"] == "apex-voting"
+    scores = {i: dict(enumerate(list_scores(private[i]))).get(r["drawn"], 0.0) for i, r in results.items()}
+    alarms = sorted(tuple(r["alarm"]) for r in results.values() if r["alarm"] is not None)
+    found: dict[str, Any] = {
+        **summarise_decision(run),
+        "drawn_names": name_drawn_outcomes(run),
+        "scores": scores,
+        "welfare": math.fsum(scores.values()),
+        "tie": any(len(r["tied"]) > 1 for r in results.values()),
+        "alarm": list(alarms[0]) if alarms else None,
+        **dict.fromkeys(("optimal_welfare", "infeasible", "misreported")),
+    }
+    if found["tie"]:
+        found["outcome_summary"].append(_describe_tie(run, vote))
+    found["outcome_summary"].append(f"the highest total score decides; {_MANIPULATION}")
+    if any(part.unheard for part in run.finished_components):
+        return found
+    found |= {"optimal_welfare": 0.0, "resolution": 0.0, "infeasible": [], "misreported": []}
+    for part in run.finished_components:
+        own = {i: private[i] for i in part.agents}
+        players = {i: create_participant(vote, i, own[i]) for i in own}
+        first = players[part.agents[0]]
+        total = first.finalise_total(first.merge_partials([p.next_contribution() for p in players.values()]))
+        for i, player in players.items():
+            drawn, tied = player.choose(total, rules["draw"])
+            expected = drawn, tied, tuple(float(k == drawn) for k in range(len(list_scores(own[i]))))
+            result = results[i]
+            if (result["drawn"], tuple(result["tied"]), tuple(result["allocation"])) != expected:
+                found["misreported"].append(i)
+        best, resolution = _best_alternative_total(own) if vote else _best_assignment_total(own, total)
+        found["optimal_welfare"] += best
+        found["resolution"] += resolution
+        found["infeasible"] += _find_infeasible(own, {i: results[i]["drawn"] for i in own}, vote)
+    return found
+
+
+def _describe_tie(run: FinishedRun, vote: bool) -> str:
+    seed = typed_rules(run.game.rules)["draw"]
+    tied = {i: result["tied"] for i, result in run.results.items() if len(result["tied"]) > 1}
+    if not vote:
+        return f"a tie was drawn with seed {seed}: other outcomes for {len(tied)} agents have the same total"
+    agent = next(iter(tied))
+    names = [name for k, name in enumerate(run.game.private[agent]["names"]) if k in tied[agent]]
+    return f"a tie was drawn with seed {seed} among {format_name_list(names)}"
+
+
+def _rounding_allowance(own: Mapping[str, ApexInput]) -> float:
+    return 2 * TIE_TOLERANCE * math.fsum(max(map(abs, list_scores(one))) for one in own.values())
+
+
+def _best_alternative_total(own: Mapping[str, ApexInput]) -> tuple[float, float]:
+    candidates = list_candidates(next(iter(own.values())))
+    best = max(math.fsum(one["scores"][k] for one in own.values()) for k in candidates)
+    return best, _rounding_allowance(own)
+
+
+def _best_assignment_total(own: Mapping[str, ApexInput], rows: Aggregate) -> tuple[float, float]:
+    """Solve the assignment with the unrounded scores. Return the total and the agents' rounding error."""
+    import lap
+
+    market, step = build_integer_market(rows, next(iter(own.values())))
+    weights, offset = np.zeros((market.size, market.size)), 0.0
+    for i, (side, k) in market.seats.items():
+        scores = np.array(list_scores(own[i]))
+        outcomes = [market.to_outcome_index(i, j) for j in range(market.size)]
+        (weights.T if side else weights)[k] += scores[outcomes] - scores.min()
+        offset += scores.min()
+    costs = 1.0 - weights / (weights.max() or 1.0)
+    if market.allowed is not None:
+        costs[~market.allowed] = market.size + 1.0
+    best = weights[np.arange(market.size), lap.lapjv(costs)[1]].sum()
+    return float(offset + best), len(own) * step + _rounding_allowance(own)
+
+
+def _find_infeasible(own: Mapping[str, ApexInput], drawn: Mapping[str, int], vote: bool) -> Iterator[str]:
+    """Yield the agents with another winner than the first agent's, an overfull item, a partner that is not
+    mutual, or a forbidden pair.
+    """
+    taken = Counter(drawn.values())
+    for i, k in drawn.items():
+        one = own[i]
+        if not 0 <= k < len(list_scores(one)):
+            possible = False
+        elif vote:
+            possible = k == next(iter(drawn.values())) and k in list_candidates(one)
+        elif "sides" in one:
+            mine, theirs = one["sides"] if i in one["sides"][0] else one["sides"][::-1]
+            possible = k == len(theirs) or drawn.get(theirs[k]) == mine.index(i)
+        else:
+            possible = taken[k] <= (one["capacities"][k] if "capacities" in one else 1)
+        if not possible or k in one.get("forbidden", {}).get(i, ()):
+            yield i
+
+
+def list_total_checks(found: Result) -> Iterator[Check]:
+    """Yield the checks that the outcome is possible, has the highest total, and is the one drawn."""
+    alarm = None if found.alarm is None else describe_alarm(found.alarm)
+    text = "whether two agents hold different sums"
+    yield measured(AGREEMENT_CHECK, float(alarm is not None), 0.0, text, alarm)
+    if found.optimal_welfare is None:
+        yield unchecked(EFFICIENCY, "some agents did not report, so their outcomes are unknown")
+        return
+    text = f"distance from the highest total score, {found.optimal_welfare:.9g}; only rounding is allowed"
+    yield measured(EFFICIENCY, abs(found.optimal_welfare - found.welfare), found.resolution, text)
+    for name, agents, text in (
+        (FEASIBILITY, found.infeasible, "number of agents with an impossible or forbidden outcome"),
+        (REPORTS_CHECK, found.misreported, "number of agents whose outcome differs from a recomputation"),
+    ):
+        yield measured(name, float(len(agents)), 0.0, text, format_name_list(agents) if agents else None)
+    yield inapplicable(DEVIATION, _MANIPULATION)
