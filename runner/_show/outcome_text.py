@@ -64,8 +64,7 @@ def format_outcome(result: Result, limit: int | None, *, private: bool = True) -
         _insert_target_column(named, result)
     vote = any(column.kind == "winner" for column in named)
     most = None if limit is None else _MAX_ENTRIES
-    # A mechanism's summary, such as the tally of a vote, is computed from private inputs.
-    common = list(result.numbers.get("outcome_summary", ())) if private else []
+    common = []
     columns = [("agent", False, [table.labels.get(i, i) for i in agents])]
     for column in named:
         title = column.name.replace("_", " ")
@@ -78,6 +77,8 @@ def format_outcome(result: Result, limit: int | None, *, private: bool = True) -
             for entry, cells in column.entries.items():
                 texts = [_format_cell(cells.get(i)) for i in agents]
                 columns.append((f"{title} {entry}".strip(), column.numeric, texts))
+    # The mechanism's summary, such as a tally, comes first, or directly after the winner.
+    common[1:1] = result.numbers.get("outcome_summary", ())
     return OutcomeText(
         [replace_control_characters(line) for line in common],
         [replace_control_characters(title) for title, _, _ in columns],

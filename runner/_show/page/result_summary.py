@@ -43,7 +43,7 @@ def summarise_result(result: Result, legend: Legend) -> dict[str, object]:
         "converged": result.has_passed() or isinstance(result.numbers.get("infeasible"), str),
         "text": result.verdict,
         "summary": table.common
-        if discrete
+        if discrete or "outcome_summary" in result.numbers
         else [*_efficiency_line(result), *lines, *_welfare_gap_line(result)],
         "names": {each: list(names) for each, names in legend.names.items()},
         "table": asdict(table),

@@ -90,7 +90,7 @@ def test_custom_rule_must_be_a_bidder():
     )
     with pytest.raises(ValueError, match="expected a class derived from"):
         create_bidder("math:sqrt")
-    with pytest.raises(ValueError, match="expected add, mult, rem, dual, root, pace, hold or module:Class"):
+    with pytest.raises(ValueError, match="expected add, mult, rem, dual, root, pace, hold, steady or module"):
         create_bidder("ad")
 
     class Mad(Bidder):

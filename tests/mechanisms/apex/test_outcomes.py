@@ -57,7 +57,7 @@ def one_choice_vote(votes, **mechanism):
 
 def test_a_vote_leads_with_its_tally_and_fewer_votes_give_a_lower_chance(capsys):
     assert main(["decide", "vote", "days.csv", "--set=mechanism.rounds=200", "--out=run"]) == 0
-    assert capsys.readouterr().out.split("\n")[2].strip() == "votes: Friday 7, Wednesday 7, Monday 4"
+    assert capsys.readouterr().out.split("\n")[3].strip() == "votes: Friday 7, Wednesday 7, Monday 4"
     stored = json.loads(Path("run/result.json").read_text("utf-8"))
     assert stored["allocation"]["v0"] == pytest.approx([0.42, 0.16, 0.42], abs=0.01)
 
