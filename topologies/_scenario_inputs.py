@@ -5,16 +5,19 @@ values, so that they are drawn at random.
 from __future__ import annotations
 
 from collections import Counter
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from pydantic import BaseModel, ValidationError
 
 from vicinal.interface import plugins
 from vicinal.interface.errors import Invalid, format_name_list, invalid
+from vicinal.topologies._files.table_loading import normalise_name
 from vicinal.topologies._graph_building import build_graph
 from vicinal.topologies._sections.value_types import Seed  # noqa: TC001 - pydantic reads the annotation
+from vicinal.topologies._table_graph import name_graph_after_table
 from vicinal.topologies._table_insertion import ParsedAgents, insert_agent_table
-from vicinal.topologies._tables.agent_table import is_file_reference
+from vicinal.topologies._tables.agent_table import is_file_reference, read_agent_table, restore_node_name
 from vicinal.topologies.catalog import SCENARIO_FOLDER
 from vicinal.topologies.model import Scenario, SharedLinkTopology, Topology, fill_default_plugins
 
@@ -70,13 +73,31 @@ def inline_utilities_file(data: dict[str, Any], folder: Path) -> ParsedAgents:
         kind = plugins.environment(str(section.get("kind", plugins.DEFAULT_PLUGIN_NAME)))
     except KeyError:
         return ParsedAgents()
+    notes = _derive_graph(data, table, folder)
     nodes = map_ids_to_node_names(data, folder)
     parsed = insert_agent_table(data, kind, table, nodes, folder=folder)
     if kind.all_want and (missing := [agent for agent in nodes or () if agent not in parsed.agents]):
         raise invalid(
             "utilities", f"{table['file']}: nothing for {format_name_list(missing)}", "a row for every agent"
         )
-    return parsed
+    return replace(parsed, notes=(*notes, *parsed.notes))
+
+
+def _derive_graph(data: dict[str, Any], table: object, folder: Path) -> list[str]:
+    """Take the graph's nodes from the table if the graph is missing or generated. Return notices."""
+    if "topology" not in data:
+        rows = read_agent_table(table, "utilities", folder=folder)
+    elif isinstance(data["topology"], dict) and "generator" in data["topology"]:
+        try:
+            rows = read_agent_table(table, "utilities", folder=folder)
+        except Invalid:  # The generator's ids may identify the agents' column. Otherwise the error recurs.
+            return []
+        ids = map_ids_to_node_names(data, folder) or {}
+        if any(normalise_name(str(cell)) in ids for row in rows for cell in (row.agent, *row.said.values())):
+            return []
+    else:
+        return []
+    return name_graph_after_table(data, [str(restore_node_name(row.agent)) for row in rows], folder)
 
 
 def expand_environment(data: dict[str, Any], folder: Path) -> list[str]:

@@ -82,9 +82,17 @@ def insert_agent_table(
         data["utilities"] = to_builtin_types(utilities)
         return ParsedAgents()
     notes: list[str] = []
-    rows = _index_rows_by_agent(
-        read_agent_table(utilities, "utilities", nodes=nodes, folder=folder, notes=notes), nodes
+    several = not kind.takes_utilities and _takes_several_rows(kind.section, keys[1:])
+    groups = _index_rows_by_agent(
+        read_agent_table(utilities, "utilities", nodes=nodes, folder=folder, notes=notes), nodes, several
     )
+    # The rows of an agent that has several are labelled agent[0], agent[1], ... until they are merged.
+    paths: dict[str, tuple[str] | tuple[str, int]] = {}
+    rows: dict[str, AgentRow] = {}
+    for agent, group in groups.items():
+        for k, row in enumerate(group):
+            label = f"{agent}[{k}]" if group[1:] else agent
+            rows[label], paths[label] = row, (agent, k) if group[1:] else (agent,)
     tables = kind.takes_utilities or takes_parameter_tables(kind.section, keys[1:])
     where = {i: f"{row.place}, agent {i}" if row.place else f"agent {i}" for i, row in rows.items()}
     if not (is_file_reference(utilities) and utilities.get("columns")) or tables:
@@ -102,7 +110,7 @@ def insert_agent_table(
             )
     places: dict[str, str] = {}
     for agent, row in rows.items():
-        key = format_key_path((*keys, agent))
+        key = format_key_path((*keys, *paths[agent]))
         if row.place and tables:
             places |= {f"{key}.{name}": f"utilities, {row.place}, column {name!r}" for name in row.said}
         if row.place:
@@ -112,6 +120,10 @@ def insert_agent_table(
         _move_bounds_to_environment(told, data, kind)
         data["utilities"] = _build_utilities_section(told)
         return ParsedAgents(frozenset(told), places, tuple(notes))
+    for label, (agent, *index) in paths.items():
+        if index:
+            merged: Any = told.setdefault(agent, [])
+            merged.append(told.pop(label))
     inside = data
     for key in keys[:-1]:
         inside = inside.setdefault(key, {})
@@ -229,19 +241,19 @@ def _utility_family_of(said: Mapping[str, object]) -> str:
 
 
 def _index_rows_by_agent(
-    rows: Sequence[AgentRow], nodes: Mapping[str, Hashable] | None
-) -> dict[str, AgentRow]:
+    rows: Sequence[AgentRow], nodes: Mapping[str, Hashable] | None, several: bool
+) -> dict[str, list[AgentRow]]:
     """Index the rows by agent id.
 
     Raises:
-        Invalid: for an agent that is not in the graph, or that has two rows.
+        Invalid: for an agent that is not in the graph, or that has two rows unless ``several`` is true.
     """
     ids: dict[Any, str] = {}
     for agent, node in (nodes or {}).items():
         ids |= {agent: agent, str(node): agent}
     ids |= {node: agent for agent, node in (nodes or {}).items()}
     folded = index_by_normalised_name((str(name), agent) for name, agent in ids.items())
-    found: dict[str, AgentRow] = {}
+    found: dict[str, list[AgentRow]] = {}
     for row in rows:
         place = f"{row.place}: " if row.place else ""
         known = ids.get(row.agent) if isinstance(row.agent, Hashable) else None
@@ -256,11 +268,24 @@ def _index_rows_by_agent(
                 Problem("utilities", f"{place}{row.agent!r} is not a node of the graph", f"one of {near}")
             )
         agent = known or str(row.agent)
-        if agent in found:
-            got = f"{place}agent {row.agent!r} already appears in {found[agent].place}"
+        if agent in found and not several:
+            got = f"{place}agent {row.agent!r} already appears in {found[agent][0].place}"
             raise Invalid(Problem("utilities", got, "one row per agent"))
-        found[agent] = row
+        found.setdefault(agent, []).append(row)
     return found
+
+
+def _takes_several_rows(model: type[BaseModel], keys: Sequence[str]) -> bool:
+    """Return whether a scenario field takes a list of parameter tables for an agent."""
+    return takes_parameter_tables(model, keys) and any(
+        map(_has_list_of_models, _agent_value_types(model, keys))
+    )
+
+
+def _has_list_of_models(annotation: object) -> bool:
+    if get_origin(annotation) is list:
+        return any(_models_in_annotation(annotation))
+    return any(map(_has_list_of_models, get_args(annotation)))
 
 
 def takes_parameter_tables(model: type[BaseModel], keys: Sequence[str]) -> bool:
@@ -277,14 +302,14 @@ def parameter_table_models(model: type[BaseModel], keys: Sequence[str]) -> list[
 
     The field is a dict by agent, and ``keys`` is its path within ``model``.
     """
+    return [found for value in _agent_value_types(model, keys) for found in _models_in_annotation(value)]
+
+
+def _agent_value_types(model: type[BaseModel], keys: Sequence[str]) -> Iterator[object]:
     *tables, last = keys
     for name in tables:
         model = fields_by_key(model)[name].annotation  # type: ignore[assignment]
-    return [
-        found
-        for value in _dict_value_types(fields_by_key(model)[last].annotation)
-        for found in _models_in_annotation(value)
-    ]
+    return _dict_value_types(fields_by_key(model)[last].annotation)
 
 
 def _dict_value_types(annotation: object) -> Iterator[object]:

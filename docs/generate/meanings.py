@@ -45,8 +45,9 @@ MEANINGS: dict[str, dict[str, str]] = {
         "end": "the time at which the last period ends, instead of `periods`",
         "timezone": "the zone of times without an offset, and of the results",
         "tariff": "the price of a unit of energy, paid to the outside",
+        "export_price": "the price of a unit of energy that an agent sells; by default the tariff",
         "limits": "the shared limits, by name",
-        "agents": "each agent's device",
+        "agents": "each agent's device, or a list of devices",
     },
     "ConvexLimit": {
         "upper": "the largest load",
@@ -54,6 +55,7 @@ MEANINGS: dict[str, dict[str, str]] = {
         "equal": "the required load",
         "agents": "the members, each with the coefficient 1",
         "coefficients": "the weight of each member's use in the load",
+        "endowments": "each member's number of parts of the rights to the limit",
     },
     "ClearingSection": {"prices": "the rule that searches for prices"},
     "ConvexDevice": {

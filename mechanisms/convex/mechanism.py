@@ -40,7 +40,9 @@ class Clearing(Mechanism):
         deterministic=True, standard_counts=True, records_measurements=True
     )
     protocols: ClassVar[Mapping[str, str]] = {"rounds": "vicinal.mechanisms.convex._protocol.agent:clearing"}
-    outcome = OutcomeSpec(payment=Column("tax", "taxes"))
+    outcome = OutcomeSpec(
+        payment=Column("tax", "taxes"), tables=(Column("bills"), Column("periods", "by_period"))
+    )
     agreed = ("play_rounds", "steps")
     diagnostics = frozenset({"steps"})
     outcome_keys = Mechanism.outcome_keys | {

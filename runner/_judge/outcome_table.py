@@ -71,6 +71,7 @@ def describe_columns(outcome: OutcomeSpec, goods: Sequence[str] = ()) -> dict[st
         "declared": [[column.name, column.key] for column in outcome.columns],
         "payment": None if outcome.payment is None else outcome.payment.name,
         "layout": [asdict(column) for column in layout],
+        **({"tables": [[table.name, table.key] for table in outcome.tables]} if outcome.tables else {}),
     }
 
 

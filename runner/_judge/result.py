@@ -6,7 +6,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import MISSING, dataclass, field, fields, replace
-from typing import TYPE_CHECKING, Any, Literal
+from typing import TYPE_CHECKING, Any
 
 from vicinal.interface import plugins
 from vicinal.interface._overrides import is_outdated
@@ -34,7 +34,7 @@ if TYPE_CHECKING:
     from vicinal.interface.legend import Quantity
     from vicinal.interface.outcome import OutcomeTable
     from vicinal.runner._record.parquet import Record
-    from vicinal.runner._show.data_frame import FrameLibrary
+    from vicinal.runner._show.data_frame import FrameLibrary, RowKind
     from vicinal.topologies import LoadedScenario
 
 # The fields of an agent's result that count rounds. In asynchronous mode each agent counts on its own, so the
@@ -113,7 +113,7 @@ class Result(RunStatistics):
         """Return the tables of ``vicinal run --agents`` as HTML for notebooks."""
         return str(import_object(_VIEWS["html"])(self))
 
-    def to_frame(self, library: FrameLibrary | None = None, *, of: Literal["agent", "link"] = "agent") -> Any:
+    def to_frame(self, library: FrameLibrary | None = None, *, of: RowKind = "agent") -> Any:
         """Return the final values as a data frame with one row per agent or link.
 
         The columns are the mechanism's quantities, such as ``allocation``, ``price`` and ``tax``, and their
@@ -123,14 +123,14 @@ class Result(RunStatistics):
 
         Args:
             library: the data frame library. By default, the first installed of pandas, polars and pyarrow.
-            of: whether the rows are agents or links.
+            of: whether the rows are agents or links. Convex agents also have ``"bill"`` and ``"period"``.
         Raises:
             UserError: if the library is not installed.
         """
         return import_object(_VIEWS["frame"])(self, library, of)
 
-    def to_csv(self, path: str | Path | None = None, *, of: Literal["agent", "link"] = "agent") -> str:
-        """Return the outcome as CSV with one row per agent or link, and write it to ``path`` if given.
+    def to_csv(self, path: str | Path | None = None, *, of: RowKind = "agent") -> str:
+        """Return the outcome as CSV with one row per ``of`` (see ``to_frame``), and write it to any ``path``.
 
         Text that a spreadsheet would evaluate, such as the name ``=1+1``, gets a leading apostrophe.
 

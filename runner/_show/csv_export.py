@@ -5,10 +5,11 @@ from __future__ import annotations
 import csv
 import io
 from pathlib import Path
-from typing import TYPE_CHECKING, Literal
+from typing import TYPE_CHECKING
 
 from vicinal.runner._record.files import write_file_atomically
 from vicinal.runner._show.data_frame import final_value_columns, outcome_columns
+from vicinal.runner._show.declared_tables import read_table
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
@@ -16,12 +17,17 @@ if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
     from vicinal.runner._judge.result import Result
+    from vicinal.runner._show.data_frame import RowKind
 
 
-def result_to_csv(result: Result, path: str | os.PathLike[str] | None, of: Literal["agent", "link"]) -> str:
+def result_to_csv(result: Result, path: str | os.PathLike[str] | None, of: RowKind) -> str:
     """Return a run's outcome as CSV, and write it to ``path`` if given. This implements ``Result.to_csv``."""
+    if of in ("bill", "period"):
+        return write_csv(read_table(result, f"{of}s"), path)
     if of not in ("agent", "link"):
-        raise UserError(f"to_csv(of={of!r}): expected 'agent' or 'link'")
+        raise UserError(
+            f"to_csv(of={of!r}): expected 'agent' or 'link', or for convex agents 'bill' or 'period'"
+        )
     columns = outcome_columns(result) if of == "agent" else final_value_columns(result, of)
     if not columns[of]:
         raise UserError(f"{result.scenario}: {result.mechanism} has no results per {of} to export")

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any, Literal
 
 from vicinal.interface.suggestions import did_you_mean
 from vicinal.runner._judge.outcome_table import UNMATCHED
+from vicinal.runner._show.declared_tables import read_table
 from vicinal.runner._show.outcome_text import get_outcome_table
 from vicinal.runner.errors import UserError
 
@@ -15,11 +16,12 @@ if TYPE_CHECKING:
 
     from vicinal.runner._judge.result import Result
 
+RowKind = Literal["agent", "link", "bill", "period"]
 FrameLibrary = Literal["pandas", "polars", "pyarrow"]
 FRAME_LIBRARIES: tuple[FrameLibrary, ...] = ("pandas", "polars", "pyarrow")  # pyarrow is always installed
 
 
-def result_to_frame(result: Result, library: FrameLibrary | None, of: Literal["agent", "link"]) -> Any:
+def result_to_frame(result: Result, library: FrameLibrary | None, of: RowKind) -> Any:
     """Return a run's final values as a data frame. This implements ``Result.to_frame``."""
     if library is not None and library not in FRAME_LIBRARIES:
         near = did_you_mean(str(library), FRAME_LIBRARIES)
@@ -29,12 +31,14 @@ def result_to_frame(result: Result, library: FrameLibrary | None, of: Literal["a
             module = importlib.import_module(name)
         except ImportError:
             continue
-        columns = final_value_columns(result, of)
+        columns = (
+            read_table(result, f"{of}s") if of in ("bill", "period") else final_value_columns(result, of)
+        )
         return module.table(columns) if name == "pyarrow" else module.DataFrame(columns)
     raise UserError(f"to_frame({library!r}): {library} is not installed; pip install {library}")
 
 
-def final_value_columns(result: Result, of: Literal["agent", "link"] = "agent") -> dict[str, list[object]]:
+def final_value_columns(result: Result, of: RowKind = "agent") -> dict[str, list[object]]:
     """Return a run's final values as column name -> list, with one item per agent or link. Agents are in the
     graph's node order, and missing values are None.
     """

@@ -5,7 +5,8 @@ from __future__ import annotations
 from html import escape
 from typing import TYPE_CHECKING, Any
 
-from vicinal.runner._show.outcome_text import format_outcome
+from vicinal.runner._show.declared_tables import list_table_names
+from vicinal.runner._show.outcome_text import format_declared_table, format_outcome
 from vicinal.runner._show.result_table import MAX_LISTED_AGENTS, result_sections
 
 if TYPE_CHECKING:
@@ -29,6 +30,10 @@ def result_to_html(result: Result) -> str:
         parts.append(_html_table([outcome.header, *outcome.rows]))
     if outcome.omitted:
         parts.append(f"<p>and {outcome.omitted:,} more agents; <code>to_frame()</code> has all</p>")
+    for name in list_table_names(result)[1:]:
+        more = format_declared_table(result, name, None)
+        cells = _html_table([more.header, *more.rows])
+        parts.append(f"<details><summary>{escape(name)}</summary>{cells}</details>")
     rows: list[Iterable[Any]] = []
     for title, facts in result_sections(result):
         rows.append((title,))

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from vicinal.interface.outcome import NamedColumn
 from vicinal.runner._judge.outcome_table import tabulate_quantities
+from vicinal.runner._show.declared_tables import format_table, list_table_names
 
 if TYPE_CHECKING:
     from vicinal.interface.outcome import OutcomeTable
@@ -57,6 +58,8 @@ def format_outcome(result: Result, limit: int | None, *, private: bool = True) -
         limit: the maximum number of rows. None abbreviates nothing and adds the reference values.
         private: whether to include columns that are computed from private utilities.
     """
+    if names := list_table_names(result):
+        return format_declared_table(result, names[0], limit)
     table = get_outcome_table(result)
     agents = list(table.rows)[:limit]
     named = [column for column in table.named if private or column.kind != "private"]
@@ -86,6 +89,14 @@ def format_outcome(result: Result, limit: int | None, *, private: bool = True) -
         [[replace_control_characters(cells[k]) for _, _, cells in columns] for k in range(len(agents))],
         len(table.rows) - len(agents),
     )
+
+
+def format_declared_table(result: Result, name: str, limit: int | None) -> OutcomeText:
+    """Format the first ``limit`` rows of a table that the mechanism declares."""
+    titles, numeric, cells = zip(*format_table(result, name), strict=True)
+    rows = [list(map(replace_control_characters, row)) for row in zip(*cells, strict=True)]
+    header = list(map(replace_control_characters, titles))
+    return OutcomeText([], header, list(numeric), rows[:limit], len(rows) - len(rows[:limit]))
 
 
 def _insert_target_column(named: list[NamedColumn], result: Result) -> None:

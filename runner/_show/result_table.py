@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from itertools import accumulate
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -11,7 +12,13 @@ from rich.cells import cell_len
 from rich.table import Table
 from rich.text import Text
 
-from vicinal.runner._show.outcome_text import OutcomeText, counts_decisions, format_outcome
+from vicinal.runner._show.declared_tables import list_table_names
+from vicinal.runner._show.outcome_text import (
+    OutcomeText,
+    counts_decisions,
+    format_declared_table,
+    format_outcome,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -30,6 +37,7 @@ SHORTEST = 40
 _RESTART_COUNTS_NOTE = "agent restarts; counts may miss the last 0.2 s before each kill"
 PLOT_FILE = "convergence.png"
 _WHOLE, _FIRST = 20, 10  # With more than _WHOLE agents, the outcome table lists only _FIRST of them.
+_TABLE_WIDTH = 96  # Further tables omit the columns beyond this many characters.
 _RATES = ("contraction", "observed rate", "spectral radius")
 _MAX_LISTED_COMPONENTS = 8  # maximum number of connected components to list
 
@@ -84,6 +92,8 @@ def print_result(
     # On a narrower console rich would silently truncate numbers. Let the terminal wrap lines instead.
     console.width = max(console.width, MIN_CONSOLE_WIDTH)
     _print_outcome(result, console, None if agents else _WHOLE if result.agents <= _WHOLE else _FIRST)
+    for name in list_table_names(result)[1:]:
+        _print_declared_table(result, console, name, whole=agents)
     hidden = () if details else _hidden_row_names(result)
     for title, every in result_sections(result):
         rows = [row for row in every if row.holds is not None or row.name not in hidden]
@@ -128,6 +138,25 @@ def _print_outcome(result: Result, console: Console, limit: int | None) -> None:
     lines = [*outcome.common, *align_cells(outcome)]
     if outcome.omitted:
         lines.append(f"and {outcome.omitted:,} more agents; --agents prints all")
+    _print_indented(lines, console)
+
+
+def _print_declared_table(result: Result, console: Console, name: str, *, whole: bool) -> None:
+    table = format_declared_table(result, name, None)
+    widths = [max(map(cell_len, column)) + 2 for column in zip(table.header, *table.rows, strict=True)]
+    fitting = max(1, sum(end <= _TABLE_WIDTH + 2 for end in accumulate(widths)))
+    rows = table.rows if whole or len(table.rows) <= _WHOLE else table.rows[:_FIRST]
+    shown = OutcomeText([], table.header[:fitting], table.numeric[:fitting], [r[:fitting] for r in rows], 0)
+    lines = list(align_cells(shown))
+    if len(rows) < len(table.rows):
+        lines.append(f"and {len(table.rows) - len(rows):,} more {name}; --agents prints all")
+    if fitting < len(widths):
+        lines.append(f"and {len(widths) - fitting:,} more columns; vicinal export --table {name} writes all")
+    console.print(Text(f"\n{name}", style="bold"))
+    _print_indented(lines, console)
+
+
+def _print_indented(lines: list[str], console: Console) -> None:
     text = "\n".join(f"    {line}" for line in lines)
     # Let the terminal wrap long lines, so that no name or number is truncated.
     console.print(Text(text.encode(console.encoding, "replace").decode(console.encoding)), soft_wrap=True)

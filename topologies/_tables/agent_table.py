@@ -280,6 +280,10 @@ def _find_agent_column(
             if fitting[0] not in unnamed:
                 notes.append(f"the column {fitting[0]!r} names the rows")
             return fitting[0]
+    # A household has a row for each device, so its name may repeat too often for the test above.
+    if len(usual) == 1 and (set(cells[usual[0]]) <= names if names else _INDEX not in header):
+        notes.append(f"the column {usual[0]!r} names the rows")
+        return usual[0]
     if _INDEX in header:
         return _INDEX
     raise invalid(

@@ -12,6 +12,9 @@ from vicinal.runner.errors import UserError
 if TYPE_CHECKING:
     import argparse
 
+    from vicinal.runner._show.data_frame import RowKind
+
+_ROW_KINDS: dict[str, RowKind] = {"links": "link", "bills": "bill", "periods": "period"}
 DESCRIPTION = """\
 Write a run's outcome, links or record, or the runs of a sweep, as CSV.
 Numbers keep full precision. Text that a spreadsheet would evaluate as a
@@ -19,6 +22,7 @@ formula gets a leading apostrophe."""
 EXAMPLES = """examples:
   vicinal export runs/RUN --out outcome.csv     # who gets what and who pays what
   vicinal export runs/RUN --table links
+  vicinal export runs/RUN --table bills         # of convex agents; also periods
   vicinal export runs/RUN --table record        # every recorded measurement
   vicinal export runs/SWEEP
 """
@@ -28,7 +32,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the arguments of ``vicinal export``."""
     parser.add_argument("run", metavar="RUN", type=Path, help="the directory of a run or a sweep")
     parser.add_argument(
-        "--table", choices=("agents", "links", "record"), help="the table of a run (default: agents)"
+        "--table",
+        choices=("agents", "links", "bills", "periods", "record"),
+        help="the table of a run (default: agents)",
     )
     parser.add_argument("--out", type=Path, metavar="FILE", help="output file (default: standard output)")
 
@@ -52,7 +58,7 @@ def main(arguments: argparse.Namespace) -> int:
         (run,) = open_runs([arguments.run])
         if not run.ended:
             raise UserError(f"{arguments.run}: the run has no result; use --table record")
-        text = run.result.to_csv(arguments.out, of="link" if arguments.table == "links" else "agent")
+        text = run.result.to_csv(arguments.out, of=_ROW_KINDS.get(arguments.table, "agent"))
     text = text.replace(os.linesep, "\n")  # on Windows, standard output would turn CR LF into CR CR LF
     sys.stdout.write(text if arguments.out is None else f"{arguments.out}\n")
     return 0

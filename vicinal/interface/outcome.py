@@ -78,6 +78,8 @@ class OutcomeSpec:
         extra: further columns, such as prices.
         table_layout: the ``module:function`` that lays out the outcome table if outcomes are not amounts of
             goods. It takes (game, components) and returns one ``ColumnLayout`` per column.
+        tables: tables from ``Mechanism.judge`` that are displayed instead of the columns. The first maps
+            each agent to a row, and the others are lists of rows. A row maps column names to cells.
     """
 
     payment: Column | None
@@ -85,6 +87,7 @@ class OutcomeSpec:
     extra: tuple[Column, ...] = ()
     table_layout: str = field(default="", repr=False)
     _layout: str = field(default="", repr=False, compare=False)  # the name of ``table_layout`` in version 0.2
+    tables: tuple[Column, ...] = field(default=(), repr=False)
 
     def __post_init__(self) -> None:
         object.__setattr__(self, "table_layout", self.table_layout or self._layout)

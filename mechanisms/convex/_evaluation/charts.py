@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 import numpy as np
 
 from vicinal.interface._chart import PeriodChart
+from vicinal.mechanisms.convex._evaluation.bills import name_devices
 from vicinal.mechanisms.convex._protocol.convex_program import Array, broadcast_to_vector, largest_entry
 from vicinal.mechanisms.convex._protocol.schema import typed_inputs, typed_rules
 
@@ -77,7 +78,7 @@ def _label_layers(game: Game, found: Result, members: list[str]) -> dict[str, st
     if len(members) <= _MAX_SERIES:
         return {i: i for i in members}
     kinds = {i: typed_inputs(game.private)[i]["device"]["device"] for i in members}
-    if len(set(kinds.values())) > 1:
+    if len(set(kinds.values())) > 1 or "household" in kinds.values():
         return kinds
     ranked = sorted(members, key=lambda i: -sum(map(abs, found.allocation[i])))
     rest = ranked[_MAX_SERIES - 1 :]
@@ -92,8 +93,15 @@ def _chart_power_use(game: Game, found: Result, limit: str) -> PeriodChart:
     members = [i for i in found.allocation if limit in private[i]["coefficients"]]
     layers: dict[str, Array] = {}
     for agent, label in _label_layers(game, found, members).items():
-        own, use = private[agent], np.array(found.allocation[agent])
-        layers[label] = layers.get(label, 0.0) + own["coefficients"][limit] * use
+        parts = [(label, np.array(found.allocation[agent]))]
+        if len(members) > _MAX_SERIES and label == "household" and "by_period" in found.numbers:
+            names = name_devices(private[agent])
+            parts = [
+                (kind, np.array([row[f"use.{agent}.{name}"] for row in found.by_period]))
+                for name, kind in names.items()
+            ]
+        for name, use in parts:
+            layers[name] = layers.get(name, 0.0) + private[agent]["coefficients"][limit] * use
     height, lines = largest_entry(np.abs(list(layers.values())).sum(0)), {"total": found.loads[limit]}
     for side, bound in rules["limits"][limit].items():
         if largest_entry(np.abs(bound)) <= _MAX_BOUND_TO_PEAK * height:

@@ -12,10 +12,13 @@ import numpy as np
 from vicinal.interface._comparison import relative_error
 from vicinal.interface.checks import DEVIATION, EFFICIENCY, FEASIBILITY, TAXES, measured, shown, unchecked
 from vicinal.mechanisms._result_fields import ExpectedField, compare_result_fields
+from vicinal.mechanisms.convex._evaluation.bills import tabulate_bills_and_periods
 from vicinal.mechanisms.convex._evaluation.planner import ConvexPlanner
+from vicinal.mechanisms.convex._protocol.batteries import STORAGE_TOLERANCE, locate_batteries
 from vicinal.mechanisms.convex._protocol.convex_program import Array, largest_entry, measure_violation
 from vicinal.mechanisms.convex._protocol.price_search import FEASIBILITY_TOLERANCE
 from vicinal.mechanisms.convex._protocol.schema import typed_inputs, typed_results, typed_rules
+from vicinal.mechanisms.convex._protocol.smallest_prices import UNDECIDED
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
@@ -84,18 +87,33 @@ def evaluate_run(run: FinishedRun) -> dict[str, object]:
     }
     if status == "infeasible":
         return numbers | _explain_overload(outcome, tolerance)
-    best = planner.solve_optimal_schedules(outcome.turnover)
+    least, repair = _find_least_cost(planner, outcome.turnover), 0.0
+    if least is not None and any(result.get("charging") for result in results.values()):
+        unrepaired: dict[str, ClearingResultData] = {i: {**r, "charging": ()} for i, r in results.items()}
+        bound = _find_least_cost(ConvexPlanner(run.game.among(results), unrepaired), outcome.turnover)
+        least, repair = bound, 0.0 if bound is None else max(least - bound, 0.0)
+    prices = outcome.by_limit(outcome.price / planner.hours)
+    if status == "optimal":
+        loads = outcome.by_limit(outcome.load)
+        numbers |= tabulate_bills_and_periods(run.game, results, loads, prices, None)
     gains = [
         outcome.costs[i] + results[i]["tax"] - planner.best_response_expense(i, outcome.price)
         for i in results
     ]
     return numbers | {
-        "optimal_cost": best and math.fsum(planner.tasks[i].program.cost(z) for i, z in best.items()),
+        "optimal_cost": least,
+        "repair_cost": repair,
+        "price_choice": outcome.first.get("price_choice"),
         "turnover": outcome.turnover,
         "regret": None if np.isnan(gains).any() else math.fsum(max(gain, 0.0) for gain in gains),
-        "limit_prices": outcome.by_limit(outcome.price / planner.hours),
-        "simultaneous_charging": dict(_find_simultaneous_charging(run)),
+        "limit_prices": prices,
+        **_inspect_batteries(run),
     }
+
+
+def _find_least_cost(planner: ConvexPlanner, turnover: float) -> float | None:
+    best = planner.solve_optimal_schedules(turnover)
+    return None if best is None else math.fsum(planner.tasks[i].program.cost(z) for i, z in best.items())
 
 
 def _explain_overload(outcome: _ReportedOutcome, tolerance: float) -> dict[str, object]:
@@ -126,14 +144,16 @@ def _explain_overload(outcome: _ReportedOutcome, tolerance: float) -> dict[str, 
     }
 
 
-def _find_simultaneous_charging(run: FinishedRun) -> Iterator[tuple[str, list[int]]]:
-    """Yield (agent, periods) for each lossy battery that both charges and discharges in those periods."""
+def _inspect_batteries(run: FinishedRun) -> dict[str, object]:
+    """Return, by agent, when its batteries waste energy and how far real ones would leave their range."""
+    simultaneous, overruns = {}, {}
     for agent, result in typed_results(run.results).items():
-        device = typed_inputs(run.game.private)[agent]["device"]
-        if device["device"] == "battery" and device.get("efficiency", 1.0) < 1.0 and device["power"]:
-            both = np.reshape(result["variables"], (3, -1))[:2].min(0)
-            if periods := np.flatnonzero(both > 1e-3 * np.asarray(device["power"])).tolist():
-                yield agent, periods
+        z, batteries = np.array(result["variables"]), locate_batteries(typed_inputs(run.game.private)[agent])
+        if batteries:
+            overruns[agent] = max(battery.measure_overrun(z) for battery in batteries)
+        if periods := sorted({t for battery in batteries for t in battery.list_simultaneous_periods(z)}):
+            simultaneous[agent] = periods
+    return {"simultaneous_charging": simultaneous, "battery_overruns": overruns}
 
 
 def list_checks(found: Result) -> Iterator[Check]:
@@ -161,7 +181,8 @@ def list_checks(found: Result) -> Iterator[Check]:
             EFFICIENCY, "the central solver found no optimum; best-deviation bounds the excess cost"
         )
     else:
-        error = relative_error(found.cost - found.optimal_cost, found.turnover)
+        repair = found.numbers.get("repair_cost", 0.0)
+        error = relative_error(found.cost - repair - found.optimal_cost, found.turnover)
         yield measured(
             EFFICIENCY, error, found.tolerance, "distance from the least cost, relative to the turnover"
         )
@@ -184,7 +205,36 @@ def list_checks(found: Result) -> Iterator[Check]:
         _BUDGET_TOLERANCE,
         "their sum, relative to the turnover",
     )
-    if found.simultaneous_charging:
+    if bills := found.numbers.get("bills"):
+        excess = math.fsum(bill["total"] for bill in bills.values()) - found.outside_cost
+        scale = math.fsum(abs(bill["tariff_cost"]) for bill in bills.values())
+        yield measured(
+            "bills",
+            relative_error(excess, found.turnover, scale),
+            _BUDGET_TOLERANCE,
+            f"distance of their sum from the {found.outside_cost:.6g} paid to the outside",
+        )
+    if found.numbers.get("price_choice") == UNDECIDED:
+        yield shown("prices", None, "smaller prices may support these schedules too", value=UNDECIDED)
+    yield from _list_battery_checks(found)
+
+
+def _list_battery_checks(found: Result) -> Iterator[Check]:
+    if overruns := found.numbers.get("battery_overruns"):
+        worst = max(overruns, key=overruns.__getitem__)
+        flaw = f"the battery of {worst} cannot follow its schedule; raise a limit, or let a generator curtail"
+        yield measured(
+            "batteries",
+            overruns[worst],
+            STORAGE_TOLERANCE,
+            "stored energy beyond full or empty, relative to the capacity",
+            flaw if overruns[worst] > STORAGE_TOLERANCE else None,
+        )
+        if found.repair_cost > found.tolerance * found.turnover:
+            yield shown(
+                "repair-cost", found.repair_cost, "extra cost of never charging and discharging at once"
+            )
+    elif found.simultaneous_charging:  # a result of an earlier version
         names = ", ".join(found.simultaneous_charging)
         yield shown(
             "batteries",

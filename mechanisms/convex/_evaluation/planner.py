@@ -10,6 +10,7 @@ import clarabel
 import numpy as np
 from scipy import sparse
 
+from vicinal.mechanisms.convex._protocol.batteries import forbid_overfilling, locate_batteries
 from vicinal.mechanisms.convex._protocol.clarabel_solver import (
     list_cones,
     prepare_conic_solver,
@@ -36,7 +37,7 @@ if TYPE_CHECKING:
 
 class ConvexPlanner:
     """A central solver that holds all agents' programs in normalised units. The agents' ``results``, if
-    given, affect only the choice of those units.
+    given, affect the choice of those units, and add the constraints by which batteries were repaired.
     """
 
     def __init__(self, game: Game, results: Mapping[str, ClearingResultData] | None = None) -> None:
@@ -44,6 +45,11 @@ class ConvexPlanner:
         self.limits = SharedLimits.from_rules(rules)
         self.hours = next(iter(private.values()))["hours"]
         given = {i: PriceSearchTask.from_input(rules, private[i]) for i in sorted(private)}
+        for agent, result in (results or {}).items():
+            if charging := result.get("charging"):
+                program = forbid_overfilling(given[agent].program, locate_batteries(private[agent]), charging)
+                given[agent] = replace(given[agent], program=program)
+        self._endowments = {i: own.get("endowments", {}) for i, own in private.items()}
         self.members = np.maximum(np.sum([task.coefficients != 0 for task in given.values()], axis=0), 1)
         self._normalise(given, {})
         if results is None:
@@ -83,9 +89,12 @@ class ConvexPlanner:
 
     def equal_share(self, agent: str, amounts: Array) -> float:
         """Return an agent's share of ``amounts``, which has an entry per shared limit and period. Each entry
-        is divided equally among the agents that are subject to that limit.
+        is divided among the agents that are subject to that limit: equally, unless it has ``endowments``.
         """
-        return float((self.tasks[agent].coefficients != 0) / self.members @ amounts.sum(1))
+        share = (self.tasks[agent].coefficients != 0) / self.members
+        for name, fraction in self._endowments[agent].items():
+            share[self.limits.names.index(name)] = fraction
+        return float(share @ amounts.sum(1))
 
     def best_response_expense(
         self, agent: str, price: Array, *, claimed: float = 1.0, true: float = 1.0

@@ -207,7 +207,14 @@ class _AdmmState:
         self.residual_norm, self.use_norm, turnover, used = totals.tolist()
         turnover, used = max(turnover, self.units.least_turnover), max(used, self.units.resolution)
         return PriceSearchState(
-            minimum.z, price, load, self.units.size, steps=step, turnover=turnover, used=used
+            minimum.z,
+            price,
+            load,
+            self.units.size,
+            steps=step,
+            turnover=turnover,
+            used=used,
+            least_turnover=self.units.least_turnover,
         )
 
     def advance(self, step: int, load: Array) -> None:

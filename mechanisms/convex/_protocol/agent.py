@@ -10,7 +10,7 @@ import math
 import threading
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
-from functools import cache
+from functools import cache, partial
 from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any
 
@@ -19,8 +19,10 @@ from threadpoolctl import ThreadpoolController
 
 from vicinal.broker.codec import SIZE_LIMIT
 from vicinal.interface.outcome import AgentResult
+from vicinal.mechanisms.convex._protocol.batteries import locate_batteries, repair_battery_schedules
 from vicinal.mechanisms.convex._protocol.price_search import PriceSearchTask, find_schedule_and_prices
 from vicinal.mechanisms.convex._protocol.schema import typed_input, typed_rules
+from vicinal.mechanisms.convex._protocol.smallest_prices import UNDECIDED, choose_smallest_prices
 from vicinal.mechanisms.convex._protocol.strategies import claimed_cost_factor
 from vicinal.mechanisms.summary._protocol.contracts import AnchoredContract
 from vicinal.mechanisms.summary._protocol.tree_position import exchange_layouts
@@ -35,7 +37,7 @@ if TYPE_CHECKING:
 
     from vicinal.interface.strategies import Strategy
     from vicinal.mechanisms.convex._protocol.convex_program import Array
-    from vicinal.mechanisms.convex._protocol.price_search import PriceSearchState
+    from vicinal.mechanisms.convex._protocol.price_search import PriceSearchState, Search
     from vicinal.node.consensus._tree_aggregation import AggregationReply, TreeAggregation
     from vicinal.node.consensus.spanning_tree import ConvergecastResult
     from vicinal.node.protocol import AgentConfig, Heard, Protocol
@@ -71,6 +73,20 @@ class ClearingResult(AgentResult):
     price: tuple[float, ...]
     tax: float
     steps: int
+
+
+@dataclass(frozen=True, kw_only=True)
+class SingleRunResult(ClearingResult):
+    """An agent's result outside a standing network.
+
+    Attributes:
+        price_choice: ``nearest to zero``, which includes unique prices, or ``not unique`` if the agents
+            could not establish that. None unless the status is ``optimal``.
+        charging: if the schedules were repaired, for each of its batteries the periods taken as charging.
+    """
+
+    price_choice: str | None
+    charging: tuple[tuple[bool, ...], ...]
 
 
 @vectorised("vicinal.mechanisms.convex._protocol.single_process")
@@ -128,7 +144,7 @@ def compute_payments_and_result(
     record |= _name_uses(use) | {"tax": tax}
     yield Say(kind="done", accepts=lambda body, src: body is None, record=record)
     hours = 1.0 if solution.status == "infeasible" else typed_input(config.private)["hours"]
-    return ClearingResult(
+    result = ClearingResult(
         status=solution.status,
         allocation=tuple(use.tolist()),
         variables=tuple(solution.z.tolist()),
@@ -141,6 +157,23 @@ def compute_payments_and_result(
         diameter=tree.diameter,
         play_rounds=rounds + 1,
     )
+    if task.private is None:
+        return result
+    return SingleRunResult(**vars(result), price_choice=solution.price_choice, charging=solution.charging)
+
+
+def _search_and_refine(rule: str, task: PriceSearchTask) -> Search:
+    """Find the optimum, make it one that batteries can follow, and choose among its prices."""
+    search = partial(find_schedule_and_prices, import_object(_SEARCH_PATHS[rule]))
+    found = yield from search(task)
+    if found.status != "optimal" or task.private is None:
+        return found
+    if task.private.get("lossy_batteries"):
+        found = yield from repair_battery_schedules(search, task, locate_batteries(task.private), found)
+    try:
+        return (yield from choose_smallest_prices(task, found))
+    except FloatingPointError:
+        return replace(found, price_choice=UNDECIDED)
 
 
 @cache
@@ -190,9 +223,7 @@ class PausablePriceSearch:
     def __init__(self, tree: ConvergecastResult, task: PriceSearchTask, rule: str) -> None:
         self._tree, self._rounds = tree, 0
         self._record: dict[str, float] = {}
-        self._steps = find_schedule_and_prices(
-            import_object(_SEARCH_PATHS[rule]), replace(task, observe=self._record_iteration)
-        )
+        self._steps = _search_and_refine(rule, replace(task, observe=self._record_iteration))
 
     def _record_iteration(self, use: Array, error: float) -> None:
         if math.isfinite(error):
@@ -253,7 +284,7 @@ def _compute_tax(
     rounds taken.
 
     In each period, every equality limit and every bound of the other limits counts as one good. Rights are
-    measured from the endowment, and unused capacity goes to a limit's members in equal parts.
+    measured from the endowment, and unused capacity goes to a limit's members in the same proportions.
     """
     place = yield from exchange_layouts(agent, tree)
     lower, upper = task.limits.lower.ravel(), task.limits.upper.ravel()
@@ -261,6 +292,8 @@ def _compute_tax(
     above, below = np.flatnonzero(np.isfinite(upper)), np.flatnonzero(np.isfinite(lower) & ~exact)
     row, sign = np.r_[above, below], np.repeat([1.0, -1.0], [len(above), len(below)])
     share = (task.coefficients != 0) / np.maximum(tree.total, 1)
+    for name, fraction in (task.private.get("endowments", {}) if task.private else {}).items():
+        share[task.limits.names.index(name)] = fraction
     bought = sign * (np.outer(task.coefficients, use) - share[:, None] * solution.load).ravel()[row]
     price = np.maximum(sign * solution.price.ravel()[row], np.where(exact[row], -np.inf, 0.0))
     delta = np.repeat(solution.size, len(use))[row] ** 2 / solution.turnover

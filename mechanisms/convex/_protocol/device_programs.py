@@ -15,18 +15,80 @@ from vicinal.mechanisms.convex._protocol.convex_program import Array, ConvexProg
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
 
-    from vicinal.mechanisms.convex._protocol.schema import ClearingInput
+    from vicinal.mechanisms.convex._protocol.schema import ClearingInput, DeviceData
 
 Profile = float | list[float]
 Rows = list[list[float]]
 
 
+def list_devices(device: DeviceData) -> list[DeviceData]:
+    """Return the devices of a household, or a list of the single device."""
+    return device.get("devices", [device])
+
+
+def build_part_programs(private: ClearingInput) -> list[ConvexProgram]:
+    """Build the program of each of an agent's devices, without the tariff."""
+    return [
+        DEVICE_BUILDERS[device["device"]](
+            private["periods"], private["hours"], **{key: x for key, x in device.items() if key != "device"}
+        )
+        for device in list_devices(private["device"])
+    ]
+
+
 def build_device_program(private: ClearingInput) -> ConvexProgram:
-    """Build the convex program for the device in an agent's private input. Its cost includes the tariff."""
-    periods, hours, keys = private["periods"], private["hours"], dict(private["device"])
-    program = DEVICE_BUILDERS[str(keys.pop("device"))](periods, hours, **keys)
+    """Build the convex program for all devices in an agent's private input. Its cost includes the tariff.
+
+    The variables are those of each device in turn, followed by the power sold if that has its own price.
+    """
+    periods, hours, parts = private["periods"], private["hours"], build_part_programs(private)
+    program = _join_programs(parts) if parts[1:] else parts[0]
     tariff = hours * broadcast_to_vector(private["tariff"], periods)
-    return replace(program, q=program.q + tariff @ program.U, r=float(program.r + tariff @ program.u))
+    program = replace(program, q=program.q + tariff @ program.U, r=float(program.r + tariff @ program.u))
+    if "export_price" not in private:
+        return program
+    supplying = [
+        part.U.any(1)
+        for part, device in zip(parts, list_devices(private["device"]), strict=True)
+        if device["device"] not in ("vehicle", "heat-pump")
+    ]
+    spread = tariff - hours * broadcast_to_vector(private["export_price"], periods)
+    return _charge_for_exports(program, spread * np.any([program.u < 0, *supplying], axis=0))
+
+
+def _join_programs(parts: Sequence[ConvexProgram]) -> ConvexProgram:
+    """Return the program that runs independent programs side by side, and whose use is their sum."""
+    ends = np.cumsum([len(part.q) for part in parts])
+
+    def widen(k: int, rows: Array) -> Array:
+        return np.pad(rows, ((0, 0), (ends[k] - len(parts[k].q), ends[-1] - ends[k])))
+
+    # All linear inequalities must precede all cones.
+    blocks = [(k, slice(part.linear_row_count)) for k, part in enumerate(parts)]
+    blocks += [(k, slice(part.linear_row_count, None)) for k, part in enumerate(parts)]
+    return ConvexProgram(
+        np.vstack([widen(k, part.P) for k, part in enumerate(parts)]),
+        np.concatenate([part.q for part in parts]),
+        sum(part.r for part in parts),
+        np.vstack([widen(k, part.A) for k, part in enumerate(parts)]),
+        np.concatenate([part.b for part in parts]),
+        np.vstack([widen(k, parts[k].G[rows]) for k, rows in blocks]),
+        np.concatenate([parts[k].h[rows] for k, rows in blocks]),
+        np.hstack([part.U for part in parts]),
+        np.sum([part.u for part in parts], axis=0),
+        tuple(cone for part in parts for cone in part.cones),
+    )
+
+
+def _charge_for_exports(program: ConvexProgram, spread: Array) -> ConvexProgram:
+    """Add the cost ``spread * max(0, -use)``, which is what selling earns less than the tariff."""
+    selling = np.flatnonzero(spread > 0)
+    count = len(selling)
+    sold = _box_constrained_program(
+        np.zeros(count), np.full(count, np.inf), np.zeros((len(spread), count)), linear=spread[selling]
+    )
+    joined, covers = _join_programs([program, sold]), -np.hstack([program.U[selling], np.eye(count)])
+    return replace(joined, G=np.vstack([covers, joined.G]), h=np.r_[program.u[selling], joined.h])
 
 
 def _box_constrained_program(

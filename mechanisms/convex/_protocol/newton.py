@@ -165,6 +165,7 @@ class _InteriorPoint:
             steps=step,
             gap=gap * self.money,
             turnover=self.turnover * self.money,
+            least_turnover=self.units.least_turnover,
             used=max(used, self.units.resolution),
             verified=bool(
                 own.violation <= FEASIBILITY_TOLERANCE and own.s @ own.m + own.residual_gap <= allowed

@@ -90,6 +90,8 @@ class PriceSearchTask:
         soft: whether to minimise the overload instead of the cost.
         suspicious: whether to give up early on signs of infeasibility.
         may_rescale: whether the search will be repeated if the units turn out too large.
+        private: the agent's input, in a single run. A standing network's decisions have deadlines, so they
+            leave it out, and neither repair batteries nor choose among prices.
     """
 
     program: ConvexProgram
@@ -101,6 +103,7 @@ class PriceSearchTask:
     soft: bool = False
     suspicious: bool = False
     may_rescale: bool = False
+    private: ClearingInput | None = None
 
     @classmethod
     def from_input(cls, rules: ClearingRules, private: ClearingInput) -> PriceSearchTask:
@@ -113,13 +116,14 @@ class PriceSearchTask:
             limits,
             stopping["tolerance"],
             stopping.get("max_rounds"),
+            private=None if private.get("standing") else private,
         )
 
 
 @dataclass(frozen=True)
 class PriceSearchState:
-    """One agent's state in the price search. All agents hold the same values, except for the schedule ``z``
-    and the flag ``verified``.
+    """One agent's state in the price search. All agents hold the same values, except for ``z``,
+    ``verified``, ``scaled`` and ``charging``.
 
     Attributes:
         z: the agent's variables.
@@ -127,6 +131,9 @@ class PriceSearchState:
         size: the magnitude of each limit's load, shape (limits, 1).
         used: the sum of the agents' largest uses, and at least the problem's resolution.
         verified: whether the agent's own residuals show that z is its best schedule at these prices.
+        scaled: the agent's normalised program, and the unit of each variable in it.
+        charging: after a repair, the directions that ``forbid_overfilling`` took for the agent's batteries.
+        price_choice: whether the prices are known to be the supporting ones nearest to zero.
     """
 
     z: Array
@@ -139,6 +146,10 @@ class PriceSearchState:
     turnover: float = 0.0
     used: float = 0.0
     verified: bool = False
+    least_turnover: float = 0.0
+    scaled: tuple[ConvexProgram, Array] | None = None
+    charging: tuple[tuple[bool, ...], ...] = ()
+    price_choice: str | None = None
 
 
 @dataclass(frozen=True)
@@ -242,7 +253,7 @@ def _search_with_rescaling(rule: SearchAlgorithm, task: PriceSearchTask) -> Sear
         scaled = replace(task, program=program, may_rescale=remaining > 0)
         found = yield from _run_search_once(rule, scaled)
         steps += found.steps
-        found = replace(found, z=found.z * unit, steps=steps)
+        found = replace(found, z=found.z * unit, steps=steps, scaled=(program, unit))
         if not 0 < found.used < RESCALE_THRESHOLD * largest_entry(found.size):
             break
         cap = bound_variable_scales(scaled, unit, found.z, found.used)

@@ -36,6 +36,9 @@ class DeviceData(TypedDict):
     device: str
     power: NotRequired[float | list[float]]
     efficiency: NotRequired[float]
+    capacity: NotRequired[float]
+    start: NotRequired[float]
+    devices: NotRequired[list[DeviceData]]  # the devices of a "household"
     q: NotRequired[list[float]]
     b: NotRequired[list[float]]
     h: NotRequired[list[float]]
@@ -52,6 +55,10 @@ class ClearingInput(TypedDict):
     hours: float
     tariff: float | list[float]
     rule: str
+    export_price: NotRequired[float | list[float]]
+    endowments: NotRequired[dict[str, float]]  # the agent's fraction of each limit that has unequal parts
+    standing: NotRequired[bool]  # whether this is a decision of a standing network
+    lossy_batteries: NotRequired[bool]  # whether any agent has one
 
 
 class ClearingResultData(TypedDict):
@@ -68,6 +75,8 @@ class ClearingResultData(TypedDict):
     agents: int
     diameter: int
     play_rounds: int
+    price_choice: NotRequired[str | None]
+    charging: NotRequired[Sequence[Sequence[bool]]]
 
 
 def typed_rules(rules: Mapping[str, object]) -> ClearingRules:

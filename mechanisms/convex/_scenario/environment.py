@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from typing import TYPE_CHECKING, Any, ClassVar
 
 import numpy as np
@@ -9,7 +10,8 @@ import numpy as np
 from vicinal.interface.environment import Environment
 from vicinal.interface.errors import format_key_path, invalid
 from vicinal.interface.legend import Legend
-from vicinal.mechanisms.convex._protocol.device_programs import build_device_program
+from vicinal.mechanisms.convex._protocol.batteries import is_lossy_battery
+from vicinal.mechanisms.convex._protocol.device_programs import build_device_program, list_devices
 from vicinal.mechanisms.convex._protocol.schema import typed_input, typed_inputs
 from vicinal.mechanisms.convex._scenario.cvxpy_models import compile_model
 from vicinal.mechanisms.convex._scenario.sections import ConvexEnvironment
@@ -17,6 +19,8 @@ from vicinal.mechanisms.convex._scenario.validation import (
     ScenarioTable,
     check_agent_names,
     check_device,
+    check_export_price,
+    read_endowments,
     read_limit_coefficients,
 )
 
@@ -28,6 +32,7 @@ if TYPE_CHECKING:
 
     from vicinal.interface.game import Amounts, Game, PrivateInput
     from vicinal.interface.section import Section
+    from vicinal.mechanisms.convex._protocol.schema import DeviceData
     from vicinal.topologies.model import Scenario
 
 # The maximum number of prices for the "newton" search. There is one price per shared limit and period, and
@@ -64,31 +69,46 @@ class ConvexDevices(Environment):
         models, and chooses the price search.
         """
         section = spec.environment.model_dump(exclude_none=True)
-        common = {name: section[name] for name in ("periods", "hours", "tariff")}
+        common = {
+            name: section[name] for name in ("periods", "hours", "tariff", "export_price") if name in section
+        }
 
-        def locate(values: Mapping[str, object], *keys: str) -> ScenarioTable:
+        def locate(values: Mapping[str, object], *keys: str | int) -> ScenarioTable:
             return ScenarioTable(
                 format_key_path(("environment", *keys)), values, section["periods"], section["hours"]
             )
 
-        locate(section).read_per_period("tariff")
+        check_export_price(locate(section))
+        _replace_names_with_ids(section["limits"], graph)
         check_agent_names("environment.agents", section["agents"], graph)
         members = {
             name: read_limit_coefficients(locate(limit, "limits", name), graph)
             for name, limit in sorted(section["limits"].items())
         }
-        private = {}
+        endowments = {
+            name: read_endowments(locate(section["limits"][name], "limits", name), limit)
+            for name, limit in members.items()
+        }
+        private: dict[str, dict[str, Any]] = {}
         for agent in sorted(graph):
-            table = locate(section["agents"].get(agent, {}), "agents", agent)
-            if not table.values:
+            given = section["agents"].get(agent, {})
+            if not given:
                 raise invalid(
-                    table.key, "missing", 'a device for every node; a relay is { device = "load", power = 0 }'
+                    locate({}, "agents", agent).key,
+                    "missing",
+                    'a device for every node; a relay is { device = "load", power = 0 }',
                 )
-            if table.values["device"] == "model":
-                table.values = compile_model(table, folder)
-            check_device(table)
+            if isinstance(given, list):
+                parts = [_read_device(locate(one, "agents", agent, k), folder) for k, one in enumerate(given)]
+                device: Mapping[str, Any] = {"device": "household", "devices": parts}
+            else:
+                device = _read_device(locate(given, "agents", agent), folder)
             weights = {name: limit[agent] for name, limit in members.items() if agent in limit}
-            private[agent] = {"device": table.values, "coefficients": weights, **common}
+            private[agent] = {"device": device, "coefficients": weights, **common}
+            if fractions := {name: limit[agent] for name, limit in endowments.items() if agent in limit}:
+                private[agent]["endowments"] = fractions
+        if any(is_lossy_battery(one) for own in private.values() for one in list_devices(own["device"])):
+            private = {agent: {**own, "lossy_batteries": True} for agent, own in private.items()}
         rule = _choose_price_search(
             spec.mechanism.prices, private, list(members.values()), section["periods"]
         )
@@ -97,9 +117,9 @@ class ConvexDevices(Environment):
     def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, object]:
         """Return the [environment] section with each cvxpy model replaced by its compiled matrices."""
         section = spec.environment.model_dump(exclude_none=True, exclude={"agents"})
-        return {
-            "environment": {**section, "agents": {agent: typed_input(own[agent])["device"] for agent in own}}
-        }
+        devices = {agent: typed_input(own[agent])["device"] for agent in own}
+        agents = {agent: device.get("devices", device) for agent, device in devices.items()}
+        return {"environment": {**section, "agents": agents}}
 
     def optimum(self, game: Game) -> Amounts | None:
         """Return each agent's use per period in an optimal solution, or None if the solver finds none."""
@@ -122,16 +142,41 @@ class ConvexDevices(Environment):
     def describe_private_input(self, own: PrivateInput) -> tuple[str, Mapping[str, object]]:
         """Return an agent's device for ``vicinal show``. A program is summarised by its size."""
         heading, device = "[environment.agents]  private", typed_input(own)["device"]
-        if device["device"] == "program":
-            rows = len(device.get("b", ())) + len(device.get("h", ()))
-            return heading, {"device": "program", "variables": len(device["q"]), "constraints": rows}
-        return heading, device
+        if "devices" in device:
+            return heading, {str(k): _summarise_device(one) for k, one in enumerate(device["devices"])}
+        return heading, _summarise_device(device)
 
     def legend(self, game: Game) -> Legend:
         """Return a legend that labels each agent with its kind of device."""
         return Legend(
             roles={agent: own["device"]["device"] for agent, own in typed_inputs(game.private).items()}
         )
+
+
+def _read_device(table: ScenarioTable, folder: Path) -> Mapping[str, Any]:
+    if table.values["device"] == "model":
+        table.values = compile_model(table, folder)
+    check_device(table)
+    return table.values
+
+
+def _summarise_device(device: DeviceData) -> Mapping[str, object]:
+    if device["device"] != "program":
+        return device
+    rows = len(device.get("b", ())) + len(device.get("h", ()))
+    return {"device": "program", "variables": len(device["q"]), "constraints": rows}
+
+
+def _replace_names_with_ids(limits: Mapping[str, dict[str, Any]], graph: nx.DiGraph) -> None:
+    """Let limits refer to agents by their display names, such as those from a table."""
+    labels = graph.graph.get("labels", {})
+    times = Counter(labels.values())
+    ids = {name: agent for agent, name in labels.items() if name not in graph and times[name] == 1}
+    for limit in limits.values():
+        if "agents" in limit:
+            limit["agents"] = [ids.get(name, name) for name in limit["agents"]]
+        for key in limit.keys() & {"coefficients", "endowments"}:
+            limit[key] = {ids.get(name, name): number for name, number in limit[key].items()}
 
 
 def _choose_price_search(
@@ -156,7 +201,7 @@ def _choose_price_search(
         f"{agent} has {cone.replace('_', '-')} cones"
         for agent, own in typed_inputs(private).items()
         for cone in ("second_order", "exponential")
-        if own["device"].get(cone)
+        if any(device.get(cone) for device in list_devices(own["device"]))
     ]
     if rows > _MAX_NEWTON_PRICES:
         obstacles.append(f"limits x periods is {rows}, above {_MAX_NEWTON_PRICES}")

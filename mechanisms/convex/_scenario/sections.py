@@ -93,6 +93,15 @@ class ConvexLimit(Section):
     equal: _Profile | None = _optional_field(_PROFILE)
     agents: list[_Agent] | None = _optional_field("a list of agents; without it all agents")
     coefficients: dict[_Agent, float] | None = _optional_field("a table of agent = finite number")
+    endowments: dict[_Agent, Annotated[float, Field(ge=0)]] | None = _optional_field(
+        "a table of agent = number of parts >= 0; a member that is not named has 1"
+    )
+
+
+_Household = Annotated[
+    Annotated[ConvexDevice, Tag("table")] | Annotated[list[ConvexDevice], Tag("list")],
+    Discriminator(lambda value: "list" if isinstance(value, list) else "table"),
+]
 
 
 class ConvexEnvironment(Section):
@@ -110,8 +119,9 @@ class ConvexEnvironment(Section):
     end: str | None = _optional_field("a clock time, or a date and time")
     timezone: str | None = _optional_field("a time zone such as Europe/Berlin, UTC or +01:00")
     tariff: _Profile = Field(default=0.0, description=_PROFILE)
+    export_price: _Profile | None = _optional_field(_PROFILE)
     limits: dict[str, ConvexLimit] = Field(min_length=1, description="a table with at least one limit")
-    agents: dict[str, ConvexDevice] = Field(description="a table with one device per agent")
+    agents: dict[str, _Household] = Field(description="a table with a device or a list of devices per agent")
 
 
 class ClearingSection(Section):

@@ -101,6 +101,33 @@ def read_limit_coefficients(table: ScenarioTable, agents: Collection[str]) -> di
     return {agent: weight for agent, weight in members.items() if weight}
 
 
+def read_endowments(table: ScenarioTable, members: Collection[str]) -> dict[str, float]:
+    """Return each member's fraction of a limit that has ``endowments``, and otherwise nothing."""
+    if "endowments" not in table.values:
+        return {}
+    for name in sorted(table.values["endowments"].keys() - set(members)):
+        raise invalid(
+            f"{table.key}.endowments",
+            f"{format_for_error(name)} is not a member of the limit",
+            f"one of {format_name_list(sorted(members))}{did_you_mean(name, members)}",
+        )
+    parts = {agent: table.values["endowments"].get(agent, 1.0) for agent in members}
+    if not (total := math.fsum(parts.values())):
+        raise table.error("endowments", "a positive part for at least one member")
+    return {agent: part / total for agent, part in parts.items()}
+
+
+def check_export_price(table: ScenarioTable) -> None:
+    """Reject a price for energy sold that exceeds the tariff."""
+    tariff, export = table.read_per_period("tariff"), table.read_per_period("export_price", -np.inf)
+    for period in np.flatnonzero(export > tariff):
+        raise invalid(
+            f"{table.key}.export_price",
+            f"got {export[period]:g} in period {period}",
+            f"at most the tariff, which is {tariff[period]:g} then; {NOT_CONVEX_HINT}",
+        )
+
+
 def check_device(table: ScenarioTable) -> None:
     """Raise ``Invalid`` unless the device is convex and has a feasible, bounded schedule."""
     kind = table.values["device"]

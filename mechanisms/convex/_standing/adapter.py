@@ -74,6 +74,9 @@ class HorizonAdapter(StandingAdapter):
         if not math.isclose(written.get("hours", hours), hours, rel_tol=1e-3):
             expected = f"no such key, or {hours:.6g}: a period lasts decisions.interval"
             raise invalid("environment.hours", f"got {written['hours']}", expected)
+        given = [*written, *(key for limit in written["limits"].values() for key in limit)]
+        for key in {"export_price", "endowments"}.intersection(given):
+            raise invalid("environment", f"has {key}", "no such key, because only single runs support it")
         relays = {i: {"device": "load", "power": 0.0} for i in self.network.graph}
         self._public = self.build_private_inputs(
             self.scenario_with_changes({"environment.agents": relays, "environment.hours": hours})
@@ -196,6 +199,7 @@ class HorizonAdapter(StandingAdapter):
             "device": plan.device,
             "tariff": horizon.sample_profile(private["tariff"]),
             "rule": private["rule"],
+            "standing": True,
         }
         if grants is not None:
             return FirstPeriodBid(self.rules, own, plan, occasion, self.step)

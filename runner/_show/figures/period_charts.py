@@ -34,6 +34,10 @@ def draw_period_chart(chart: PeriodChart, axes: Axes, inches: float) -> None:
         handles.append(axes.stairs(line, baseline=None, color=ink, linestyle=dashes, linewidth=1.4))
     axes.set(xlabel="period", ylabel=chart.unit, xmargin=0)
     axes.locator_params(axis="x", integer=True)
+    if chart.times:
+        ticks = range(0, len(chart.times), -(-len(chart.times) // (6 if len(chart.times[0]) <= 5 else 3)))
+        axes.set_xticks(ticks, [chart.times[k] for k in ticks])
+        axes.set_xlabel("time")
     legend = axes.legend(
         handles, ["-"] * len(handles), loc="upper left", bbox_to_anchor=(1, 1), frameon=False
     )

@@ -8,7 +8,8 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from vicinal.runner._show.outcome_text import format_outcome, get_outcome_table
+from vicinal.runner._show.declared_tables import list_table_names
+from vicinal.runner._show.outcome_text import format_declared_table, format_outcome, get_outcome_table
 from vicinal.runner._show.result_table import result_sections
 
 if TYPE_CHECKING:
@@ -38,6 +39,9 @@ def summarise_result(result: Result, legend: Legend) -> dict[str, object]:
     legend = replace(legend, names={**result.presentation.get("names", {}), **legend.names})
     discrete = any(column.kind in ("lottery", "actions") for column in get_outcome_table(result).named)
     lines = value_range_lines(result.quantities, legend, get_outcome_table(result).labels)
+    if "bills" in (names := list_table_names(result)):
+        totals = {agent: bill["total"] for agent, bill in result.bills.items()}
+        lines = _payment_lines(totals, get_outcome_table(result).labels)
     return {
         "kept": result.has_passed(),
         "converged": result.has_passed() or isinstance(result.numbers.get("infeasible"), str),
@@ -47,6 +51,7 @@ def summarise_result(result: Result, legend: Legend) -> dict[str, object]:
         else [*_efficiency_line(result), *lines, *_welfare_gap_line(result)],
         "names": {each: list(names) for each, names in legend.names.items()},
         "table": asdict(table),
+        **({"more_table": asdict(format_declared_table(result, names[1], None))} if names[1:] else {}),
         "groups": [
             {
                 "title": title,

@@ -10,6 +10,9 @@ def model_device(device, periods, hours):
     """Return a device's cvxpy model: its power use, its hourly costs summed over periods, and its
     constraints.
     """
+    if isinstance(device, list):
+        uses, costs, rules = zip(*(model_device(one, periods, hours) for one in device), strict=True)
+        return sum(uses), sum(costs), [rule for some in rules for rule in some]
     own = {key: np.array(value) if isinstance(value, list) else value for key, value in device.items()}
     use, efficiency, cost = cp.Variable(periods), own.get("efficiency", 1.0), 0.0
     match own["device"]:
@@ -68,5 +71,7 @@ def solve_centrally(environment, *, overload=False):
             if not overload:
                 rules.append(beyond == 0 if side == "equal" else beyond <= 0)
     terms = excesses if overload else [cost + tariff @ use for use, cost, _ in models.values()]
+    if "export_price" in environment and not overload:
+        terms += [(tariff - environment["export_price"]) @ cp.neg(use) for use, _, _ in models.values()]
     problem = cp.Problem(cp.Minimize(hours * cp.sum(cp.hstack(terms))), rules)
     return problem.solve(solver="CLARABEL", tol_gap_abs=1e-10, tol_gap_rel=1e-10, tol_feas=1e-10)

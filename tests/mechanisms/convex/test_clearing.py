@@ -52,7 +52,7 @@ def test_random_instances_match_cvxpy(rule, seed):
     result = run(instances.scenario(instances.in_units(environment, power, money), rule))
     if math.isfinite(best := solve_centrally(environment)):
         assert result.verdict == "kept"
-        assert abs(result.cost - best * money) <= 1e-6 * result.turnover
+        assert abs(result.cost - result.repair_cost - best * money) <= 1e-6 * result.turnover
     else:
         assert result.verdict.startswith("infeasible")
         assert result.overload / power == pytest.approx(solve_centrally(environment, overload=True), rel=1e-6)
@@ -145,11 +145,6 @@ def test_piecewise_linear_cost_sets_the_price_of_energy():
     }
     result = run(instances.scenario({"hours": 0.5, "agents": agents, "limits": {"balance": {"equal": 0}}}))
     assert [result.cost, *result.limit_prices["balance"]] == pytest.approx([5.5, 3.0], abs=1e-4)
-
-
-def test_a_battery_that_wastes_energy_is_reported():
-    battery = {"device": "battery", "capacity": 1, "power": 4, "start": 1, "efficiency": 0.8}
-    assert list(run(STREET, {CAR: battery, "environment.tariff": -1}).simultaneous_charging) == ["car"]
 
 
 def test_settling_in_batches_gives_the_same_taxes(monkeypatch):

@@ -36,7 +36,7 @@ function shape(name, attributes, text = "") {
   return made;
 }
 
-function draw({ title, unit, stacked, lines, colours = {} }) {
+function draw({ title, unit, stacked, lines, colours = {}, times = [] }) {
   const periods = Object.values(lines)[0].length;
   const above = Array(periods).fill(0), below = Array(periods).fill(0);
   const layers = Object.entries(stacked).map(([name, values]) => [name, values.map((value, t) => {
@@ -68,7 +68,9 @@ function draw({ title, unit, stacked, lines, colours = {} }) {
   for (const value of [low, Math.min(-low, high) > 0.1 * (high - low) ? 0 : (low + high) / 2, high]) {
     label(LEFT - 6, y(value) + 4, Math.abs(value) < 1e-4 * (high - low) ? 0 : Number(value.toPrecision(3)), "end");
   }
-  for (let t = 0; t < periods; t += Math.ceil(periods / 8)) label(x(t + 0.5), BOTTOM + 14, t, "middle");
-  label(x(periods / 2), BOTTOM + 28, "period", "middle");
+  for (let t = 0; t < periods; t += Math.ceil(periods / (times[0]?.length > 5 ? 4 : 8))) {
+    label(x(times.length ? t : t + 0.5), BOTTOM + 14, times[t] ?? t, "middle");
+  }
+  label(x(periods / 2), BOTTOM + 28, times.length ? "time" : "period", "middle");
   return svg;
 }

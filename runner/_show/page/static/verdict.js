@@ -32,6 +32,7 @@ export function showVerdict(box, sketch) {
   box.querySelector(".summary").replaceChildren(...summary.map((line) => element("li", line)));
   showPeriodCharts(box, sketch.verdict?.charts ?? []);
   showOutcome(box.querySelector(".outcome"), sketch.verdict?.table);
+  showOutcome(box.querySelector(".by-period"), sketch.verdict?.more_table);
   const judged = groups.flatMap(({ rows }) => rows).filter(({ holds }) => holds !== null);
   box.querySelector(".laws").replaceChildren(...judged.map(law));
   const all = box.querySelector("details");

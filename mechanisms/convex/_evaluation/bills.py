@@ -1,0 +1,102 @@
+"""The bill of each household, and the table with one row per period."""
+
+from __future__ import annotations
+
+import math
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from vicinal.mechanisms.convex._protocol.convex_program import Array, broadcast_to_vector, largest_entry
+from vicinal.mechanisms.convex._protocol.device_programs import build_part_programs, list_devices
+from vicinal.mechanisms.convex._protocol.schema import typed_inputs, typed_rules
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+    from vicinal.interface.game import Game
+    from vicinal.mechanisms.convex._protocol.schema import ClearingInput, ClearingResultData
+
+
+def tabulate_bills_and_periods(
+    game: Game,
+    results: Mapping[str, ClearingResultData],
+    loads: Mapping[str, list[float]],
+    prices: Mapping[str, list[float]],
+    times: Sequence[str] | None,
+) -> dict[str, object]:
+    """Return the entries of a result that hold its tables.
+
+    ``outside_cost`` is computed from the periods, so that it checks the bills. ``column_scales`` holds the
+    magnitude by which each column is rounded for display.
+    """
+    private = typed_inputs(game.private)
+    common = next(iter(private.values()))
+    hours, periods = common["hours"], common["periods"]
+    tariff = broadcast_to_vector(common["tariff"], periods)
+    export = broadcast_to_vector(common.get("export_price", tariff), periods)
+    uses = {i: np.array(results[i]["allocation"]) for i in sorted(results)}
+    bills = {}
+    for agent, use in uses.items():
+        cost, tax = hours * float(np.where(use > 0, tariff, export) @ use), results[agent]["tax"]
+        bills[agent] = {
+            "bought": hours * float(use.clip(0).sum()),
+            "sold": hours * float((-use).clip(0).sum()),
+            "tariff_cost": cost,
+            "congestion_payment": tax,
+            "total": cost + tax,
+        }
+    bought, sold = (hours * (sign * np.array([*uses.values()])).clip(0).sum(0) for sign in (1, -1))
+    devices = {
+        i: _split_use(private[i], np.array(results[i]["variables"]))
+        for i in uses
+        if private[i]["device"]["device"] == "household"
+    }
+    power = largest_entry(np.abs([*uses.values(), *loads.values()]))
+    price = largest_entry(np.abs([tariff, export, *prices.values()]))
+    columns = {"tariff": (tariff, price)}
+    if "export_price" in common:
+        columns["export_price"] = export, price
+    columns |= {"bought": (bought, power * hours), "sold": (sold, power * hours)}
+    for name, bounds in sorted(typed_rules(game.rules)["limits"].items()):
+        columns[f"load.{name}"] = np.array(loads[name]), power
+        columns |= {f"{side}.{name}": (broadcast_to_vector(x, periods), power) for side, x in bounds.items()}
+        columns[f"price.{name}"] = np.array(prices[name]), price
+    for agent, use in uses.items():
+        columns[f"use.{agent}"] = use, power
+        columns |= {f"use.{agent}.{name}": (part, power) for name, part in devices.get(agent, {}).items()}
+    energy = max(max(bill["bought"], bill["sold"]) for bill in bills.values())
+    money = max(abs(bill[key]) for bill in bills.values() for key in ("tariff_cost", "total"))
+    return {
+        "bills": bills,
+        "outside_cost": math.fsum(tariff * bought - export * sold),
+        "by_period": [
+            {"period": t}
+            | ({"time": times[t]} if times else {})
+            | {name: float(values[t]) for name, (values, _) in columns.items()}
+            for t in range(periods)
+        ],
+        "column_scales": {
+            "bills": dict.fromkeys(("bought", "sold"), energy)
+            | dict.fromkeys(("tariff_cost", "congestion_payment", "total"), money),
+            "periods": {name: scale for name, (_, scale) in columns.items()},
+        },
+    }
+
+
+def name_devices(private: ClearingInput) -> dict[str, str]:
+    """Return name -> kind for an agent's devices, in order. The names are ``vehicle``, ``vehicle-2``, ..."""
+    kinds = [device["device"] for device in list_devices(private["device"])]
+    return {
+        f"{kind}-{kinds[:k].count(kind) + 1}" if kind in kinds[:k] else kind: kind
+        for k, kind in enumerate(kinds)
+    }
+
+
+def _split_use(private: ClearingInput, z: Array) -> dict[str, Array]:
+    """Return the use of each device of a household."""
+    uses, start = {}, 0
+    for name, part in zip(name_devices(private), build_part_programs(private), strict=True):
+        uses[name] = part.use(z[start : start + len(part.q)])
+        start += len(part.q)
+    return uses

@@ -1,0 +1,161 @@
+"""Choose the prices nearest to zero if several prices support the optimal schedules.
+
+An agent that could shift its use in some direction pins the prices along it. One wave sums these directions
+for the binding limits. If they leave prices free, the root proposes the smallest prices that it cannot yet
+rule out, and the agents' best responses either confirm them or rule out a half-space (Kelley's cutting
+planes).
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from vicinal.mechanisms.convex._protocol.convex_program import Array, ConvexProgram, largest_entry
+from vicinal.node.consensus._tree_aggregation import TreeAggregation
+
+if TYPE_CHECKING:
+    from vicinal.mechanisms.convex._protocol.price_search import PriceSearchState, PriceSearchTask, Search
+
+NEAREST_ZERO, UNDECIDED = "nearest to zero", "not unique"
+# A constraint counts as binding below this relative slack. Counting too many costs only time, because the
+# agents test every proposal.
+_BINDING_SLACK = 1e-4
+_MAX_BINDING = 350  # a square matrix of this order fits into a message
+_MAX_PROPOSALS = 40
+# A change of prices that is worth less than this many tolerances is noise of the search.
+_NOISE = 100.0
+
+
+def choose_smallest_prices(task: PriceSearchTask, found: PriceSearchState) -> Search:
+    """Return the optimum ``found`` with its ``price_choice``, and with the supporting prices of least
+    Euclidean norm if they differ.
+    """
+    assert found.scaled is not None
+    (program, unit), limits = found.scaled, task.limits
+    z, price = found.z / unit, limits.clip_prices(found.price)
+    near = _BINDING_SLACK * found.size
+    at_upper, at_lower = limits.upper - found.load <= near, found.load - limits.lower <= near
+    binding = np.nonzero(at_upper | at_lower)
+    count, weights = len(binding[0]), task.coefficients[binding[0]]
+    if not 0 < count <= _MAX_BINDING:
+        return replace(found, price_choice=UNDECIDED if count else NEAREST_ZERO)
+    sizes = found.size[binding[0], 0]
+    signs = at_upper[binding] * 1.0 - at_lower[binding]
+    proposer = _PriceProposer(price[binding], signs)
+    shifts = weights[:, None] * _find_free_shifts(program, z)[binding[1]]
+    shifts /= largest_entry(np.abs(task.coefficients)) or 1.0
+    (proposal,), _ = yield TreeAggregation([shifts @ shifts.T], (), proposer.begin, [(count,)])
+    noise = _NOISE * task.tolerance * found.turnover
+
+    def is_unchanged(proposal: Array) -> bool:
+        return bool((np.abs(proposal - price[binding]) * sizes).sum() <= noise)
+
+    if is_unchanged(proposal):
+        return replace(found, price_choice=NEAREST_ZERO)
+    # Test the search's own prices first, to learn how much regret is due to its tolerance.
+    proposal = price[binding]
+    for number in range(_MAX_PROPOSALS):
+        trial = price.copy()
+        trial[binding] = proposal
+        trial = limits.clip_prices(trial)
+        terms, change, failed = _respond(program, z, task.coefficients @ trial)
+        (totals, proposal), (failed,) = yield TreeAggregation(
+            [terms, weights * change[binding[1]]], [failed], proposer.cut
+        )
+        if failed:
+            break
+        regret, turnover = totals.tolist()
+        slack = float(np.abs(limits.monetary_value(trial) - trial * found.load).sum())
+        allowed = task.tolerance * max(turnover, found.least_turnover)
+        if number and regret + slack <= allowed:
+            verified = found.verified and bool(terms[0] <= allowed)
+            return replace(found, price=trial, price_choice=NEAREST_ZERO, verified=verified)
+        if is_unchanged(proposal):
+            return replace(found, price_choice=NEAREST_ZERO)
+    return replace(found, price_choice=UNDECIDED)
+
+
+def _find_free_shifts(program: ConvexProgram, z: Array) -> Array:
+    """Return columns that span the changes of use that keep all binding constraints of a normalised program
+    binding. Cones count as binding.
+    """
+    binding = program.h - program.G @ z <= _BINDING_SLACK
+    binding[program.linear_row_count :] = True
+    rows = np.vstack([program.A, program.G[binding]])
+    single = (rows != 0).sum(1) == 1
+    free = ~rows[single].any(0)
+    rows, shifts = rows[~single][:, free], program.U[:, free] / (program.use_scale or 1.0)
+    if not rows.size:
+        return np.asarray(shifts)
+    _, values, basis = np.linalg.svd(rows)
+    return np.asarray(shifts @ basis[int((values > 1e-9).sum()) :].T)
+
+
+def _respond(program: ConvexProgram, z: Array, price: Array) -> tuple[Array, Array, float]:
+    """Return an agent's regret and turnover at ``price``, the use that its best response would give up, and
+    1.0 if the solver failed.
+    """
+    from vicinal.mechanisms.convex._protocol.clarabel_solver import solve_best_response
+
+    best, use = solve_best_response(program, price), program.use(z)
+    if not best.solved:
+        return np.zeros(2), 0 * use, 1.0
+    change = use - program.use(best.z)
+    regret = program.cost(z) - program.cost(best.z) + price @ change
+    return np.array([max(regret, 0.0), abs(program.cost(z)) + np.abs(price * use).sum()]), change, 0.0
+
+
+class _PriceProposer:
+    """The root's knowledge of the supporting prices: ``start + free @ x`` for x with ``rows @ x <= right``.
+
+    ``signs`` is 1 for a price that cannot be negative, -1 for one that cannot be positive, and otherwise 0.
+    """
+
+    def __init__(self, start: Array, signs: Array) -> None:
+        self._start, self._signs, self._tested = start, signs, start
+        self._scale = largest_entry(np.abs(start)) or 1.0
+        self._least_regret: float | None = None
+
+    def begin(self, sums: list[Array]) -> list[Array]:
+        """Find the directions that no agent pins, and return the smallest prices along them."""
+        values, vectors = np.linalg.eigh(sums[0])
+        self._free = vectors[:, values < 1e-10]
+        self._rows = -self._signs[:, None] * self._free
+        self._right = np.maximum(self._signs * self._start / self._scale, 0.0)
+        return [self._propose()]
+
+    def cut(self, sums: list[Array]) -> list[Array]:
+        """Rule out the prices at which the last best responses beat the schedules, and propose new ones."""
+        totals, slope = sums
+        if self._least_regret is None:
+            self._least_regret = float(totals[0])
+        elif length := float(np.linalg.norm(slope)):
+            room = self._least_regret - totals[0] + slope @ (self._tested - self._start)
+            self._rows = np.vstack([self._rows, slope @ self._free / length])
+            self._right = np.r_[self._right, max(room, 0.0) / length / self._scale]
+        self._tested = self._propose()
+        return [totals, self._tested]
+
+    def _propose(self) -> Array:
+        """Return the smallest prices not ruled out, or NaN, which every agent notices, if that fails."""
+        if not self._free.size:
+            return self._start
+        import clarabel
+
+        from vicinal.mechanisms.convex._protocol.clarabel_solver import prepare_conic_solver
+
+        moved = np.abs(self._rows).max(1) > 1e-9
+        cones = [clarabel.NonnegativeConeT(int(moved.sum()))]
+        solve = prepare_conic_solver(
+            np.eye(self._free.shape[1]), self._rows[moved], self._right[moved], cones
+        )
+        best = solve(self._start @ self._free / self._scale)
+        if not best.solved:
+            return np.full(len(self._start), np.nan)
+        price = self._start + self._scale * self._free @ best.z
+        # At a bound without a multiplier, the solver's error is the square root of its tolerance.
+        noise = (np.abs(price) < 1e-5 * self._scale) & (np.abs(self._free).max(1) > 1e-9)
+        return np.where(noise, 0.0, price)

@@ -1,0 +1,65 @@
+"""The tables that a mechanism declares beside its outcome columns, such as bills."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Mapping
+from typing import TYPE_CHECKING
+
+from vicinal.runner.errors import UserError
+
+if TYPE_CHECKING:
+    from vicinal.runner._judge.result import Result
+
+_DIGITS = 5  # significant digits of a column's scale
+
+
+def list_table_names(result: Result) -> list[str]:
+    """Return the names of the declared tables that this result holds."""
+    return [name for name, key in result.presentation.get("tables", ()) if result.numbers.get(key)]
+
+
+def read_table(result: Result, name: str) -> dict[str, list[object]]:
+    """Return a declared table as column -> cells, with the user's names for agents.
+
+    Raises:
+        UserError: if the result has no such table.
+    """
+    if name not in list_table_names(result):
+        raise UserError(
+            f"{result.scenario}: this run of {result.mechanism} has no table of {name}; "
+            "only solved runs of convex agents have one"
+        )
+    rows = result.numbers[dict(result.presentation["tables"])[name]]
+    table = result.outcome_table
+    labels = table.labels if table else {}
+    if isinstance(rows, Mapping):
+        rows = [{"agent": labels.get(agent, agent), **row} for agent, row in rows.items()]
+    return {_name_agent(column, labels): [row[column] for row in rows] for column in rows[0]}
+
+
+def _name_agent(column: str, labels: Mapping[str, str]) -> str:
+    """Replace the agent's id in a column name such as ``use.ID`` or ``use.ID.vehicle``."""
+    kind, *rest = column.split(".")
+    return ".".join([kind, labels.get(rest[0], rest[0]), *rest[1:]]) if kind == "use" and rest else column
+
+
+def format_table(result: Result, name: str) -> list[tuple[str, bool, list[str]]]:
+    """Return the title of each column of a declared table, whether it holds numbers, and its cells as text.
+
+    Numbers are rounded by their column's scale, which hides the solver's noise.
+    """
+    table, scales = read_table(result, name), result.numbers.get("column_scales", {}).get(name, {})
+    numbers = {column: [x for x in cells if isinstance(x, float)] for column, cells in table.items()}
+    columns = []
+    for column, cells in table.items():
+        title = column.replace(".", " ", 1) if "." in column else column.replace("_", " ")
+        if not numbers[column]:
+            columns.append((title, isinstance(cells[0], int), list(map(str, cells))))
+            continue
+        places = _DIGITS - 1 - math.floor(math.log10(scales.get(column) or 1.0))
+        rounded = [round(x, places) + 0.0 for x in numbers[column]]
+        needed = next(k for k in range(max(places, 0) + 1) if all(round(x, k) == x for x in rounded))
+        style = f".{needed and max(needed, min(places, 2))}f" if abs(places) < 10 else f".{_DIGITS}g"
+        columns.append((title, True, [format(x, style) for x in rounded]))
+    return columns
