@@ -90,7 +90,7 @@ def test_the_prices_nearest_to_zero_are_chosen(rule, agents, prices):
 
 
 def test_a_run_says_if_it_cannot_choose_among_prices(monkeypatch):
-    monkeypatch.setattr(smallest_prices, "_MAX_PROPOSALS", 2)
+    monkeypatch.setattr(smallest_prices, "_MAX_PROPOSALS", 1)
     result = share_cable({"car": {**VEHICLE, "energy": 12.0}, "van": {**VEHICLE, "energy": 12.0}})
     assert result.passed
     assert [check.text for check in result.checks if check.name == "prices"] == ["not unique"]
@@ -141,7 +141,7 @@ def test_bills_and_periods_are_exported_and_checked(tmp_path, capsys):
 @pytest.mark.parametrize(
     ("key", "value", "message"),
     [
-        ("environment.export_price", 0.15, "got 0.15 in period 1; expected at most the tariff"),
+        ("environment.export_price", 0.15, "got 0.15 in period 1.*expected at most the tariff"),
         ("environment.limits.transformer.endowments", {"huose": 0}, "did you mean house"),
         ("environment.limits.transformer.endowments", {"car": 0, "van": 0, "house": 0}, "a positive part"),
         (CAR, [IDLE, {**VEHICLE, "energy": 99}], r"car\[1\].energy"),
@@ -172,6 +172,8 @@ def test_a_table_names_the_graph_and_lists_several_devices(topology, tmp_path):
     }
     assert bills == pytest.approx({"De Vries": 0, "Koch": 0.25, "Müller": 2.65}, abs=1e-6)
     assert "of the table" in result.notices[0] or "from the table" in result.notices[0]
-    (tmp_path / "street.csv").write_text("agent,device,power\na,load,1\nb,load,1\nb,vehicle,1")
-    with pytest.raises(ScenarioError, match=r"line 4|makes 3 agents|at least 3"):
+    (tmp_path / "street.csv").write_text(
+        "agent,device,power\nDe Vries,load,1\nb,load,1\nc,load,1\nb,vehicle,1"
+    )
+    with pytest.raises(ScenarioError, match=r"b\[1\].energy: missing.*line 5"):
         load_scenario(tmp_path / "street.toml")
