@@ -126,6 +126,7 @@ nav:
           - Linear constraints, public goods: networks-linear.md
       - Two-sided markets: two-sided-markets.md
       - Convex agents: convex.md
+      - Households and bills: bills.md
       - Trading post, maxmin: trading.md
       - Fair sharing: fair-sharing.md
       - Consensus: consensus.md

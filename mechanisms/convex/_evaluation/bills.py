@@ -10,9 +10,10 @@ import numpy as np
 from vicinal.mechanisms.convex._protocol.convex_program import Array, broadcast_to_vector, largest_entry
 from vicinal.mechanisms.convex._protocol.device_programs import build_part_programs, list_devices
 from vicinal.mechanisms.convex._protocol.schema import typed_inputs, typed_rules
+from vicinal.mechanisms.convex._scenario.period_times import period_start_times
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
+    from collections.abc import Mapping
 
     from vicinal.interface.game import Game
     from vicinal.mechanisms.convex._protocol.schema import ClearingInput, ClearingResultData
@@ -23,7 +24,6 @@ def tabulate_bills_and_periods(
     results: Mapping[str, ClearingResultData],
     loads: Mapping[str, list[float]],
     prices: Mapping[str, list[float]],
-    times: Sequence[str] | None,
 ) -> dict[str, object]:
     """Return the entries of a result that hold its tables.
 
@@ -33,6 +33,7 @@ def tabulate_bills_and_periods(
     private = typed_inputs(game.private)
     common = next(iter(private.values()))
     hours, periods = common["hours"], common["periods"]
+    times = period_start_times(game.rules)
     tariff = broadcast_to_vector(common["tariff"], periods)
     export = broadcast_to_vector(common.get("export_price", tariff), periods)
     uses = {i: np.array(results[i]["allocation"]) for i in sorted(results)}
@@ -52,8 +53,8 @@ def tabulate_bills_and_periods(
         for i in uses
         if private[i]["device"]["device"] == "household"
     }
-    power = largest_entry(np.abs([*uses.values(), *loads.values()]))
-    price = largest_entry(np.abs([tariff, export, *prices.values()]))
+    power = largest_entry(np.abs([*uses.values()]), np.abs([*loads.values()]))
+    price = largest_entry(np.abs([tariff, export]), np.abs([*prices.values()]))
     columns = {"tariff": (tariff, price)}
     if "export_price" in common:
         columns["export_price"] = export, price
@@ -72,7 +73,11 @@ def tabulate_bills_and_periods(
         "outside_cost": math.fsum(tariff * bought - export * sold),
         "by_period": [
             {"period": t}
-            | ({"time": times[t]} if times else {})
+            | (
+                {"time": times[t].isoformat(" ", "seconds" if times[t].second else "minutes")}
+                if times
+                else {}
+            )
             | {name: float(values[t]) for name, (values, _) in columns.items()}
             for t in range(periods)
         ],
@@ -82,6 +87,15 @@ def tabulate_bills_and_periods(
             "periods": {name: scale for name, (_, scale) in columns.items()},
         },
     }
+
+
+def label_periods(game: Game) -> list[str]:
+    """Return a short label for each period's start, or nothing if the periods have no times. Horizons of more
+    than a day include the date.
+    """
+    times = period_start_times(game.rules) or []
+    long = times and (times[-1] - times[0]).days >= 1
+    return [f"{time:%m-%d %H:%M}" if long else f"{time:%H:%M}" for time in times]
 
 
 def name_devices(private: ClearingInput) -> dict[str, str]:

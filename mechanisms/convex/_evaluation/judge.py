@@ -12,7 +12,7 @@ import numpy as np
 from vicinal.interface._comparison import relative_error
 from vicinal.interface.checks import DEVIATION, EFFICIENCY, FEASIBILITY, TAXES, measured, shown, unchecked
 from vicinal.mechanisms._result_fields import ExpectedField, compare_result_fields
-from vicinal.mechanisms.convex._evaluation.bills import tabulate_bills_and_periods
+from vicinal.mechanisms.convex._evaluation.bills import label_periods, tabulate_bills_and_periods
 from vicinal.mechanisms.convex._evaluation.planner import ConvexPlanner
 from vicinal.mechanisms.convex._protocol.batteries import STORAGE_TOLERANCE, locate_batteries
 from vicinal.mechanisms.convex._protocol.convex_program import Array, largest_entry, measure_violation
@@ -86,16 +86,17 @@ def evaluate_run(run: FinishedRun) -> dict[str, object]:
         "violation": largest_entry(outcome.violation, outcome.excess / planner.units.size),
     }
     if status == "infeasible":
-        return numbers | _explain_overload(outcome, tolerance)
+        return numbers | _explain_overload(outcome, tolerance, label_periods(run.game))
     least, repair = _find_least_cost(planner, outcome.turnover), 0.0
     if least is not None and any(result.get("charging") for result in results.values()):
         unrepaired: dict[str, ClearingResultData] = {i: {**r, "charging": ()} for i, r in results.items()}
         bound = _find_least_cost(ConvexPlanner(run.game.among(results), unrepaired), outcome.turnover)
-        least, repair = bound, 0.0 if bound is None else max(least - bound, 0.0)
+        repair = 0.0 if bound is None else max(least - bound, 0.0)
+        least = bound
     prices = outcome.by_limit(outcome.price / planner.hours)
     if status == "optimal":
         loads = outcome.by_limit(outcome.load)
-        numbers |= tabulate_bills_and_periods(run.game, results, loads, prices, None)
+        numbers |= tabulate_bills_and_periods(run.game, results, loads, prices)
     gains = [
         outcome.costs[i] + results[i]["tax"] - planner.best_response_expense(i, outcome.price)
         for i in results
@@ -116,7 +117,7 @@ def _find_least_cost(planner: ConvexPlanner, turnover: float) -> float | None:
     return None if best is None else math.fsum(planner.tasks[i].program.cost(z) for i, z in best.items())
 
 
-def _explain_overload(outcome: _ReportedOutcome, tolerance: float) -> dict[str, object]:
+def _explain_overload(outcome: _ReportedOutcome, tolerance: float, times: list[str]) -> dict[str, object]:
     """Describe an infeasible run: the least possible excess over the limits, and which limits cause it.
 
     The agents' schedules bound that excess from above, and their multipliers bound it from below.
@@ -132,7 +133,9 @@ def _explain_overload(outcome: _ReportedOutcome, tolerance: float) -> dict[str, 
     rows = outcome.by_limit(np.abs(multipliers) > _CONFLICT_MULTIPLIER)
     conflict = {name: np.flatnonzero(row).tolist() for name, row in rows.items() if any(row)}
     places = "; ".join(
-        f"{name} in period{'s' * (len(periods) > 1)} {', '.join(map(str, periods))}"
+        f"{name} at {', '.join(times[t] for t in periods)}"
+        if times
+        else f"{name} in period{'s' * (len(periods) > 1)} {', '.join(map(str, periods))}"
         for name, periods in conflict.items()
     )
     reason = f"the least overload is {above * planner.hours:.6g} units of energy, at {places}"
