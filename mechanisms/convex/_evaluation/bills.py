@@ -56,13 +56,13 @@ def tabulate_bills_and_periods(
     power = largest_entry(np.abs([*uses.values()]), np.abs([*loads.values()]))
     price = largest_entry(np.abs([tariff, export]), np.abs([*prices.values()]))
     columns = {"tariff": (tariff, price)}
+    for name, bounds in sorted(typed_rules(game.rules)["limits"].items()):
+        columns[f"load.{name}"] = np.array(loads[name]), power
+        columns[f"price.{name}"] = np.array(prices[name]), price
+        columns |= {f"{side}.{name}": (broadcast_to_vector(x, periods), power) for side, x in bounds.items()}
     if "export_price" in common:
         columns["export_price"] = export, price
     columns |= {"bought": (bought, power * hours), "sold": (sold, power * hours)}
-    for name, bounds in sorted(typed_rules(game.rules)["limits"].items()):
-        columns[f"load.{name}"] = np.array(loads[name]), power
-        columns |= {f"{side}.{name}": (broadcast_to_vector(x, periods), power) for side, x in bounds.items()}
-        columns[f"price.{name}"] = np.array(prices[name]), price
     for agent, use in uses.items():
         columns[f"use.{agent}"] = use, power
         columns |= {f"use.{agent}.{name}": (part, power) for name, part in devices.get(agent, {}).items()}

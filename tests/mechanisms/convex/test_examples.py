@@ -4,12 +4,17 @@ import runpy
 import sys
 from functools import partial
 
+import cvxpy as cp
 import numpy as np
+import pandas as pd
 import pytest
+from rich.console import Console
 
 import vicinal
 from tests.docs.blocks import DOCS
-from tests.mechanisms.convex.reference import solve_centrally
+from tests.mechanisms.convex.reference import model_device, solve_centrally
+from tests.mechanisms.convex.test_bills import follow
+from vicinal.runner._show.result_table import print_result
 
 DAY = [f"26.07.2016 {k // 4:02}:{k % 4 * 15:02}" for k in range(96)]
 # A synthetic power grid in the format of the SimBench data set. A transformer feeds bus 1, and a line
@@ -63,3 +68,43 @@ def test_the_feeder_stores_what_its_line_cannot_carry(run_example, tmp_path, mon
     # The load consumes 48 kWh. The solar panel supplies as much of that as the line can carry in one hour,
     # plus 3 kWh that are stored in the battery first. The rest is bought at the tariff of 0.25.
     assert result.cost == pytest.approx(0.25 * (48 - rating - 3) + 0.02 * 6, abs=1e-4)
+
+
+def read_street(folder):
+    """Return the tariff and each household's devices, read without the code under test."""
+    tariff = pd.read_csv(folder / "prices.csv").iloc[48:144, 1].to_numpy() / 1000 + 0.18
+    households = {}
+    for _, row in pd.read_excel(folder / "households.xlsx").iterrows():
+        device = row.dropna().to_dict()
+        name = device.pop("household")
+        for key, cell in device.items():
+            if str(cell).endswith(".csv"):
+                device[key] = pd.read_csv(folder / cell)[name].tolist()
+            elif key in ("arrive", "depart"):
+                device[key] = (cell.hour - 12) % 24 * 4 + cell.minute // 15
+        households.setdefault(name, []).append(device)
+    return tariff, households
+
+
+def test_the_street_gets_the_bills_of_an_independent_model(capsys):
+    folder = DOCS / "examples" / "convex" / "street"
+    result = vicinal.run(folder / "street.toml", lockstep=True, plot=False)
+    tariff, households = read_street(folder)
+    uses, _, rules = zip(*(model_device(devices, 96, 0.25) for devices in households.values()), strict=True)
+    costs = [(0.08 * cp.sum(use) + (tariff - 0.08) @ cp.pos(use)) / 4 for use in uses]
+    upper, lower = sum(uses) <= 30, sum(uses) >= -15
+    problem = cp.Problem(cp.Minimize(sum(costs)), [upper, lower, *(rule for some in rules for rule in some)])
+    least = problem.solve(solver="CLARABEL", tol_gap_abs=1e-10, tol_gap_rel=1e-10, tol_feas=1e-10)
+    price, mean = upper.dual_value - lower.dual_value, sum(uses).value / 12
+    expected = [cost.value + price @ (use.value - mean) for cost, use in zip(costs, uses, strict=True)]
+    bills, periods = result.to_frame("pandas", of="bill"), result.to_frame("pandas", of="period")
+    assert result.verdict == "kept"
+    assert bills["total"].sum() == pytest.approx(least, rel=1e-6)
+    assert list(bills.set_index("agent")["total"][list(households)]) == pytest.approx(
+        expected, abs=1e-6 * least
+    )
+    stored = follow(households["Engel"][-1], periods["use.Engel.battery"] / 4)
+    assert -1e-6 <= stored.min() <= stored.max() <= 10 + 1e-6
+    assert (periods["time"][48], "use.Müller.vehicle" in periods) == ("2027-04-15 00:00+02:00", True)
+    print_result(result, Console(width=100), agents=True)
+    assert max(map(len, capsys.readouterr().out.splitlines())) <= 100

@@ -98,7 +98,8 @@ def test_only_its_parent_sees_the_use_of_a_leaf():
     results = lockstep.run(protocols, hears, lambda round_, says: sent.append(says["van"])).results
     waves = [say for say in sent if say.kind == "wave"]
     assert all(say.body is None and set(say.to) <= {"house"} for say in waves)
-    ratio = [say.to["house"] for say in waves if say.to][-1][:3] / results["van"].allocation
+    # The last wave looks for prices that are not unique. The one before it carries the final bid.
+    ratio = [say.to["house"] for say in waves if say.to][-2][:3] / results["van"].allocation
     assert ratio == pytest.approx(ratio[0])
 
 
