@@ -24,6 +24,7 @@ if TYPE_CHECKING:
         shown,
         unchecked,
     )
+    from vicinal.interface.claims import Claims
     from vicinal.interface.deviations import DeviationModel
     from vicinal.interface.direct import DirectMechanism
     from vicinal.interface.environment import Environment
@@ -73,6 +74,7 @@ __all__ = [
     "ApexObjective",
     "Budgeting",
     "Check",
+    "Claims",
     "Column",
     "ColumnLayout",
     "Component",
@@ -137,6 +139,7 @@ _EXPORTS = {
         "unchecked",
     ),
     "interface._comparison": ("relative_error", "relative_difference"),
+    "interface.claims": ("Claims",),
     "interface.deviations": ("DeviationModel",),
     "interface.direct": ("DirectMechanism",),
     "interface.environment": ("Environment",),

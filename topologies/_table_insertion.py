@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, get_args, get_origin
 
 from pydantic import BaseModel
 
+from vicinal.interface._generic.input_types import list_record_fields
 from vicinal.interface.errors import Invalid, Problem, format_for_error, format_key_path, format_name_list
 from vicinal.interface.mechanism import PRIVATE_INPUTS
 from vicinal.interface.suggestions import did_you_mean
@@ -93,7 +94,8 @@ def insert_agent_table(
         for k, row in enumerate(group):
             label = f"{agent}[{k}]" if group[1:] else agent
             rows[label], paths[label] = row, (agent, k) if group[1:] else (agent,)
-    tables = kind.takes_utilities or takes_parameter_tables(kind.section, keys[1:])
+    is_record = kind.kind == PRIVATE_INPUTS and list_record_fields(data.get("mechanism")) is not None
+    tables = kind.takes_utilities or is_record or takes_parameter_tables(kind.section, keys[1:])
     where = {i: f"{row.place}, agent {i}" if row.place else f"agent {i}" for i, row in rows.items()}
     if not (is_file_reference(utilities) and utilities.get("columns")) or tables:
         columns = utilities.get("columns") if is_file_reference(utilities) else None
@@ -164,6 +166,8 @@ def _match_columns(
         lists = [value for value in data.get("environment", {}).values() if isinstance(value, list | dict)]
         declared = [name for names in (rows, ["family"], *lists) for name in names if isinstance(name, str)]
         drop_non_value_columns(cells, declared, notes, scores=keys[-1] == "scores")
+    elif fields := list_record_fields(data.get("mechanism")):
+        match_columns_to_parameters(cells, fields, notes)
 
 
 def _move_bounds_to_environment(told: Mapping[str, Any], data: dict[str, Any], kind: Environment) -> None:

@@ -26,7 +26,7 @@ from vicinal.interface.mechanism import PRIVATE_INPUTS
 from vicinal.interface.section import Section
 from vicinal.topologies._files.section import GraphFileSection
 from vicinal.topologies._graphs.generators import AnyGenerator
-from vicinal.topologies._sections.utility_families import AnyUtilities, QuadraticFamily
+from vicinal.topologies._sections.utility_families import AnyUtilities, Plain, QuadraticFamily
 from vicinal.topologies._sections.value_types import ID_RULE, AgentId, Edge, conflicting_key_error
 from vicinal.topologies.faults import FaultsSection  # noqa: TC001 - pydantic reads the annotation
 
@@ -182,6 +182,21 @@ class LearningSection(Section):
     k: int | None = Field(
         default=None, ge=1, description='a whole number >= 1 of rounds, with dynamics = "k-period"'
     )
+    parameters: dict[str, Plain] | None = Field(
+        default=None, description="a table of the class's arguments: numbers, strings or lists"
+    )
+
+    @model_validator(mode="before")
+    @classmethod
+    def _collect_class_arguments(cls, data: object) -> object:
+        """Read the further keys of a custom dynamic, such as ``learning.alpha``, as its parameters."""
+        if not isinstance(data, dict) or ":" not in str(data.get("dynamics")):
+            return data
+        further = {k: x for k, x in data.items() if k not in ("dynamics", "parameters") and x is not None}
+        parameters = data.get("parameters") or {}
+        if not further or not isinstance(parameters, dict):
+            return data
+        return {"dynamics": data["dynamics"], "parameters": parameters | further}
 
     @model_validator(mode="after")
     def _check_window(self) -> LearningSection:
@@ -192,6 +207,10 @@ class LearningSection(Section):
         if self.dynamics != "k-period" and self.k is not None:
             raise conflicting_key_error(
                 "k", self.k, f'no such key, because learning.dynamics = "{self.dynamics}"'
+            )
+        if ":" not in self.dynamics and self.parameters is not None:
+            raise conflicting_key_error(
+                "parameters", self.parameters, f'no such key, because learning.dynamics = "{self.dynamics}"'
             )
         return self
 

@@ -386,7 +386,7 @@ def resolve_public(data: Mapping[str, object], folder: Path) -> tuple[Scenario, 
         faults.check_fault_targets(spec.faults, tuple(graph), graph.edges)
     membership.check_membership_changes(spec, tuple(graph), directed, family.leaving)
     if ":" in spec.learning.dynamics:
-        loading.check_learning_dynamics(spec.learning.dynamics, folder)
+        loading.check_learning_dynamics(spec.learning.dynamics, folder, spec.learning.parameters)
     family.check_graph(spec, graph, directed)
     return spec, graph, directed
 

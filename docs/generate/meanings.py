@@ -245,6 +245,7 @@ MEANINGS: dict[str, dict[str, str]] = {
     "LearningSection": {
         "dynamics": "the rule that turns received messages into beliefs",
         "k": "the number of rounds to average",
+        "parameters": "the arguments of a custom dynamic, which may also stand directly in `[learning]`",
     },
     "SynchronySection": {
         "mode": "whether agents wait for each round's messages or run asynchronously",

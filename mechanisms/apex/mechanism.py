@@ -7,6 +7,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from vicinal.interface.checks import CONTRACTION, EFFICIENCY, NASH, RATIONALITY, TAXES, inapplicable
+from vicinal.interface.claims import Claims
 from vicinal.interface.errors import Invalid, Problem, format_for_error, format_name_list
 from vicinal.interface.game import Precheck
 from vicinal.interface.legend import Quantity
@@ -52,6 +53,14 @@ class ApexMechanismBase(Mechanism):
         stop_text: replaces "converged" in the table, since the number of rounds is fixed.
     """
 
+    claims = Claims(
+        "graph-independence",
+        disclaimed={
+            "equal-treatment": "identical agents take turns, so their chances agree only roughly",
+            "name-independence": "the order of the agents settles ties",
+            "pareto-efficiency": "a lottery from finitely many rounds is only nearly efficient",
+        },
+    )
     outcome = OutcomeSpec(
         payment=None,
         extra=(Column("drawn"), Column("spent")),
@@ -241,6 +250,12 @@ class ApexMechanismBase(Mechanism):
 class Voting(ApexMechanismBase):
     """APEX voting: the group chooses one lottery over alternatives."""
 
+    claims = Claims(
+        "equal-treatment",
+        "name-independence",
+        "graph-independence",
+        disclaimed={"pareto-efficiency": "a lottery from finitely many rounds is only nearly efficient"},
+    )
     name = "apex-voting"
     environments = ("alternatives",)
     section: ClassVar[type[Section]] = sections.VotingSection

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from vicinal.interface.checks import CONTRACTION, DEVIATION, FEASIBILITY, NASH, RATIONALITY, TAXES
+from vicinal.interface.claims import Claims
 from vicinal.interface.game import Precheck
 from vicinal.interface.legend import Quantity
 from vicinal.interface.mechanism import Mechanism, ProtocolGuarantees, lazy_method
@@ -33,6 +34,12 @@ EXTREMUM_ALGORITHMS = ("minimum", "maximum", "diameter")
 class Consensus(Mechanism):
     """A mechanism that computes a minimum, maximum, sum or mean by messages between neighbours."""
 
+    claims = Claims(
+        "equal-treatment",
+        "name-independence",
+        "graph-independence",
+        disclaimed={"pareto-efficiency": "agents have no utilities"},
+    )
     outcome = OutcomeSpec(allocation=None, payment=None, extra=(Column("value", "values"),))
     judge_accepts_sampled_record = True
     protocol_guarantees = ProtocolGuarantees(deterministic=True, standard_counts=True)

@@ -6,6 +6,7 @@ from importlib.util import find_spec
 from typing import TYPE_CHECKING, ClassVar
 
 from vicinal.interface.checks import CONTRACTION, NASH, RATIONALITY
+from vicinal.interface.claims import Claims
 from vicinal.interface.errors import format_for_error, invalid
 from vicinal.interface.legend import Quantity
 from vicinal.interface.mechanism import Mechanism, ProtocolGuarantees, lazy_method
@@ -32,6 +33,13 @@ class Clearing(Mechanism):
     Payments follow the anchored contract of the summary mechanism.
     """
 
+    claims = Claims(
+        "equal-treatment",
+        "name-independence",
+        "graph-independence",
+        "pareto-efficiency",
+        disclaimed={"solver-independence": "if several schedules are optimal, the price rules may differ"},
+    )
     name = "clearing"
     environments = ("convex",)
     section: ClassVar[type[Section]] = ClearingSection

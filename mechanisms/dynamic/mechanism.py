@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 from typing import TYPE_CHECKING, Any, ClassVar, cast
 
+from vicinal.interface.claims import Claims
 from vicinal.interface.errors import Invalid, Problem, format_for_error
 from vicinal.interface.game import Precheck
 from vicinal.interface.legend import Quantity
@@ -44,6 +45,14 @@ MAX_PURE_CANDIDATES = 1_000_000
 class DynamicGame(Mechanism):
     """A signalling game: agents learn from the others' actions, and know that their own are observed too."""
 
+    claims = Claims(
+        "graph-independence",
+        disclaimed={
+            "equal-treatment": "equilibria may be asymmetric, and actions are random",
+            "name-independence": "the order of the players selects among equilibria",
+            "pareto-efficiency": "an equilibrium may be worse for all than cooperation",
+        },
+    )
     outcome = OutcomeSpec(
         allocation=Column("allocation", "actions_of"),
         payment=None,

@@ -13,6 +13,7 @@ import numpy as np
 
 from vicinal.interface._comparison import relative_error
 from vicinal.interface.checks import DEVIATION, FEASIBILITY, RATIONALITY, TAXES, measured
+from vicinal.interface.claims import Claims
 from vicinal.interface.direct import MisreportDeviations, instantiate_mechanism
 from vicinal.interface.errors import Invalid, find_agent_entry_problems, invalid
 from vicinal.interface.outcome import Allocation
@@ -104,6 +105,12 @@ class FairSharing(SealedMechanism[float]):
         incentives: whether truth is ``dominant``, or optimal in expectation with balanced taxes.
     """
 
+    claims = Claims(
+        "equal-treatment",
+        "name-independence",
+        "graph-independence",
+        disclaimed={"pareto-efficiency": "fairness (eps > 0) costs welfare"},
+    )
     judge_accepts_sampled_record = True
     outcome_keys = SealedMechanism.outcome_keys | {"taxes"}
     standing_adapter_path = "vicinal.mechanisms.fair._standing:CustomSharingAdapter"

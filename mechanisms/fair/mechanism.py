@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, ClassVar
 
+from vicinal.interface.claims import Claims
 from vicinal.interface.errors import Invalid, Problem
 from vicinal.interface.legend import Quantity
 from vicinal.interface.mechanism import Mechanism, ProtocolGuarantees, lazy_method
@@ -30,6 +31,12 @@ PEAK_PRICE_PROTOCOL = "vicinal.mechanisms.fair._protocol.agent:buying"
 class FairSharingMechanism(Mechanism):
     """Base class of the mechanisms that share one good among agents with private types."""
 
+    claims = Claims(
+        "equal-treatment",
+        "name-independence",
+        "graph-independence",
+        disclaimed={"pareto-efficiency": "fairness (eps > 0) costs welfare"},
+    )
     outcome = OutcomeSpec(payment=Column("tax", "taxes"))
     judge_accepts_sampled_record = True
     protocol_guarantees = ProtocolGuarantees(
@@ -177,6 +184,7 @@ class BayesianFairSharing(FairSharingMechanism):
 class ClarkeSharing(FairSharingMechanism):
     """A baseline: the efficient allocation with Vickrey-Clarke-Groves taxes."""
 
+    claims = Claims("equal-treatment", "name-independence", "graph-independence", "pareto-efficiency")
     name = "clarke"
     section: ClassVar[type[Section]] = sections.ClarkeMechanismSection
 
@@ -184,6 +192,12 @@ class ClarkeSharing(FairSharingMechanism):
 class PeakLoadPricing(FairSharingMechanism):
     """A baseline in which agents do not reveal their types: the supplier posts one price for all of them."""
 
+    claims = Claims(
+        "equal-treatment",
+        "name-independence",
+        "graph-independence",
+        disclaimed={"pareto-efficiency": "the price maximises the seller's profit"},
+    )
     name = "peak-price"
     section: ClassVar[type[Section]] = sections.PeakPriceMechanismSection
     protocol_guarantees = FairSharingMechanism.protocol_guarantees

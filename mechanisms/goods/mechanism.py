@@ -5,6 +5,7 @@ from __future__ import annotations
 import sys
 from typing import TYPE_CHECKING, ClassVar
 
+from vicinal.interface.claims import Claims
 from vicinal.interface.errors import Invalid, Problem, format_for_error
 from vicinal.interface.legend import Quantity
 from vicinal.interface.mechanism import Mechanism, ProtocolGuarantees, lazy_method
@@ -32,12 +33,12 @@ def common_goods_rules(spec: Scenario) -> Rules:
 
     Private goods have ``capacities`` and public goods have ``features``. ``max_rounds`` is present only if
     set, and ``bounded`` only if shares have a floor or ceiling. ``learning`` is a name, or a table if the
-    dynamics have a window. If ``solver`` is present, the agents derive their scales from the problem.
+    dynamics have settings. If ``solver`` is present, the agents derive their scales from the problem.
     """
     environment, learning, stopping = spec.environment, spec.learning, spec.stopping
     public = isinstance(environment, sections.PublicGoodsSection)
     limit = {"max_rounds": stopping.max_rounds} if stopping.max_rounds is not None else {}
-    window = {"dynamics": learning.dynamics, "k": learning.k}
+    dynamics = learning.model_dump(exclude_none=True)
     solver = solver_settings.selected_solver(spec)
     scale = 1.0 if public and stopping.scale is None and solver is None else stopping.scale
     unproved = getattr(spec.mechanism, "unguaranteed", False) or getattr(environment, "bounded", False)
@@ -48,7 +49,7 @@ def common_goods_rules(spec: Scenario) -> Rules:
         **({"solver": solver} if solver else {}),
         **({"detect_stall": True} if unproved and spec.defaults > 1 else {}),
         "eta": solver_settings.curvature_bound(spec),
-        "learning": window if learning.k is not None else learning.dynamics,
+        "learning": dynamics if len(dynamics) > 1 else learning.dynamics,
         "stopping": {"rule": stopping.rule, "tolerance": stopping.tolerance, "scale": scale, **limit},
     }
 
@@ -56,6 +57,14 @@ def common_goods_rules(spec: Scenario) -> Rules:
 class GoodsMechanism(Mechanism):
     """Base class of the private-goods, public-goods and summary mechanisms."""
 
+    claims = Claims(
+        "equal-treatment",
+        "name-independence",
+        "graph-independence",
+        "solver-independence",
+        "pareto-efficiency",
+        solvers=({"solver": "best-response"}, {"solver": "price-search"}),
+    )
     outcome = OutcomeSpec(payment=Column("tax", "taxes"), extra=(Column("price", "prices"),))
     judge_accepts_sampled_record = True
     protocol_guarantees = ProtocolGuarantees(

@@ -8,6 +8,7 @@ from pydantic import Field
 
 from vicinal.interface._stored_protocols import stored_protocol_name
 from vicinal.interface.checks import CONTRACTION, NASH, RATIONALITY, TAXES, inapplicable
+from vicinal.interface.claims import Claims
 from vicinal.interface.errors import Invalid, Problem
 from vicinal.interface.mechanism import Mechanism, ProtocolGuarantees, lazy_method
 from vicinal.interface.outcome import OutcomeSpec
@@ -43,6 +44,12 @@ class MaxminSection(Section):
 class Maxmin(Mechanism):
     """A mechanism that gives every agent the same bandwidth: the smallest capacity per user of any link."""
 
+    claims = Claims(
+        "equal-treatment",
+        "name-independence",
+        "graph-independence",
+        disclaimed={"pareto-efficiency": "all get the same amount, even if some could get more"},
+    )
     outcome = OutcomeSpec(payment=None)
     judge_accepts_sampled_record = True
     protocol_guarantees = ProtocolGuarantees(deterministic=True, standard_counts=True)

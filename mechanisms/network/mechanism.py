@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from vicinal.interface.checks import CONTRACTION, NASH
+from vicinal.interface.claims import Claims
 from vicinal.interface.game import Precheck
 from vicinal.interface.legend import Quantity
 from vicinal.interface.mechanism import Mechanism, ProtocolGuarantees, lazy_method
@@ -28,6 +29,13 @@ if TYPE_CHECKING:
 class UnicastMechanism(Mechanism):
     """The unicast mechanism, which is also the base class of the other two network mechanisms."""
 
+    claims = Claims(
+        "equal-treatment",
+        "name-independence",
+        "graph-independence",
+        "pareto-efficiency",
+        disclaimed={"solver-independence": "if prices are not unique, the taxes depend on the price rule"},
+    )
     outcome = OutcomeSpec(payment=Column("tax", "taxes"), extra=(Column("price", "prices"),))
     judge_accepts_sampled_record = True
     protocol_guarantees = ProtocolGuarantees(

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, ClassVar
 
+from vicinal.interface.claims import Claims
 from vicinal.interface.errors import Invalid, Problem, format_for_error
 from vicinal.interface.game import Precheck
 from vicinal.interface.legend import Quantity
@@ -28,6 +29,12 @@ if TYPE_CHECKING:
 class ProportionalMarket(Mechanism):
     """A market that allocates a good in proportion to bids. One agent, the resource agent, sums the bids."""
 
+    claims = Claims(
+        "equal-treatment",
+        "name-independence",
+        "graph-independence",
+        disclaimed={"pareto-efficiency": "agents that anticipate their effect on prices trade too little"},
+    )
     outcome = OutcomeSpec(payment=Column("tax", "taxes"))
     judge_accepts_sampled_record = True
     protocol_guarantees = ProtocolGuarantees(

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, ClassVar
 
+from vicinal.interface.claims import Claims
 from vicinal.interface.errors import Invalid, Problem
 from vicinal.interface.legend import Quantity
 from vicinal.interface.mechanism import Mechanism, ProtocolGuarantees, lazy_method
@@ -29,6 +30,12 @@ DEFAULT_MAX_ROUNDS = 1000
 class ProportionalNetwork(Mechanism):
     """A market with one price per edge, in which consumers bid on all edges of their routes."""
 
+    claims = Claims(
+        "equal-treatment",
+        "name-independence",
+        "graph-independence",
+        disclaimed={"pareto-efficiency": "agents that anticipate their effect on prices trade too little"},
+    )
     outcome = OutcomeSpec(payment=Column("tax", "taxes"))
     judge_accepts_sampled_record = True
     protocol_guarantees = ProtocolGuarantees(

@@ -12,6 +12,7 @@ Every check is seeded and needs no network. docs/conformance.md has a worked exa
 from __future__ import annotations
 
 from vicinal.mechanisms.testing.alterations import Alteration, undetected_alterations
+from vicinal.mechanisms.testing.claim_checks import check_claims
 from vicinal.mechanisms.testing.contract_checks import check_mechanism
 from vicinal.mechanisms.testing.contraction import Contraction
 from vicinal.mechanisms.testing.learning_checks import check_learning
@@ -34,6 +35,7 @@ __all__ = [
     "Report",
     "Shares",
     "check_case",
+    "check_claims",
     "check_learning",
     "check_mechanism",
     "check_scenario",

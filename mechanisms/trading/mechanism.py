@@ -6,6 +6,7 @@ import math
 from typing import TYPE_CHECKING, ClassVar
 
 from vicinal.interface.checks import CONTRACTION, NASH, RATIONALITY, TAXES, inapplicable
+from vicinal.interface.claims import Claims
 from vicinal.interface.errors import Invalid, Problem, format_for_error
 from vicinal.interface.legend import Quantity
 from vicinal.interface.mechanism import Mechanism, ProtocolGuarantees, lazy_method
@@ -40,6 +41,7 @@ _MAX_LOG_SHARE_RATIO = 400.0
 class TradingPost(Mechanism):
     """A mechanism that shares each link in proportion to bids of artificial money."""
 
+    claims = Claims("equal-treatment", "name-independence", "graph-independence", "pareto-efficiency")
     outcome = OutcomeSpec(payment=None)
     judge_accepts_sampled_record = True
     protocol_guarantees = ProtocolGuarantees(

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from vicinal.interface._claim_checks import list_mechanism_checks
 from vicinal.interface.checks import unchecked
 from vicinal.runner._judge.components import MembershipLog
 from vicinal.runner._judge.result import evaluate_reports
@@ -32,6 +33,6 @@ def verify_component(evidence: RecordedRun) -> Iterator[Check]:
         return
     gone = MembershipLog(died={i: 0.0 for i in evidence.whole.agents if i not in reports})
     ended = RunReports(evidence.run, evidence.mode, reports, 0.0, roll=gone)
-    yield from mechanism.plugin_hooks.checks(evaluate_reports(evidence.whole, ended))
+    yield from list_mechanism_checks(mechanism, evaluate_reports(evidence.whole, ended))
     names = ", ".join(sorted(missing))
     yield unchecked("reported-results", f"cannot be recomputed: {names} took part but reported no result")

@@ -9,6 +9,7 @@ from dataclasses import MISSING, dataclass, field, fields, replace
 from typing import TYPE_CHECKING, Any
 
 from vicinal.interface import plugins
+from vicinal.interface._claim_checks import list_mechanism_checks, measure_claims
 from vicinal.interface._overrides import is_outdated
 from vicinal.interface.game import FinishedRun
 from vicinal.interface.mechanism import Mechanism
@@ -212,7 +213,10 @@ class Result(RunStatistics):
     def list_run_checks(self) -> list[Check]:
         """Return the results of the run's checks, even if the mechanism has a metric named ``checks``."""
         shared = self.numbers.get("shared_capacity")
-        return [*self.family.plugin_hooks.checks(self), *([check_shared_capacity(shared)] if shared else [])]
+        return [
+            *list_mechanism_checks(self.family, self),
+            *([check_shared_capacity(shared)] if shared else []),
+        ]
 
     @property
     def outcome_table(self) -> OutcomeTable | None:
@@ -351,6 +355,7 @@ def evaluate_with_mechanism(mechanism: Mechanism, run: FinishedRun) -> dict[str,
         require_outcome_fields(mechanism, run.results)
     judged = mechanism.judge(run)
     numbers = dict(judged if isinstance(judged, Mapping) else to_plain_data(judged))
+    numbers |= measure_claims(mechanism, run)
     if outcome is None:
         return numbers
     from vicinal.interface._default_evaluation import collect_outcome_columns

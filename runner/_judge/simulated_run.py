@@ -15,6 +15,7 @@ from typing import Any
 import networkx as nx
 
 from vicinal.interface import plugins
+from vicinal.interface._claim_checks import list_mechanism_checks
 from vicinal.interface.game import FinishedRun, Game
 from vicinal.node.protocol.agent_config import AgentConfig, AgentId
 from vicinal.runner._judge.components import Component
@@ -62,7 +63,7 @@ def find_failed_checks(
         family, FinishedRun(game, (whole,), plain, free, environment=environment)
     )
     found = Result.of_play(family.name, whole, first, numbers)
-    for law in family.plugin_hooks.checks(found):
+    for law in list_mechanism_checks(family, found):
         if law.verdict == "fail":
             yield f"{law.name}: {law.text}, limit {law.tolerance:.3g}{f'; {law.flaw}' if law.flaw else ''}"
 

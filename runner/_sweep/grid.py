@@ -86,13 +86,30 @@ def parse_grid(
         if key == "seed":
             raise UserError("--grid seed: seeds have their own option; use --seeds A-B")
         plain = ".".join(key.split(".")[:2])
-        if plain not in known and (source is None or plain not in plugin_setting_keys(source, overrides)):
+        if plain not in known and not _is_custom_key(plain, source, overrides, options):
             hint = did_you_mean(key, known) or did_you_mean(key.rpartition(".")[2], known)
             raise UserError(f"--grid {key}: not a scenario key; see docs/scenarios.md{hint}")
         if key in grid:
             raise UserError(f"--grid {key}: given twice; expected all its values in one option")
         grid[key] = values
     return grid
+
+
+def _is_custom_key(
+    key: str, source: SweepSource | None, overrides: Sequence[str], options: Sequence[str]
+) -> bool:
+    """Return whether ``section.key`` may be a setting of one of the user's classes."""
+    if source is None:
+        return False
+    if not key.startswith("learning."):
+        return key in plugin_setting_keys(source, overrides)
+    # A custom dynamic takes any key, and its constructor decides when the grid is validated.
+    if any(option.startswith("learning") and ":" in option for option in (*overrides, *options)):
+        return True
+    try:
+        return ":" in load_sweep_scenario(source, overrides).spec.learning.dynamics
+    except ScenarioError:
+        return True  # The class may require this key. Other errors are reported when the grid is validated.
 
 
 def scenario_format_keys() -> set[str]:

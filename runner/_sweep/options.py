@@ -5,5 +5,5 @@ DEFAULT_METRICS = ("rounds", "messages", "distance")
 MAX_JOBS = 256
 SEEDS_IRRELEVANT_NOTICE = (
     "the seeds change nothing in this scenario, so they repeat the same run and the intervals are "
-    "meaningless; use one seed, or a random graph or environment"
+    "meaningless; use one seed (--seeds 0, or seeds=1 in Python), or a random graph or environment"
 )

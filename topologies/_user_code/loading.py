@@ -174,12 +174,13 @@ def record_user_files(names: Sequence[str], bundle: UserCodeBundle) -> list[str]
     ]
 
 
-def check_learning_dynamics(name: str, folder: Path) -> None:
+def check_learning_dynamics(name: str, folder: Path, parameters: Mapping[str, object] | None = None) -> None:
     """Check that a learning dynamic can be imported and instantiated.
 
     Args:
         name: ``module:Class``, from ``learning.dynamics``.
         folder: the scenario's folder, which is added to the import path.
+        parameters: the class's arguments.
 
     Raises:
         Invalid: if it cannot.
@@ -188,7 +189,7 @@ def check_learning_dynamics(name: str, folder: Path) -> None:
     if _skipped.get() is not None:
         return
     try:
-        learning.build(name)
+        learning.build({"dynamics": name, "parameters": parameters or {}})
     except ValueError as error:
         raise Invalid(_problem_from_message("learning.dynamics", str(error))) from None
 

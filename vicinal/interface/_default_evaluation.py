@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from vicinal.interface._claim_checks import CLAIM_CHECKS
 from vicinal.interface._comparison import relative_difference, relative_error
 from vicinal.interface.checks import EFFICIENCY, measured, shown, unchecked
 from vicinal.interface.legend import Quantity
@@ -79,15 +80,17 @@ def evaluate_welfare(outcome: OutcomeSpec | None, run: FinishedRun) -> dict[str,
 
 def list_welfare_checks(result: Result) -> Iterator[Check]:
     """Yield the check that the run's welfare, as computed by ``evaluate_welfare``, is close to the optimal
-    welfare.
+    welfare. If the mechanism declares claims, they decide what is checked, and the welfare is only shown.
     """
-    if "welfare_error" not in result.numbers:
+    has_optimum, has_claims = "welfare_error" in result.numbers, CLAIM_CHECKS in result.numbers
+    if has_optimum and not has_claims:
+        yield measured(
+            EFFICIENCY, result.welfare_error, result.tolerance, "relative distance from the optimal welfare"
+        )
+    if has_optimum:
+        yield shown("welfare", result.welfare, f"the optimum is {result.optimal_welfare:.9g}")
+    elif not has_claims:
         yield unchecked(EFFICIENCY, "no optimum is defined to compare the outcome with")
-        return
-    yield measured(
-        EFFICIENCY, result.welfare_error, result.tolerance, "relative distance from the optimal welfare"
-    )
-    yield shown("welfare", result.welfare, f"the optimum is {result.optimal_welfare:.9g}")
 
 
 def list_quantities(outcome: OutcomeSpec, result: Result) -> Iterator[Quantity]:

@@ -62,9 +62,11 @@ class MisreportDeviations(DeviationModel):
 class DirectMechanism(Mechanism, Generic[T]):
     """A mechanism in which each agent runs one protocol on a private input of type ``T``.
 
-    Implement ``protocol`` and ``utility``, and ``optimum`` to have efficiency checked. The scenario gives the
-    inputs in ``environment.values``, where they are validated against ``T``: a number, a list, a dict or a
-    ``TypedDict``. Annotated attributes, such as ``reserve: float = 0.0``, become keys of ``[mechanism]``.
+    Implement ``protocol`` and ``utility``, and declare in ``claims`` what the mechanism promises. Without
+    claims, a run is checked for efficiency if there is an ``optimum``. The scenario gives the inputs in
+    ``environment.values``, where they are validated against ``T``: a number, a list, a dict, a ``TypedDict``
+    or a dataclass. Records reach the methods as dicts. Annotated attributes, such as
+    ``reserve: float = 0.0``, become keys of ``[mechanism]``.
 
     Agents import the subclass, so its module must not import pydantic, networkx or pyarrow at the top.
     """
@@ -93,8 +95,28 @@ class DirectMechanism(Mechanism, Generic[T]):
         raise NotImplementedError(f"{type(self).__name__} must implement utility()")
 
     def optimum(self, private: Mapping[AgentId, T]) -> Amounts | None:
-        """Return an allocation that maximises the sum of utilities, or None to leave efficiency unchecked."""
+        """Return an allocation that maximises the sum of utilities minus ``allocation_cost``, or None to
+        leave efficiency unchecked.
+        """
         return None
+
+    def is_feasible(self, private: Mapping[AgentId, T], allocation: Amounts) -> bool | None:
+        """Return whether the agents' allocations are possible together, allowing for rounding, or None if
+        that is unknown. It is used only if the class declares ``claims``.
+        """
+        return None
+
+    def outside_utility(self, private: T) -> float:
+        """Return the utility, in money, of an agent that does not take part. It is used only if the class
+        declares ``claims``.
+        """
+        return 0.0
+
+    def allocation_cost(self, allocation: Amounts) -> float:
+        """Return the cost of providing the agents' allocations, which reduces the welfare and which balanced
+        payments cover. It is used only if the class declares ``claims``.
+        """
+        return 0.0
 
     def misreport(self, private: T, factor: float) -> T:
         """Return the private input that an agent reports when it overstates by ``factor``. By default,

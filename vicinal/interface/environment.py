@@ -158,6 +158,22 @@ class Environment(Plugin):
         worth = self.utilities_of_allocation(game, amounts)
         return math.fsum(worth[i] for i in sorted(worth))
 
+    def is_feasible(self, game: Game, amounts: Amounts) -> bool | None:
+        """Return whether an allocation is possible, allowing for rounding, or None if that is unknown. It is
+        used to check a mechanism's claims.
+        """
+        return None
+
+    def outside_utility(self, game: Game, agent: AgentId) -> float:
+        """Return the utility of an agent that does not take part, for the claim of individual rationality."""
+        return 0.0
+
+    def allocation_cost(self, game: Game, amounts: Amounts) -> float:
+        """Return the cost that the payments must cover, for the claims about the budget. An environment that
+        has such a cost should also subtract it in ``welfare``.
+        """
+        return 0.0
+
     def describe_private_input(self, own: PrivateInput) -> tuple[str, Mapping[str, Any]]:
         """Return a heading and one agent's private input for display by ``vicinal show``."""
         return "[environment]  private", own

@@ -25,6 +25,7 @@ if TYPE_CHECKING:
 
     from vicinal.interface._chart import PeriodChart
     from vicinal.interface.checks import Check
+    from vicinal.interface.claims import Claims
     from vicinal.interface.deviations import DeviationModel
     from vicinal.interface.footprint import ProblemSize
     from vicinal.interface.game import FinishedRun, Game, Precheck, Rules, Workload
@@ -89,6 +90,8 @@ class Mechanism(Plugin):
         protocols: synchrony mode (``rounds``, optionally ``free``) -> ``module:function``. Each agent calls
             the function with (config, resume). The protocol returns a dataclass, usually an ``AgentResult``.
         outcome: the columns of the outcome. Without it, ``judge`` and ``checks`` must be implemented.
+        claims: the properties that the mechanism promises. Those that a run can show are checked in addition
+            to ``checks``, and replace the default check of efficiency.
         agreed: the result fields that must be equal at all agents of a connected component.
         diagnostics: the result fields that describe the search and not its outcome. ``vicinal check`` must
             recompute all other fields.
@@ -114,6 +117,7 @@ class Mechanism(Plugin):
     section: ClassVar[type[Section]]
     protocols: ClassVar[Mapping[str, str]]
     outcome: ClassVar[OutcomeSpec | None] = None
+    claims: ClassVar[Claims]
     agreed: ClassVar[tuple[str, ...]] = ("play_rounds",)
     diagnostics: ClassVar[frozenset[str]] = frozenset()
     outcome_keys: ClassVar[frozenset[str]] = frozenset({"allocation", "welfare"})
@@ -253,9 +257,10 @@ class Mechanism(Plugin):
 
         By default, judge the run again thoroughly, and compare the declared outcome with a replay.
         """
+        from vicinal.interface._claim_checks import list_mechanism_checks
         from vicinal.interface._default_evaluation import check_replay
 
-        checks = list(self.plugin_hooks.checks(evidence.judged()))
+        checks = list_mechanism_checks(self, evidence.judged())
         if self._declared_outcome is not None:
             checks.append(check_replay(self._declared_outcome, evidence))
         return checks

@@ -17,6 +17,7 @@ from importlib.machinery import PathFinder
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from vicinal.interface.claims import get_claims
 from vicinal.interface.environment import Environment
 from vicinal.interface.mechanism import PRIVATE_INPUTS, Mechanism
 from vicinal.node.protocol.imports import import_object
@@ -165,6 +166,10 @@ def load_mechanism(name: str) -> Mechanism:
             for method in ("protocol", "utility"):
                 if getattr(type(found), method) is getattr(DirectMechanism, method):
                     raise BadFamily(f"{what} has no {method}(); every DirectMechanism must implement it")
+            for claim, method in (("efficiency", "optimum"), ("feasibility", "is_feasible")):
+                is_missing = getattr(type(found), method) is getattr(DirectMechanism, method)
+                if is_missing and claim in (get_claims(found) or ()):
+                    raise BadFamily(f"{what} claims {claim} but has no {method}(); implement it")
     for life in imported:
         if found_heavy := find_slow_import(life.partition(":")[0]):
             raise BadFamily(

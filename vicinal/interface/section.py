@@ -8,6 +8,8 @@ from typing import TYPE_CHECKING, Annotated, Any, ClassVar, TypeVar, Union, get_
 
 from pydantic import BaseModel, ConfigDict, Field, Tag, create_model
 
+from vicinal.interface.claims import Claims
+
 if TYPE_CHECKING:
     from collections.abc import Callable
 
@@ -109,7 +111,7 @@ def derive_section_model(plugin: type, key: str) -> type[Section]:
     fields: dict[str, Any] = {key: (str, Field(description="a name, or module:Class"))}
     for owner in reversed(plugin.__mro__):
         for name, kind in _evaluate_public_annotations(owner).items():
-            if ClassVar not in (kind, get_origin(kind)):
+            if ClassVar not in (kind, get_origin(kind)) and kind is not Claims:
                 expected = f"a value of type {inspect.formatannotation(kind)}"
                 fields[name] = (kind, Field(getattr(plugin, name, ...), description=expected))
     return create_model(f"{plugin.__name__}Section", __base__=Section, **fields)

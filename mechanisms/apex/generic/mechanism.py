@@ -11,6 +11,7 @@ import numpy as np
 
 from vicinal.interface._comparison import relative_error
 from vicinal.interface.checks import measured, shown
+from vicinal.interface.claims import Claims
 from vicinal.interface.direct import instantiate_mechanism
 from vicinal.interface.errors import invalid
 from vicinal.interface.outcome import AgentResult, Column, ColumnLayout, OutcomeSpec
@@ -76,6 +77,14 @@ class ApexMechanism(ApexProblem[T], SealedMechanism[T]):
         max_gain: the largest certificate that passes; by default 2.5 / sqrt(rounds), at most 0.25.
     """
 
+    claims = Claims(
+        "graph-independence",
+        disclaimed={
+            "equal-treatment": "optimise() settles ties",
+            "name-independence": "optimise() settles ties",
+            "pareto-efficiency": "a lottery from finitely many rounds is only nearly efficient",
+        },
+    )
     standing_adapter_path = "vicinal.mechanisms.apex._standing:OptimiserAdapter"
     rounds: int = 200
     rule: str = "pace"

@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import json
-from typing import TYPE_CHECKING, Any, TypeVar, get_args, get_origin
+from typing import TYPE_CHECKING, Any
 
 from pydantic import Field, PydanticUserError, TypeAdapter, ValidationError
 
 from vicinal.interface import plugins
+from vicinal.interface._generic.input_types import backport_typed_dicts, find_input_type
+from vicinal.interface._generic.random_inputs import draw_inputs
+from vicinal.interface.claims import get_claims
 from vicinal.interface.direct import DirectMechanism, instantiate_mechanism
 from vicinal.interface.environment import Environment
 from vicinal.interface.errors import Invalid, find_agent_entry_problems, format_for_error, invalid
@@ -31,7 +34,9 @@ class PrivateInputsSection(Section):
     """The private input of every agent."""
 
     kind: str = Field(description=f'"{PRIVATE_INPUTS}"')
-    values: dict[str, Any] = Field(description="a table: agent id = the agent's private input")
+    values: dict[str, Any] = Field(
+        description="a table: agent id = the agent's private input, or a draw such as { uniform = [lo, hi] }"
+    )
 
 
 class PrivateInputs(Environment):
@@ -44,15 +49,17 @@ class PrivateInputs(Environment):
     agent_table = _KEY
 
     def build(self, spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[AgentId, PrivateInput]:
-        values = spec.environment.values
+        values = draw_inputs(_KEY, spec.environment.values, list(graph), spec.seed)
         if problems := find_agent_entry_problems(_KEY, values, list(graph), "an input"):
             raise Invalid(*problems)
         mechanism = plugins.load_mechanism(spec.mechanism.name)
         try:
-            adapter = TypeAdapter(_find_input_type(type(mechanism)))
-        except PydanticUserError as error:
+            adapter = TypeAdapter(backport_typed_dicts(find_input_type(type(mechanism))))
+        except (PydanticUserError, NameError) as error:  # NameError: an annotation cannot be resolved
             raise invalid(
-                "mechanism.name", error.message, "an input type that pydantic can validate"
+                "mechanism.name",
+                getattr(error, "message", str(error)),
+                "an input type that pydantic can validate",
             ) from None
         inputs: dict[AgentId, PrivateInput] = {
             i: {"value": _validate_private_input(adapter, i, values[i])} for i in graph
@@ -68,7 +75,7 @@ class PrivateInputs(Environment):
     def optimum(self, game: Game) -> Amounts | None:
         if "class" not in game.rules:
             return None
-        return instantiate_mechanism(game.rules).optimum({i: x["value"] for i, x in game.private.items()})
+        return instantiate_mechanism(game.rules).optimum(_list_inputs(game))
 
     def utilities_of_allocation(self, game: Game, amounts: Amounts) -> Mapping[AgentId, float]:
         if "class" not in game.rules:
@@ -76,17 +83,32 @@ class PrivateInputs(Environment):
         mechanism = instantiate_mechanism(game.rules)
         return {i: float(mechanism.utility(game.private[i]["value"], x)) for i, x in amounts.items()}
 
+    def welfare(self, game: Game, amounts: Amounts) -> float:
+        return super().welfare(game, amounts) - self.allocation_cost(game, amounts)
 
-def _find_input_type(mechanism: type) -> Any:
-    """Return the type of private input that a mechanism declares by subclassing ``DirectMechanism[T]``, or
-    ``Any`` if it declares none.
+    def is_feasible(self, game: Game, amounts: Amounts) -> bool | None:
+        mechanism = _find_claiming_mechanism(game)
+        return None if mechanism is None else mechanism.is_feasible(_list_inputs(game), amounts)
+
+    def outside_utility(self, game: Game, agent: AgentId) -> float:
+        mechanism = _find_claiming_mechanism(game)
+        return 0.0 if mechanism is None else float(mechanism.outside_utility(game.private[agent]["value"]))
+
+    def allocation_cost(self, game: Game, amounts: Amounts) -> float:
+        mechanism = _find_claiming_mechanism(game)
+        return 0.0 if mechanism is None else float(mechanism.allocation_cost(amounts))
+
+
+def _list_inputs(game: Game) -> dict[AgentId, Any]:
+    return {i: own["value"] for i, own in game.private.items()}
+
+
+def _find_claiming_mechanism(game: Game) -> DirectMechanism[Any] | None:
+    """Return the game's ``DirectMechanism`` if it declares claims. A class without claims may use the names
+    of the methods that support them for something else.
     """
-    for owner in mechanism.__mro__:
-        for base in vars(owner).get("__orig_bases__", ()):
-            direct = DirectMechanism in getattr(get_origin(base), "__mro__", ())
-            if direct and not isinstance(get_args(base)[0], TypeVar):
-                return get_args(base)[0]
-    return Any
+    mechanism = instantiate_mechanism(game.rules) if "class" in game.rules else None
+    return None if get_claims(mechanism) is None else mechanism
 
 
 def _validate_private_input(adapter: TypeAdapter[Any], agent: AgentId, value: Any) -> Any:

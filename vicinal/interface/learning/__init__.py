@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 from typing import TYPE_CHECKING, Any
 
 from vicinal.interface.learning.dynamics import OWN, Cournot, Exponential, Fictitious, KPeriod, Learning
@@ -22,7 +23,8 @@ def build(rule: str | Mapping[str, Any]) -> Learning:
 
     Args:
         rule: a name, or a table with ``dynamics`` and, for ``k-period``, ``k``. A name ``module:Class`` is
-            that of a user's class, which takes no arguments and has the methods of ``Learning``.
+            that of a user's class, which has the methods of ``Learning`` and takes the table's
+            ``parameters`` as keyword arguments.
     Raises:
         ValueError: for an unknown name, a window that is no whole number >= 1, and a class that cannot be
             imported or made or that lacks a method.
@@ -38,17 +40,17 @@ def build(rule: str | Mapping[str, Any]) -> Learning:
         case "fictitious":
             return Fictitious()
         case str() if ":" in name:
-            return _import_dynamics(name)
+            return _import_dynamics(name, **given.get("parameters", {}))
     raise ValueError(
         f"unknown learning dynamics {name!r}; expected 'cournot', 'k-period', 'exponential', 'fictitious' "
         f"or 'module:Class'"
     )
 
 
-def _import_dynamics(name: str) -> Learning:
+def _import_dynamics(name: str, /, **parameters: object) -> Learning:
     made = import_object(name)
     try:
-        learning: Learning = made()
+        learning: Learning = made(**copy.deepcopy(parameters))
     except Exception as error:  # a user's constructor can raise any exception
         raise ValueError(
             f"{name!r}: making one raised {type(error).__name__}: {error}{format_user_error_location(error)}"

@@ -1,0 +1,151 @@
+"""Check a finished run against the economic properties that its mechanism claims."""
+
+from __future__ import annotations
+
+import math
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from vicinal.interface._comparison import relative_error
+from vicinal.interface.checks import EFFICIENCY, FEASIBILITY, RATIONALITY, Check, measured, shown, unchecked
+from vicinal.interface.claims import RUN_CLAIMS, get_claims
+from vicinal.interface.mechanism import Mechanism
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Mapping
+
+    from vicinal.interface.claims import Claims
+    from vicinal.interface.environment import Environment
+    from vicinal.interface.game import Amounts, FinishedRun, Game
+    from vicinal.runner._judge.result import Result
+
+# The key of a result's numbers that stores the checks.
+CLAIM_CHECKS = "claim_checks"
+# The relative tolerance for a mechanism whose rules have no stopping tolerance.
+_DEFAULT_TOLERANCE = 1e-6
+
+
+@dataclass(frozen=True)
+class _Outcome:
+    """The allocation and payments of a run, with the problem that they solve."""
+
+    environment: Environment
+    game: Game
+    amounts: Amounts
+    payments: Mapping[str, float]
+
+
+@dataclass(frozen=True)
+class _Violation:
+    """How far an outcome is from having a property: a relative ``size``, which is 0 if it has it."""
+
+    size: float
+    description: str
+
+
+def measure_claims(mechanism: Mechanism, run: FinishedRun) -> dict[str, object]:
+    """Return the checks of a mechanism's claims as JSON data under the key ``CLAIM_CHECKS``.
+
+    The result is empty if the mechanism declares no claims, or if it writes its own ``checks`` and claims
+    nothing that a single run can show.
+    """
+    claims, has_default_checks = get_claims(mechanism), type(mechanism).checks is Mechanism.checks
+    if claims is None or not (has_default_checks or claims.names.intersection(RUN_CLAIMS)):
+        return {}
+    names = [name for name in RUN_CLAIMS if name in claims or (has_default_checks and name != "no-deficit")]
+    outcome = _read_outcome(mechanism, run)
+    tolerance = run.game.rules.get("stopping", {}).get("tolerance", _DEFAULT_TOLERANCE)
+    checks = (_check_property(name, claims, outcome, tolerance) for name in names)
+    return {CLAIM_CHECKS: [check.as_dict() | {"value": check.value} for check in checks if check is not None]}
+
+
+def list_mechanism_checks(mechanism: Mechanism, result: Result) -> list[Check]:
+    """Return the checks of a mechanism's claims, followed by its own checks. An own check with a verdict
+    replaces the claim's check of the same name.
+    """
+    own = list(mechanism.plugin_hooks.checks(result))
+    decided = {check.name for check in own if check.verdict in ("pass", "fail")}
+    claimed = [Check(**row) for row in result.numbers.get(CLAIM_CHECKS, ()) if row["name"] not in decided]
+    replaced = {check.name for check in claimed}
+    return [*claimed, *(check for check in own if check.name not in replaced)]
+
+
+def _read_outcome(mechanism: Mechanism, run: FinishedRun) -> _Outcome | str:
+    """Return the run's outcome, or the reason why it is unknown."""
+    columns = mechanism._declared_outcome
+    if columns is None or columns.allocation is None or run.environment is None:
+        return "the mechanism's `outcome` declares no allocation"
+    if any(part.unheard for part in run.components):
+        return "some agents took part but reported no result"
+    return _Outcome(
+        run.environment,
+        run.environment.restrict_game_to_agents(run.game, run.results),
+        {i: np.ravel(result[columns.allocation.name]).tolist() for i, result in run.results.items()},
+        {i: float(own[columns.payment.name]) if columns.payment else 0.0 for i, own in run.results.items()},
+    )
+
+
+def _check_property(name: str, claims: Claims, outcome: _Outcome | str, tolerance: float) -> Check | None:
+    """Check a claimed property, or show an unclaimed one. Return None if there is nothing to show."""
+    found = outcome if isinstance(outcome, str) else _MEASURES[name](outcome)
+    if isinstance(found, str):
+        return unchecked(name, found) if name in claims else None
+    value = ("no" if found.size else "yes") if name == FEASIBILITY else f"{found.size:.1e}"
+    if name not in claims:
+        return shown(name, found.size, f"{found.description}; {claims.explain_absence(name)}", value=value)
+    return measured(
+        name, found.size, 0.0 if name == FEASIBILITY else tolerance, found.description, value=value
+    )
+
+
+def _measure_welfare_loss(outcome: _Outcome) -> _Violation | str:
+    environment, game = outcome.environment, outcome.game
+    optimum = environment.optimum(game)
+    if optimum is None:
+        return "no optimum is defined to compare the outcome with"
+    welfare, best = environment.welfare(game, outcome.amounts), environment.welfare(game, optimum)
+    utilities = environment.utilities_of_allocation(game, optimum).values()
+    size = relative_error(welfare - best, best, welfare, *utilities)
+    return _Violation(size, "relative distance from the optimal welfare")
+
+
+def _measure_infeasibility(outcome: _Outcome) -> _Violation | str:
+    feasible = outcome.environment.is_feasible(outcome.game, outcome.amounts)
+    if feasible is None:
+        return "is_feasible() is not defined"
+    return _Violation(
+        float(not feasible), f"is_feasible() {'accepts' if feasible else 'rejects'} the allocation"
+    )
+
+
+def _measure_participation_loss(outcome: _Outcome) -> _Violation | str:
+    try:
+        utilities = outcome.environment.utilities_of_allocation(outcome.game, outcome.amounts)
+    except NotImplementedError as error:
+        return str(error)
+    outside = {i: outcome.environment.outside_utility(outcome.game, i) for i in utilities}
+    gain, agent = min((utilities[i] - outcome.payments[i] - outside[i], i) for i in utilities)
+    size = relative_error(min(gain, 0.0), *utilities.values(), *outcome.payments.values(), *outside.values())
+    return _Violation(size, f"relative loss from taking part; the smallest gain is {gain:.6g}, of {agent}")
+
+
+def _measure_budget_gap(outcome: _Outcome, *, allow_surplus: bool = False) -> _Violation:
+    revenue = math.fsum(outcome.payments.values())
+    cost = outcome.environment.allocation_cost(outcome.game, outcome.amounts)
+    gap = min(revenue - cost, 0.0) if allow_surplus else revenue - cost
+    what = "deficit" if allow_surplus else "imbalance"
+    return _Violation(
+        relative_error(gap, cost, *outcome.payments.values()),
+        f"relative {what}; the payments sum to {revenue:.6g} and the cost is {cost:.6g}",
+    )
+
+
+_MEASURES: Mapping[str, Callable[[_Outcome], _Violation | str]] = {
+    EFFICIENCY: _measure_welfare_loss,
+    FEASIBILITY: _measure_infeasibility,
+    RATIONALITY: _measure_participation_loss,
+    "budget-balance": _measure_budget_gap,
+    "no-deficit": lambda outcome: _measure_budget_gap(outcome, allow_surplus=True),
+}
