@@ -252,7 +252,7 @@ class VotingSection(ApexSection):
     """The settings of ``apex-voting``, which chooses one lottery for all agents."""
 
     legacy_defaults: ClassVar[dict[str, float]] = {"cap": 200.0}
-    template_values: ClassVar[dict[str, object]] = {"rule": "steady"}
+    template_values: ClassVar[dict[str, object]] = {"rule": "steady", "lag": 1}
 
     name: Literal["apex-voting"] = Field(description="the name of a mechanism")
     rule: str = Field(
