@@ -119,6 +119,11 @@ class StallDetectorState:
         self._round, self._start, self._end = schedule
 
     @property
+    def rounds(self) -> int:
+        """The number of rounds that the stopping rule has completed."""
+        return self._round
+
+    @property
     def is_sampling_round(self) -> bool:
         """Whether the agents sample their iterates in this round."""
         return self._round % ((self._end - self._start) // SAMPLES_PER_INTERVAL) == 0

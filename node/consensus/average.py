@@ -9,6 +9,7 @@ so counters need ``tol / D``. Windows measure the spread directly.
 from __future__ import annotations
 
 import math
+from collections.abc import Callable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, TypeGuard
 
@@ -18,6 +19,8 @@ if TYPE_CHECKING:
 # An agent that has no estimate reports this value to keep the agents from stopping. It cannot report None,
 # because the stopping rule reads None as "unchanged" and would use an outdated estimate.
 NO_ESTIMATE = math.inf
+# A fixed tolerance, or a function from the number of completed rounds to the tolerance in force.
+Tolerance = float | Callable[[int], float]
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,6 +45,11 @@ class AverageResult:
 # received values above PLAUSIBLE are rejected. Honest messages always stay below PLAUSIBLE.
 MAX_INPUT_MAGNITUDE = 2.0**960
 MAX_PLAUSIBLE_MAGNITUDE = 2.0**1000
+
+
+def is_within(residual: float, tolerance: Tolerance | None, rounds: int) -> bool:
+    """Return whether there is a tolerance, and the residual meets it after this many rounds."""
+    return tolerance is not None and residual <= (tolerance(rounds) if callable(tolerance) else tolerance)
 
 
 def validate_input(x: float) -> float:

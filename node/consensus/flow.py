@@ -10,7 +10,9 @@ from typing import TYPE_CHECKING
 from vicinal.node.consensus.average import (
     NO_ESTIMATE,
     AverageResult,
+    Tolerance,
     is_plausible_value,
+    is_within,
     round_measurements,
     validate_input,
 )
@@ -29,7 +31,7 @@ Snapshot = tuple[int, bool, float, tuple[Link, ...]]
 def flow_updating(
     x: float,
     neighbours: Sequence[AgentId],
-    tolerance: float | None = None,
+    tolerance: Tolerance | None = None,
     max_rounds: int | None = None,
     facts: Mapping[str, float] | None = None,
     resume: Snapshot | None = None,
@@ -100,7 +102,7 @@ def flow_updating(
         for j in heard.gone:
             links.pop(j, None)
         residual = max((abs(theirs - average) for _, theirs in heard.said.values()), default=math.inf)
-        quiet = tolerance is not None and residual <= tolerance
+        quiet = is_within(residual, tolerance, tick)
         if heard.verdict is not None or tick == max_rounds:
             return AverageResult(average, tick, heard.verdict is not None)
 

@@ -9,7 +9,9 @@ from typing import TYPE_CHECKING
 
 from vicinal.node.consensus.average import (
     AverageResult,
+    Tolerance,
     is_plausible_value,
+    is_within,
     round_measurements,
     validate_input,
 )
@@ -26,7 +28,7 @@ def metropolis(
     x: float,
     neighbours: Sequence[AgentId],
     rho: float | None = None,
-    tolerance: float | None = None,
+    tolerance: Tolerance | None = None,
     max_rounds: int | None = None,
     facts: Mapping[str, float] | None = None,
     resume: Snapshot | None = None,
@@ -87,7 +89,7 @@ def metropolis(
         )
         _require_all_messages(heard)
         residual = max((abs(other - now) for other in heard.said.values()), default=0.0)
-        quiet = tolerance is not None and residual <= tolerance
+        quiet = is_within(residual, tolerance, rounds + 1)
         mixed = own * now
         for j, other in heard.said.items():
             mixed += weights[j] * other

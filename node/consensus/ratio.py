@@ -10,7 +10,9 @@ from typing import TYPE_CHECKING
 from vicinal.node.consensus.average import (
     NO_ESTIMATE,
     AverageResult,
+    Tolerance,
     is_plausible_value,
+    is_within,
     round_measurements,
     validate_input,
 )
@@ -33,7 +35,7 @@ def ratio(
     x: float,
     neighbours: Sequence[AgentId],
     weight: float = 1.0,
-    tolerance: float | None = None,
+    tolerance: Tolerance | None = None,
     max_rounds: int | None = None,
     facts: Mapping[str, float] | None = None,
     resume: Snapshot | None = None,
@@ -57,6 +59,9 @@ def ratio(
     While all of an agent's links are equally old, their sums are equal and are sent as one broadcast, in
     either mode and regardless of loss. A link that is added later starts from zero at both ends, and the sums
     then travel as direct messages. When a neighbour leaves, all shares exchanged with it are reversed once.
+
+    In asynchronous mode, equal estimates and small residuals do not prove convergence, because shares with
+    other ratios may be in transit. Stop with ``asynchronous_windows``, which accounts for them.
 
     S grows by about mean / (1 + d) per round and loses precision, so start a new epoch every 1e5 rounds.
 
@@ -127,7 +132,7 @@ def ratio(
         residual = max((abs(e - y / z) for e in shares), default=residual) if stands else math.inf
         report = y / z if stands else NO_ESTIMATE
         if tolerance is not None:
-            report = residual <= tolerance
+            report = is_within(residual, tolerance, rounds)
         if heard.verdict is not None or rounds == max_rounds:
             return AverageResult(estimate, rounds, heard.verdict is not None)
 

@@ -10,14 +10,19 @@ from typing import TYPE_CHECKING
 from vicinal.node.protocol import AgentId, Heard, Say
 
 if TYPE_CHECKING:
-    from collections.abc import Generator
+    from collections.abc import Callable, Generator
 
 
 Pair = tuple[float, float]
 Snapshot = tuple[int, Pair | None, bool]
+AsynchronousSnapshot = tuple[Snapshot, Pair]
+# The (maximum, minimum) of estimates that are not all known.
+UNBOUNDED = (math.inf, -math.inf)
 
 
-def windows(diameter: int, tolerance: float, resume: Snapshot | None = None) -> Generator[Say, Heard, None]:
+def windows(
+    diameter: int, tolerance: float | Callable[[], float], resume: Snapshot | None = None
+) -> Generator[Say, Heard, None]:
     """Detect when all agents' estimates are within ``tolerance`` of each other. Use ``together`` to run this
     stopping rule alongside the averaging protocol.
 
@@ -32,12 +37,13 @@ def windows(diameter: int, tolerance: float, resume: Snapshot | None = None) -> 
     Args:
         diameter: an upper bound on the diameter D, the same at every agent. If agents may leave, it must also
             hold for the remaining graph; N - 1 always does.
-        tolerance: >= 0, the same at every agent. A tolerance below rounding error is never met.
+        tolerance: >= 0, the same at every agent. A tolerance below rounding error is never met. A function
+            is called at the end of each window, and must return the same at every agent.
         resume: a snapshot, or None.
     Raises:
         ValueError: if the tolerance is negative or not finite.
     """
-    if not 0.0 <= tolerance < math.inf:
+    if not callable(tolerance) and not 0.0 <= tolerance < math.inf:
         raise ValueError(f"expected a tolerance >= 0, got {tolerance}")
     length = max(1, diameter)
     # The agents have no estimates to compare at the start, so the first convergence check never stops the
@@ -56,10 +62,48 @@ def windows(diameter: int, tolerance: float, resume: Snapshot | None = None) -> 
             pair = (max(pair[0], other[0]), min(pair[1], other[1])) if pair and other else None
         left -= 1
         if left == 0:
-            stop = stop or (pair is not None and pair[0] - pair[1] <= tolerance)
-            estimate = heard.report
-            stands = type(estimate) is float and math.isfinite(estimate)
-            left, pair = length, (estimate, estimate) if stands else None
+            limit = tolerance() if callable(tolerance) else tolerance
+            stop = stop or (pair is not None and pair[0] - pair[1] <= limit)
+            own = _as_range(heard.report)
+            left, pair = length, None if own == UNBOUNDED else own
+
+
+def asynchronous_windows(
+    diameter: int, tolerance: float | Callable[[], float], resume: AsynchronousSnapshot | None = None
+) -> Generator[Say, Heard, None]:
+    """Detect when asynchronous ratio consensus is within ``tolerance`` of the mean, despite mass in transit.
+    Run this rule inside ``in_rounds`` with ``fold=widen``, in the same messages as ``ratio``.
+
+    It works like ``windows``, but each agent contributes the range of *all* its estimates in two consecutive
+    rounds, k and k + 1. An agent enters round k + 1 only with a message of round k or later from every
+    neighbour, whose running sums deliver all shares sent before round k. Every share that is still in transit
+    therefore has the ratio of an estimate from round k or later.
+
+    Guarantee, up to rounding: each later estimate is a weighted average of values in the flooded range. So
+    the range contains all final estimates and their limit, the mean, whatever is lost or delayed.
+
+    The arguments are those of ``windows``.
+    """
+    state, previous = resume if resume is not None else (None, UNBOUNDED)
+    rule = windows(diameter, tolerance, state)
+    say = next(rule)
+    while True:
+        say.snapshot = (say.snapshot, previous)
+        heard = yield say
+        say = rule.send(Heard(heard.said, report=widen(previous, heard.report)))
+        previous = _as_range(heard.report)
+
+
+def widen(old: object, new: object) -> Pair:
+    """Return the (maximum, minimum) of two estimates or ranges of estimates."""
+    (high, low), (other_high, other_low) = _as_range(old), _as_range(new)
+    return max(high, other_high), min(low, other_low)
+
+
+def _as_range(report: object) -> Pair:
+    if type(report) is tuple and len(report) == 2:
+        return report
+    return (report, report) if type(report) is float and math.isfinite(report) else UNBOUNDED
 
 
 def is_range_message(body: object, src: AgentId) -> bool:

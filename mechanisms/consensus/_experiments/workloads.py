@@ -204,7 +204,7 @@ WORKLOADS: Mapping[str, Workload] = {
         check_asynchronous_results,
         tick=0.02,
         extra=0,
-        windows=lambda rules: rules["primitive"] != "set" and rules["stopping"]["rule"] == "windows",
+        windows=lambda rules: rules["primitive"] != "set",
         invariant=check_mass_conservation,
         unwrap=_unwrap_message,
     ),

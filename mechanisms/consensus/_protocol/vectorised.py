@@ -22,6 +22,7 @@ from vicinal.node.consensus._runs.relative_tolerance import (
     InputRange,
     agree_on_input_range,
     centre_on_input_range,
+    tolerance_schedule,
     undo_centring,
 )
 from vicinal.node.consensus._stall_detection import StallDetectorState
@@ -108,13 +109,19 @@ def block(parts: Mapping[AgentId, AgentConfig]) -> Block:
             )
             bounds = found[first.agent]
         centred = {i: centre_on_input_range(part, bounds) for i, part in parts.items()}
-        return (yield from _run_averaging(centred, edges, agents, diameter, bounds))
+        schedule = tolerance_schedule(first, bounds, diameter)
+        return (yield from _run_averaging(centred, edges, agents, diameter, bounds, schedule))
     protocols = {i: synchronous_run.run_after_discovery(part, agents, diameter) for i, part in parts.items()}
     return (yield from step_protocols_in_turn(protocols, hears))
 
 
 def _run_averaging(
-    parts: Mapping[AgentId, AgentConfig], edges: IncomingEdges, agents: int, diameter: int, bounds: InputRange
+    parts: Mapping[AgentId, AgentConfig],
+    edges: IncomingEdges,
+    agents: int,
+    diameter: int,
+    bounds: InputRange,
+    schedule: Callable[[int], float] | None,
 ) -> Block:
     """Run an averaging algorithm and its stopping rule on arrays, and return each agent's result."""
     first = next(iter(parts.values()))
@@ -134,11 +141,10 @@ def _run_averaging(
         )
     tolerance = float(stopping["tolerance"])
     progress = StallDetectorState(diameter, proved=True)
+    windowed = VectorisedWindows(edges, diameter, tolerance)
     side = StallMonitoredRule(
         edges,
-        VectorisedWindows(edges, diameter, tolerance)
-        if rule == "windows"
-        else VectorisedCounters(edges, diameter),
+        windowed if rule == "windows" else VectorisedCounters(edges, diameter),
         windows.is_range_message if rule == "windows" else is_counter_message,
         progress,
         lambda k: () if math.isnan(main.estimate[k]) else (float(main.estimate[k]),),
@@ -174,6 +180,8 @@ def _run_averaging(
         outside = yield BlockMessages(kind, says, parts.keys() if main.private else (), _measure=measure)
         beside = {j: outside[j].body[1] for j in edges.outside}
         told = {(i, j): pair[0] for j in edges.outside for i, pair in outside[j].to.items()}
+        if schedule:
+            tolerance = windowed.tolerance = schedule(round_ if rule == "windows" else main.rounds)
         # Ignore floating-point warnings, because np.where also evaluates the branch that it discards.
         with np.errstate(all="ignore"):
             if rule == "windows":
@@ -183,7 +191,8 @@ def _run_averaging(
             main.process_round([outside[j].body[0] for j in edges.outside], told)
         round_ += 1
         if main.rounds and (over or main.rounds == stopping.get("max_rounds")):
-            ending = main.rounds, over and not progress.stalled, progress.stalled
+            stalled = None if schedule else progress.stalled
+            ending = main.rounds, over and not stalled, stalled
             return {
                 i: synchronous_run.build_agent_result(
                     primitive, AverageResult(undo_centring(estimate, bounds), *ending), agents, diameter

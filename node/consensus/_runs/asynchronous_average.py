@@ -26,6 +26,7 @@ from vicinal.node.protocol.in_rounds import newest
 
 if TYPE_CHECKING:
     from vicinal.node.protocol import AgentConfig, Protocol
+    from vicinal.node.protocol.numbers import Vector
 
 # What the agents learn before averaging: their number, the graph's diameter and the range of their inputs.
 AveragingSetup = tuple[int, int, Any]
@@ -33,6 +34,10 @@ AveragingSetup = tuple[int, int, Any]
 # may carry several arrays of this length: the minimum and maximum estimates of two rounds, the net value
 # transferred over a link, an average and the result.
 MAX_COORDINATES = 16_000
+
+
+def _merge_reports(old: tuple[Vector | None], new: tuple[Vector | None]) -> tuple[Vector | None]:
+    return (merge_ranges(old[0], new),)
 
 
 class AsynchronousAverage:
@@ -50,7 +55,7 @@ class AsynchronousAverage:
         return AsynchronousPlan(
             self._set_up,
             self._run_stopping_rule,
-            newest,
+            _merge_reports if self._primitive == "ratio" else newest,
             self._run_averaging,
             self._build_result,
             tuple,
@@ -76,7 +81,7 @@ class AsynchronousAverage:
                 to=mixer.send(schedule.recipients_in_round(tick), tick),
                 kind=f"{self._primitive}-arrays",
                 accepts_told=mixer.accepts,
-                report=(estimate,),
+                report=(point_range(estimate),),
                 record=estimate_measurements(values) | ({} if tick else graph_size_measurements(*setup[:2])),
                 snapshot=snapshot,
             )
@@ -90,7 +95,8 @@ class AsynchronousAverage:
         """Decide when asynchronous averaging stops, based on how far apart the agents' estimates are.
 
         In each window of several rounds, the agents flood the minimum and maximum of all estimates sampled
-        during the previous window. Sampling a whole window accounts for values still in transit.
+        during the previous window. For ratio consensus the samples cover every tick, so their range also
+        contains the shares in transit; see ``asynchronous_windows``.
         """
         length = max(4, setup[1])
         step, bounds, samples, state = resume or (0, None, None, None)
@@ -106,7 +112,7 @@ class AsynchronousAverage:
                 snapshot=(step, bounds, samples, test.state),
             )
             bounds = merge_ranges(bounds, (body[0] for body in heard.messages.values()))
-            sample = point_range(heard.report[0]) if heard.report else None
+            sample = heard.report[0] if heard.report else None
             step, samples = step + 1, merge_ranges(samples, [sample])
             if step % length == 0:
                 test.check_convergence(bounds)

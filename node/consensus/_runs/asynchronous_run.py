@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from vicinal.node.consensus._gossip.array_average import needs_array_averaging
@@ -16,13 +17,15 @@ from vicinal.node.consensus._runs.synchronous_run import (
     build_agent_result,
     count_known_values,
     graph_size_measurements,
+    stopping_rule_name,
     with_measurements,
 )
 from vicinal.node.consensus.counters import counters
 from vicinal.node.consensus.flooding import exact_sum, set_flooding
 from vicinal.node.consensus.survey import survey
+from vicinal.node.consensus.windows import widen
 from vicinal.node.protocol.free_run import AsynchronousPlan, run_asynchronously
-from vicinal.node.protocol.in_rounds import newest, throughout
+from vicinal.node.protocol.in_rounds import throughout
 
 if TYPE_CHECKING:
     from vicinal.node.protocol import AgentConfig, Protocol
@@ -36,7 +39,8 @@ def run_asynchronous_consensus(part: AgentConfig, resume: object = None) -> Prot
 
     The rules are those of ``vicinal.node.consensus._runs.synchronous_run``. Discovery and the stopping rule
     use rounds, but the primitive does not wait for neighbours. Set flooding stops by counters once every
-    agent holds N values, so its result is bit-identical to that of rounds mode.
+    agent holds N values, so its result is bit-identical to that of rounds mode. Averages always stop by
+    ``asynchronous_windows``, because the other rules overlook mass in transit.
 
     Args:
         part: the agent's configuration.
@@ -90,12 +94,15 @@ def _create_protocol(part: AgentConfig, resume: Any) -> Protocol:
             unpack=tuple,
         )
     else:
-        averaging = AveragingFactory(part)
-        windowed = part.contract["stopping"].get("rule", "windows") == "windows"
+        stopping_rule_name(part)  # refuse an unknown rule
+        stopping = {**part.rules["stopping"], "rule": "windows"}
+        averaging = AveragingFactory(replace(part, contract={**part.rules, "stopping": stopping}))
         plan = AsynchronousPlan(
             set_up=discover_graph_size,
-            rule=lambda size, state: averaging.create_stopping_rule(size[1], size[2:], state),
-            fold=newest if windowed else throughout,
+            rule=lambda size, state: averaging.create_stopping_rule(
+                size[1], size[2:], state, in_transit=True
+            ),
+            fold=widen,
             work=lambda size, state: averaging.run_averaging(size[0], size[1], size[2:], state),
             result=lambda size, averaged, stopped, ticks: build_agent_result(
                 primitive, averaged, size[0], size[1], stopped

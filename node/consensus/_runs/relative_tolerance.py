@@ -3,10 +3,14 @@ fraction of the range of all agents' inputs.
 
 Agents flood the smallest and the largest input, and average their offsets from the middle of that range.
 Rounding errors then scale with the range too, even for inputs such as timestamps.
+
+If the range exceeds 1, agents also aim for the same number as an absolute tolerance, as far as rounding
+allows; see ``tolerance_schedule``.
 """
 
 from __future__ import annotations
 
+import sys
 from dataclasses import replace
 from typing import TYPE_CHECKING, TypeVar
 
@@ -14,7 +18,7 @@ from vicinal.node.consensus.average import validate_input
 from vicinal.node.consensus.extremes import maximum
 
 if TYPE_CHECKING:
-    from collections.abc import Generator
+    from collections.abc import Callable, Generator
 
     from vicinal.node.protocol import AgentConfig, Heard, Say
     from vicinal.node.protocol.numbers import Vector
@@ -24,6 +28,11 @@ Estimate = TypeVar("Estimate", float, "Vector")
 # The smallest and the largest input of all agents. The tuple is empty if the stopping tolerance is absolute,
 # since only a relative tolerance needs them.
 InputRange = tuple[float, ...]
+# After t rounds, rounding is taken to account for a spread of (t / this)^2 machine epsilons of the range. The
+# noise in running sums grows only linearly with t, so this allowance eventually exceeds it.
+ROUNDING_ALLOWANCE_ROUNDS = 32
+# The assumed number of ticks in one round of an asynchronous stopping rule.
+TICKS_PER_ROUND = 8
 
 
 def agree_on_input_range(part: AgentConfig, diameter: int) -> Generator[Say, Heard, InputRange]:
@@ -52,6 +61,28 @@ def centre_on_input_range(part: AgentConfig, bounds: InputRange) -> AgentConfig:
         utility={**part.utility, "value": [x - 0.5 * (low + high)]},
         contract={**part.contract, "stopping": absolute},
     )
+
+
+def tolerance_schedule(part: AgentConfig, bounds: InputRange, diameter: int) -> Callable[[int], float] | None:
+    """Return a function from the number of completed rounds to the absolute tolerance in force, or None if
+    the tolerance of ``centre_on_input_range`` applies throughout.
+
+    A range above 1 makes the relative tolerance looser than the absolute one. The schedule starts at the
+    absolute tolerance, and rises with the rounding errors. It never exceeds the relative tolerance, and takes
+    that value in time for the agents to stop before ``max_rounds``.
+    """
+    if not bounds or (width := bounds[1] - bounds[0]) <= 1.0:
+        return None
+    stopping = part.rules["stopping"]
+    absolute, relative = float(stopping["tolerance"]), float(stopping["tolerance"]) * width
+    last_chance = stopping.get("max_rounds", sys.maxsize) - 2 * diameter - 3
+
+    def tolerance(rounds: int) -> float:
+        steps = rounds * TICKS_PER_ROUND if part.free else rounds
+        rounding = width * sys.float_info.epsilon * (steps / ROUNDING_ALLOWANCE_ROUNDS) ** 2
+        return relative if steps >= last_chance else min(relative, max(absolute, rounding))
+
+    return tolerance
 
 
 def undo_centring(offset: Estimate, bounds: InputRange) -> Estimate:

@@ -12,10 +12,11 @@ from vicinal.node.consensus._runs.relative_tolerance import (
     InputRange,
     agree_on_input_range,
     centre_on_input_range,
+    tolerance_schedule,
     undo_centring,
 )
 from vicinal.node.consensus._stall_detection import StallMonitor
-from vicinal.node.consensus.average import AverageResult
+from vicinal.node.consensus.average import AverageResult, Tolerance
 from vicinal.node.consensus.counters import counters
 from vicinal.node.consensus.diameter import confirm_diameter
 from vicinal.node.consensus.extremes import maximum, minimum
@@ -26,7 +27,7 @@ from vicinal.node.consensus.ratio import ratio
 from vicinal.node.consensus.spanning_tree import tree_sum
 from vicinal.node.consensus.survey import survey
 from vicinal.node.consensus.trimmed import trimmed, verify_minimum_degree
-from vicinal.node.consensus.windows import windows
+from vicinal.node.consensus.windows import asynchronous_windows, windows
 from vicinal.node.protocol import AgentConfig, Heard, Protocol, Say, together
 
 if TYPE_CHECKING:
@@ -173,8 +174,9 @@ class AveragingFactory:
         """Run the averaging protocol, and pass each estimate to the stall detector. If ``bounds`` gives the
         range of all agents' inputs, first subtract its midpoint from this agent's input.
         """
+        schedule = tolerance_schedule(self._part, bounds, diameter)
         protocol = create_averaging_protocol(
-            centre_on_input_range(self._part, bounds), agents, diameter, resume
+            centre_on_input_range(self._part, bounds), agents, diameter, resume, schedule
         )
         try:
             say = next(protocol)
@@ -188,14 +190,21 @@ class AveragingFactory:
         except StopIteration as end:
             result: AverageResult = end.value
         estimate = None if result.estimate is None else undo_centring(result.estimate, bounds)
-        stalled = self._monitor.progress.stalled
+        # Averages stall only at the level of rounding, which is all that a schedule asks for.
+        stalled = None if schedule else self._monitor.progress.stalled
         return replace(result, estimate=estimate, agreed=result.agreed and not stalled, stalled=stalled)
 
-    def create_stopping_rule(self, diameter: int, bounds: InputRange, resume: object) -> Protocol:
+    def create_stopping_rule(
+        self, diameter: int, bounds: InputRange, resume: object, *, in_transit: bool = False
+    ) -> Protocol:
         """Return the stopping rule, extended by stall detection."""
         part = centre_on_input_range(self._part, bounds)
+        schedule = tolerance_schedule(self._part, bounds, diameter)
+        tolerance = (lambda: schedule(self._monitor.progress.rounds)) if schedule else None
         return self._monitor.add_stall_detection(
-            lambda state: create_stopping_rule(part, diameter, state), diameter, resume
+            lambda state: create_stopping_rule(part, diameter, state, tolerance, in_transit=in_transit),
+            diameter,
+            resume,
         )
 
 
@@ -264,18 +273,21 @@ def algorithm_and_input(part: AgentConfig) -> tuple[str, tuple[float, ...]]:
     return primitive, values
 
 
-def create_averaging_protocol(part: AgentConfig, agents: int, diameter: int, resume: Any) -> Protocol:
+def create_averaging_protocol(
+    part: AgentConfig, agents: int, diameter: int, resume: Any, schedule: Callable[[int], float] | None = None
+) -> Protocol:
     """Return the configured averaging protocol: ratio consensus, Metropolis averaging or flow updating. Run
-    it together with ``create_stopping_rule``.
+    it together with a stopping rule. A ``schedule`` replaces the tolerance of the rules.
     """
     rules, hears = part.contract, part.hears
     (x,), stopping = part.utility["value"], rules["stopping"]
     limit, facts = stopping.get("max_rounds"), graph_size_measurements(agents, diameter)
     # The ``counters`` stopping rule compares only neighbours' estimates, whose differences add up along a
     # path. Divide the tolerance by the diameter so that it holds between any two agents.
-    local = (
-        float(stopping["tolerance"]) / max(1, diameter) if stopping_rule_name(part) == "counters" else None
-    )
+    hops = max(1, diameter)
+    local: Tolerance | None = None
+    if stopping_rule_name(part) == "counters":
+        local = (lambda rounds: schedule(rounds) / hops) if schedule else float(stopping["tolerance"]) / hops
     match rules["primitive"]:
         case "ratio":
             return ratio(x, hears, 1.0, local, limit, facts, resume)
@@ -285,14 +297,25 @@ def create_averaging_protocol(part: AgentConfig, agents: int, diameter: int, res
             return flow_updating(x, hears, local, limit, facts, resume)
 
 
-def create_stopping_rule(part: AgentConfig, diameter: int, resume: Any) -> Protocol:
+def create_stopping_rule(
+    part: AgentConfig,
+    diameter: int,
+    resume: Any,
+    tolerance: Callable[[], float] | None = None,
+    *,
+    in_transit: bool = False,
+) -> Protocol:
     """Return the protocol that decides when averaging stops.
+
+    For the ``windows`` rule, ``tolerance`` replaces the tolerance of the rules, and ``in_transit`` selects
+    the variant that accounts for mass in transit.
 
     Raises:
         ValueError: for an unknown rule.
     """
     if stopping_rule_name(part) == "windows":
-        return windows(diameter, float(part.contract["stopping"]["tolerance"]), resume)
+        rule = asynchronous_windows if in_transit else windows
+        return rule(diameter, tolerance or float(part.contract["stopping"]["tolerance"]), resume)
     return counters(diameter, resume)
 
 

@@ -130,7 +130,7 @@ class VectorisedWindows:
     """
 
     def __init__(self, edges: IncomingEdges, diameter: int, tolerance: float) -> None:
-        self._edges, self._length, self._tolerance = edges, max(1, diameter), tolerance
+        self._edges, self._length, self.tolerance = edges, max(1, diameter), tolerance
         self._high, self._low = np.full(edges.count, np.inf), np.full(edges.count, -np.inf)
 
     def message_of(self, k: int) -> tuple[float, ...]:
@@ -155,6 +155,6 @@ class VectorisedWindows:
         np.minimum.at(self._low, edges.owner, low.take(edges.speaker))
         if (round_ + 1) % self._length:
             return False
-        over, stands = self._high - self._low <= self._tolerance, np.isfinite(estimates)
+        over, stands = self._high - self._low <= self.tolerance, np.isfinite(estimates)
         self._high, self._low = np.where(stands, estimates, np.inf), np.where(stands, estimates, -np.inf)
         return all_stop_together(over, round_)

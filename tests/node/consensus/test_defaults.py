@@ -36,13 +36,30 @@ def solve(out, values, primitive, overrides=()):
 )
 def test_the_default_tolerance_follows_the_range(tmp_path, values, primitive):
     rounds = set()
-    for unit in (1e-9, 1e9):
+    for unit in (1e-9, 1e-5, 1e9):
         result = solve(tmp_path / str(unit), [x * unit for x in values], primitive)
         mean = pytest.approx(fmean(values), rel=1e-15, abs=1e-6 * (max(values) - min(values)))
         assert all(x / unit == mean for (x,) in result.values.values())
         assert not verify_run_directory(tmp_path / str(unit)).failed
-        rounds.add(result.play_rounds)
+        if unit < 1:  # a range above 1 is averaged further
+            rounds.add(result.play_rounds)
     assert len(rounds) == 1
+
+
+@pytest.mark.parametrize("rule", ["counters", "windows"])
+@pytest.mark.parametrize("primitive", ["ratio", "metropolis", "flow"])
+def test_the_default_tolerance_is_also_absolute(tmp_path, primitive, rule):
+    result = solve(tmp_path / "run", [1e6 * k for k in range(8)], primitive, [f"stopping.rule={rule}"])
+    assert all(abs(x - 3.5e6) <= 1e-6 for (x,) in result.values.values())
+
+
+@pytest.mark.parametrize("rule", ["counters", "windows"])
+def test_the_relative_tolerance_suffices_at_the_round_limit(tmp_path, rule):
+    enough = solve(
+        tmp_path / "small", [1e-3 * x for x in RATES], "ratio", [f"stopping.rule={rule}"]
+    ).play_rounds
+    overrides = [f"stopping.rule={rule}", f"stopping.max_rounds={enough}"]
+    assert solve(tmp_path / "large", [1e6 * x for x in RATES], "ratio", overrides).passed
 
 
 @pytest.mark.parametrize("setting", ["stopping.tolerance=1e-6", "defaults=1"])
