@@ -56,6 +56,7 @@ def virtual_network() -> Callable[..., Network]:
         on_down: str = "wait",
         grace: float | None = None,
         rules: Mapping[str, Any] | None = None,
+        on_state_loss: str = "restart",
         **how: Any,
     ) -> Network:
         from vicinal.runner.testing import Network, parts_of, to_directed_graph
@@ -69,6 +70,7 @@ def virtual_network() -> Callable[..., Network]:
             private=private,
             synchrony=synchrony,
             on_down=on_down,
+            on_state_loss=on_state_loss,
             **{key: value for key, value in times.items() if value is not None},
         )
         return Network(parts, protocol, seed, faults, ids=ids, **how)
@@ -110,13 +112,14 @@ def process_network() -> Callable[..., Awaitable[dict[Any, dict[str, Any]]]]:
         private: Mapping[Any, Any] | None = None,
         hosts: int | None = None,
         overrides: Sequence[str] = (),
+        faults: Any = None,
         **how: Any,
     ) -> dict[Any, dict[str, Any]]:
         from vicinal.runner.testing import parts_of, run_in_processes, to_directed_graph
 
         graph, ids = to_directed_graph(edges, directed)
         parts = parts_of(graph, contract=contract, private=private, **how)
-        reports = await run_in_processes(parts, protocol, hosts=hosts, overrides=overrides)
+        reports = await run_in_processes(parts, protocol, hosts=hosts, overrides=overrides, faults=faults)
         return {node: reports[i] for node, i in ids.items() if i in reports}
 
     return play

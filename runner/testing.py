@@ -7,10 +7,11 @@ that takes an AgentConfig and, optionally, a snapshot; see docs/protocol.md.
 from __future__ import annotations
 
 import json
+import math
 import sys
 import tempfile
 from collections import Counter
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from functools import lru_cache
 from pathlib import Path
@@ -19,6 +20,8 @@ from typing import TYPE_CHECKING, Any
 import networkx as nx
 
 from vicinal.broker import codec, topics
+from vicinal.broker._faults.virtual_links import LinkOutage
+from vicinal.broker.virtual import uniform_delay
 from vicinal.interface._importable import find_import_root, import_path_of
 from vicinal.interface.errors import ScenarioError
 from vicinal.interface.game import Game
@@ -32,9 +35,11 @@ from vicinal.runner._virtual.link_faults import apply_slowdowns, build_delivery_
 from vicinal.runner._virtual.world import SimulatedWorld
 from vicinal.topologies._files.naming import assign_agent_ids
 from vicinal.topologies._python_api.from_python import to_simple_graph
+from vicinal.topologies._sections.overrides import parse_toml_value
 from vicinal.topologies.faults import FaultsSection, schedule
 
 if TYPE_CHECKING:
+    import random
     from collections.abc import Hashable, Sequence
 
     from vicinal.broker.transport import OnMessage
@@ -80,6 +85,7 @@ def parts_of(
     on_down: str = "wait",
     grace: float = SUSPICION_GRACE_SECONDS,
     rules: Mapping[str, Any] | None = None,
+    on_state_loss: str = "restart",
 ) -> dict[AgentId, AgentConfig]:
     """Return the configuration of every agent in a graph, by agent id.
 
@@ -94,13 +100,19 @@ def parts_of(
         on_down: whether to ``wait`` for a neighbour that is down, or ``continue`` without it.
         grace: seconds for which a neighbour must be suspected before it counts as down.
         rules: the public rules, which every agent receives.
+        on_state_loss: whether all agents ``restart`` when one has lost its state, or that agent starts over
+            alone to ``rejoin`` the others. Rejoining needs asynchronous mode.
     Raises:
-        ValueError: if the graph, ``synchrony`` or ``on_down`` is invalid.
+        ValueError: if the graph, ``synchrony``, ``on_down`` or ``on_state_loss`` is invalid.
     """
     if on_down not in ("wait", "continue"):
         raise ValueError(f"on_down {on_down!r}: expected 'wait' or 'continue'")
     if synchrony not in ("rounds", "free"):
         raise ValueError(f"synchrony {synchrony!r}: expected 'rounds' or 'free'")
+    if on_state_loss not in ("restart", "rejoin"):
+        raise ValueError(f"on_state_loss {on_state_loss!r}: expected 'restart' or 'rejoin'")
+    if on_state_loss == "rejoin" and synchrony != "free":
+        raise ValueError("on_state_loss 'rejoin' needs synchrony='free'; in rounds, all agents must restart")
     if rules is not None and contract is not None:
         raise ValueError("rules and contract are two names for one argument; pass only rules")
     graph, ids = to_directed_graph(edges, directed)
@@ -109,7 +121,7 @@ def parts_of(
     own = {i: dict(value) if isinstance(value, Mapping) else value for i, value in inputs.items()}
     game = Game(dict(rules or contract or {}), {i: {} for i in own}, nx.relabel_nodes(graph, ids))
     ticks = tick if synchrony == "free" else None
-    configs = game.parts(RUN, tick=ticks, on_down=on_down, grace=grace)
+    configs = game.parts(RUN, tick=ticks, on_down=on_down, grace=grace, on_state_loss=on_state_loss)
     return {i: replace(config, utility=own[i]) for i, config in configs.items()}
 
 
@@ -241,13 +253,15 @@ class Network:
         free = any(part.free for part in self.parts.values())
         links = [(i, j) for i, part in self.parts.items() for j in part.hears]
         events: Sequence[AnyEvent] = () if table is None else schedule(table, list(self.parts), links, seed)
+        if fate is None:
+            fate = uniform_delay() if table is None else build_delivery_model(table, events, free=free)
+        self._fate = fate
+        self._outages: list[LinkOutage] = []
         self.world = SimulatedWorld(
             self.parts if table is None else apply_slowdowns(self.parts, table),
             protocol,
             seed,
-            fate=fate
-            if fate is not None or table is None
-            else build_delivery_model(table, events, free=free),
+            fate=self._delivery_delays,
             store=(store or (lambda name: MemoryStore())) if durable else None,
             snapshot_every=snapshot_every,
             watcher=self.trace,
@@ -318,6 +332,55 @@ class Network:
         """Pause an agent for ``seconds`` of virtual time."""
         self.world.pause(self._find_id(agent), seconds)
 
+    def partition(self, *groups: Iterable[Hashable]) -> None:
+        """Drop all messages between these groups of agents until ``heal``. The agents that are not listed
+        form one more group. Messages that are already in transit still arrive.
+
+        Raises:
+            ValueError: if an agent is unknown or listed twice, or all agents are in one group.
+        """
+        side: dict[str, int] = {}
+        for number, group in enumerate(groups):
+            if isinstance(group, str) or not isinstance(group, Iterable):
+                raise ValueError(f"partition: got {group!r}; expected a list of agents for each group")
+            for agent in group:
+                if side.setdefault(self._find_id(agent), number) != number:
+                    raise ValueError(f"partition: agent {agent!r} is in two groups")
+        if len({side.get(i) for i in self.parts}) < 2:
+            raise ValueError("partition: all agents are in one group; expected at least two groups")
+        self._outages.append(LinkOutage(self.now, math.inf, side=side))
+        self.trace.happened(self.now, f"partition {side}")
+
+    def cut(self, first: Hashable, second: Hashable, *, one_way: bool = False) -> None:
+        """Drop all messages between two neighbours until ``heal``, or with ``one_way`` only those from
+        ``first`` to ``second``. Messages that are already in transit still arrive.
+
+        Raises:
+            ValueError: if the agents are not neighbours.
+        """
+        i, j = self._find_id(first), self._find_id(second)
+        if j not in (*self.parts[i].hears, *self.parts[i].heard_by):
+            raise ValueError(f"cut: agents {first!r} and {second!r} are not neighbours")
+        self._outages.append(LinkOutage(self.now, math.inf, {(i, j)} if one_way else {(i, j), (j, i)}))
+        self.trace.happened(self.now, f"cut {i} {j}")
+
+    def heal(self) -> None:
+        """Undo every ``partition`` and ``cut``. Faults from the ``faults`` table keep their schedule."""
+        self._outages.clear()
+        self.trace.happened(self.now, "heal")
+
+    def _delivery_delays(
+        self, rng: random.Random, src: str, dst: str, topic: str, now: float
+    ) -> Sequence[float]:
+        if (
+            self._outages
+            and src in self.parts
+            and dst in self.parts
+            and any(outage.blocks_link(src, dst) for outage in self._outages)
+        ):
+            return ()
+        return self._fate(rng, src, dst, topic, now)
+
     def _find_id(self, agent: Hashable) -> AgentId:
         """Return an agent's id, given either its node in the user's graph or the id itself."""
         if agent in self.ids:
@@ -370,6 +433,7 @@ async def run_in_processes(
     *,
     hosts: int | None = None,
     overrides: Sequence[str] = (),
+    faults: FaultsSection | Mapping[str, Any] | None = None,
 ) -> dict[AgentId, dict[str, Any]]:
     """Run a protocol with one operating-system process per agent over an embedded broker.
 
@@ -378,6 +442,7 @@ async def run_in_processes(
         protocol: a function at the top level of an importable module, or its name as ``module:function``.
         hosts: the number of processes to spread the agents over; by default one per agent.
         overrides: ``dotted.key=value`` settings for the sections ``broker`` and ``recovery``.
+        faults: a ``FaultsSection`` table or the equivalent dict, which names agents by id.
     Returns:
         Agent id -> its final report. ``["result"]`` is the protocol's return value as JSON data: dataclasses
             become dicts, and tuples and arrays become lists.
@@ -391,10 +456,25 @@ async def run_in_processes(
     root = None if isinstance(protocol, str) else find_import_root(target)
     folders = sys.path if root is None or str(root) in sys.path else [*sys.path, str(root)]
     edges = [[i, j] for i, part in parts.items() for j in part.hears]
-    topology = f"{{nodes={list(parts)}, edges={edges}, directed=true}}"
-    # The launcher needs a scenario, so load a placeholder. Only its broker and recovery settings are used,
-    # because the agents' configurations are passed separately.
-    loaded = load_scenario("ring-12", [f"topology={topology}", "record.every=0", *overrides])
+    first = next(iter(parts.values()))
+    directed = any(part.hears != part.heard_by for part in parts.values())
+    topology = {
+        "nodes": list(parts),
+        "edges": [e for e in edges if directed or e[0] < e[1]],
+        "directed": directed,
+    }
+    given: dict[str, object] = {"topology": topology, "record.every": 0}
+    if faults is not None:
+        table = FaultsSection.model_validate(faults) if isinstance(faults, Mapping) else faults
+        given |= {
+            "faults": table.model_dump(mode="json", exclude_unset=True),
+            "synchrony.mode": "free" if first.free else "rounds",
+            "recovery.on_down": first.on_down,
+        }
+    given |= {key: parse_toml_value(value) for key, _, value in (text.partition("=") for text in overrides)}
+    # The launcher needs a scenario, so load a placeholder. Only its broker, recovery and fault settings
+    # are used, because the agents' configurations are passed separately.
+    loaded = load_scenario("ring-12", given)
     with tempfile.TemporaryDirectory() as directory:
         settings = LaunchSettings(
             hosts,

@@ -52,6 +52,19 @@ def check_membership_changes(
         raise Invalid(*problems)
 
 
+def check_rejoining(spec: Scenario, *, bundled: bool) -> None:
+    """Raise ``Invalid`` if an agent is to rejoin without its state, but the protocol cannot allow that."""
+    if spec.recovery.on_state_loss != "rejoin":
+        return
+    if bundled:
+        reason = f"mechanism.name = {format_for_error(spec.mechanism.name)} needs the state of every agent"
+    elif spec.synchrony.mode != "free":
+        reason = 'synchrony.mode = "rounds"'
+    else:
+        return
+    raise Invalid(Problem("recovery.on_state_loss", 'got "rejoin"', f'"restart", because {reason}'))
+
+
 def _find_membership_problems(
     spec: Scenario, agents: Sequence[str], directed: bool, can: Collection[str]
 ) -> Iterator[Problem]:

@@ -120,6 +120,9 @@ def fill_default_plugins(data: Mapping[str, Any]) -> Mapping[str, Any]:
     only generic private inputs, a missing ``environment.kind`` is filled in instead.
     """
     environment, mechanism = data.get("environment"), data.get("mechanism", {})
+    bare = isinstance(mechanism, dict) and mechanism.get("name") == "protocol"
+    if bare and environment in (None, {}, {"kind": PRIVATE_INPUTS}):
+        environment = {"values": {}}  # a bare protocol needs no private inputs
     if isinstance(environment, dict) and "kind" not in environment and _uses_private_inputs(mechanism):
         return {**data, "environment": {"kind": PRIVATE_INPUTS, **environment}}
     kind = environment.get("kind", plugins.DEFAULT_PLUGIN_NAME) if isinstance(environment, dict) else None
@@ -306,6 +309,9 @@ class RecoverySection(Section):
         default="none", description='"none", "snapshot" or "round"'
     )
     on_down: Literal["wait", "continue"] = Field(default="wait", description='"wait" or "continue"')
+    on_state_loss: Literal["restart", "rejoin"] = Field(
+        default="restart", description='"restart" or "rejoin"'
+    )
     grace: float = Field(default=10.0, ge=1, le=86_400, description="a number of seconds from 1 to 86400")
     capacity: Literal["whole", "members"] | None = Field(default=None, description='"whole" or "members"')
 

@@ -215,6 +215,7 @@ class LoadedScenario:
             tick=self.spec.synchrony.period,
             on_down=recovery.on_down,
             grace=recovery.grace,
+            on_state_loss=recovery.on_state_loss,
         )
         return parts | {
             i: replace(parts[i], record_every=every) for i in recorded if not parts[i].record_every
@@ -270,6 +271,8 @@ class LoadedScenario:
             # Omit recovery.on_down and recovery.grace when on_down has its default. Older runs lack both
             # keys, and adding them would change those runs' scenario hash.
             del plain["recovery"]["on_down"], plain["recovery"]["grace"]
+        if spec.recovery.on_state_loss == "restart":
+            del plain["recovery"]["on_state_loss"]  # older runs lack this key too
         plain["topology"] = {"nodes": list(self.agents), "edges": edges, "directed": self.directed}
         if self.labels:
             plain["topology"]["labels"] = self.labels
@@ -384,6 +387,7 @@ def resolve_public(data: Mapping[str, object], folder: Path) -> tuple[Scenario, 
         graph, directed = build_graph(spec.topology, spec.seed, folder)
     if spec.faults is not None:
         faults.check_fault_targets(spec.faults, tuple(graph), graph.edges)
+    membership.check_rejoining(spec, bundled=type(family).__module__.startswith("vicinal.mechanisms."))
     membership.check_membership_changes(spec, tuple(graph), directed, family.leaving)
     if ":" in spec.learning.dynamics:
         loading.check_learning_dynamics(spec.learning.dynamics, folder, spec.learning.parameters)

@@ -272,6 +272,7 @@ MEANINGS: dict[str, dict[str, str]] = {
         "restart": "whether to restart killed processes, including the embedded broker",
         "durable": "the failures that an agent's state survives: none, process crashes, or machine crashes",
         "on_down": "whether the other agents wait for an agent that is down or continue without it",
+        "on_state_loss": "whether all agents restart when one loses its state, or that agent rejoins alone",
         "capacity": "whether each component of a split network uses the whole capacity or its share",
         "grace": "the seconds that an agent may be silent before the others continue without it",
     },

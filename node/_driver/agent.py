@@ -20,7 +20,8 @@ exits (``presence``).
 neighbours. Every message carries the epoch number. An agent opens the next epoch if it has lost state that
 its neighbours depend on, or if it excludes or readmits a neighbour. An agent that learns of a newer epoch
 restarts in it, so each connected component ends in one epoch with one result. Results of earlier epochs are
-void. Restarts caused by neighbours are rate-limited (``restarts``).
+void. Restarts caused by neighbours are rate-limited (``restarts``). With ``on_state_loss = "rejoin"``, an
+asynchronous agent that has lost its state starts over in its neighbours' epoch instead.
 
 **Absence.** A neighbour that has left permanently is absent. A silent neighbour is awaited or, with ``on_down
 = "continue"``, becomes absent after a grace period (``liveness`` suspects, ``membership`` decides,
@@ -223,6 +224,11 @@ class AgentDriver:
     def is_asynchronous(self) -> bool:
         """Whether the agent runs asynchronously instead of in rounds."""
         return self._part.free
+
+    @property
+    def rejoins(self) -> bool:
+        """Whether an agent that has lost its state starts over alone, without a new epoch."""
+        return self._part.rejoins
 
     @property
     def is_running(self) -> bool:
@@ -486,7 +492,10 @@ class AgentDriver:
             return
         if self.amnesic:
             self.amnesic = False
-            self.open_epoch()
+            if self.rejoins:
+                self.enter_epoch(max([self.epoch, *self.neighbours.epochs.values()]))
+            else:
+                self.open_epoch()
         self.state = PLAYING
         self.announcer.publish_status()
         if self.conversation.saying is None:

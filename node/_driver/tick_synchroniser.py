@@ -124,7 +124,7 @@ class TickSynchroniser(Synchroniser):
         known = self._newest.get(src)
         if known is not None:
             if message.incarnation > known.incarnation:
-                if message.since < known.round:
+                if message.since < known.round and not agent.rejoins:
                     # The neighbour restarted from an outdated state and would contradict its earlier
                     # messages, so start the computation over.
                     return agent.open_epoch() if agent.admit_restart_request(src) else None

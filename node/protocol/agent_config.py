@@ -36,9 +36,11 @@ class AgentConfig:
         absent: neighbours excluded from this epoch, ascending. They are not in ``hears`` or ``heard_by``.
             With ``on_down = "wait"``, only neighbours that have left permanently are absent.
         epoch: the number of the current computation, which grows at each restart. All participants share the
-            number and no agent uses it twice. Results must not depend on it.
+            number, and no agent uses it twice unless it rejoins. Results must not depend on it.
         seal: a unique launch id, or "". It distinguishes this launch's messages from those that the broker
             has retained from an earlier run with the same id.
+        on_state_loss: whether all agents ``restart`` in a new epoch when one has lost its state, or that
+            agent starts over alone to ``rejoin`` the current epoch. Rejoining needs asynchronous mode.
     """
 
     agent: AgentId
@@ -54,6 +56,7 @@ class AgentConfig:
     absent: tuple[AgentId, ...] = ()
     epoch: int = 0
     seal: str = ""
+    on_state_loss: str = "restart"
 
     @property
     def private(self) -> Mapping[str, Any]:
@@ -93,20 +96,29 @@ class AgentConfig:
         """Whether the agent runs asynchronously on its own timer instead of in rounds."""
         return self.tick is not None
 
+    @property
+    def rejoins(self) -> bool:
+        """Whether an agent that has lost its state starts over alone, while the others keep theirs."""
+        return self.free and self.on_state_loss == "rejoin"
+
     def digest(self) -> str:
         """Return a hash of the public rules. Neighbours with different hashes refuse to run together.
 
-        The hash covers the synchrony mode and ``on_down``. The tick period and the grace period may differ
-        between agents.
+        The hash covers the synchrony mode, ``on_down`` and ``on_state_loss``. The tick period and the grace
+        period may differ between agents.
         """
         rules = json.dumps(self.contract, sort_keys=True)
         rules += " free" if self.free else ""
         rules += " continue" if self.on_down == "continue" else ""
+        rules += " rejoin" if self.rejoins else ""
         return hashlib.sha256(rules.encode()).hexdigest()[:16]
 
     def as_dict(self) -> dict[str, Any]:
         """Return the configuration as JSON data; ``AgentConfig.from_dict`` is the inverse."""
-        return asdict(self)
+        data = asdict(self)
+        if self.on_state_loss == "restart":
+            del data["on_state_loss"]  # earlier versions refuse unknown keys
+        return data
 
     @classmethod
     def from_dict(cls, data: Mapping[str, Any]) -> AgentConfig:

@@ -225,6 +225,8 @@ def check_stop_round(evidence: RecordedRun, satisfied: Callable[[dict[str, Any]]
     off = [i for i, stop in stops.items() if stop != common]
     restless = [i for i, result in results.items() if not satisfied(result)]
     reason = f"agents that did not stop with the others ({what}: {common})"
+    if evidence.free and not any("stopped" in result for result in results.values()):
+        reason = "each agent stopped by itself, without a common stopping rule"
     stalled = {i: why for i, result in results.items() if (why := find_stall_reason([result]))}
     flaw = None
     if stalled:

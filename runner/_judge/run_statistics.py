@@ -200,9 +200,10 @@ def compute_run_statistics(
 def _agreed_stop_round(reports: Mapping[str, Mapping[str, Any]], ticks: int) -> int:
     """Return the round in which the agents of an asynchronous run agreed to stop.
 
-    If the run reached ``max_rounds`` instead, return the number of the last tick (an agent's local step).
+    If the run reached ``max_rounds`` instead, or its protocol reports no such round, return the number of the
+    last tick (an agent's local step).
     """
-    stopped = {i: at for i, r in reports.items() if (at := r["result"]["stopped"]) is not None}
+    stopped = {i: at for i, r in reports.items() if (at := r["result"].get("stopped")) is not None}
     return int(require_common_value("the round of the stopping rule", stopped)) if stopped else ticks - 1
 
 

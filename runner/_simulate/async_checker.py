@@ -67,7 +67,8 @@ class AsyncInvariantChecker(InvariantChecker):
             self.record_violation(f"{where}: keeps {len(agent.conversation.kept)} messages")
         if say is None:
             return
-        if (say := self._unwrap(self._parts[agent.id], say)) is None:
+        # A user's protocol need not have a stopping rule that runs in rounds beside it.
+        if (say := self._unwrap(self._parts[agent.id], say)) is None or "+rounds(" not in say.kind:
             self._opaque.add(agent.epoch)
             return
         noted = self._reports[agent.epoch, agent.id]
@@ -84,6 +85,10 @@ class AsyncInvariantChecker(InvariantChecker):
 
     def _check_result(self, agent: AgentDriver, where: str) -> None:
         result = agent.result
+        if not hasattr(result, "stopped"):
+            if not getattr(result, "satisfied", True):
+                self.record_violation(f"{where}: ended without having converged")
+            return
         if not result.satisfied or result.stopped is None:
             self.record_violation(f"{where}: ended without the stopping rule")
             return

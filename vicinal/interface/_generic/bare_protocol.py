@@ -44,7 +44,9 @@ class BareProtocol(Mechanism):
     """
 
     section = BareProtocolSection
-    protocols: ClassVar[Mapping[str, str]] = {"rounds": "vicinal.interface._generic.bare_agent:run_agent"}
+    protocols: ClassVar[Mapping[str, str]] = dict.fromkeys(
+        ("rounds", "free"), "vicinal.interface._generic.bare_agent:run_agent"
+    )
     outcome = _OUTCOME
     judge_accepts_sampled_record = True
     stop_text = "finished"

@@ -50,6 +50,8 @@ class PrivateInputs(Environment):
 
     def build(self, spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[AgentId, PrivateInput]:
         values = draw_inputs(_KEY, spec.environment.values, list(graph), spec.seed)
+        if not values and spec.mechanism.name == "protocol":
+            values = {i: {} for i in graph}
         if problems := find_agent_entry_problems(_KEY, values, list(graph), "an input"):
             raise Invalid(*problems)
         mechanism = plugins.load_mechanism(spec.mechanism.name)
