@@ -25,6 +25,8 @@ def lacks_utilities(data: Mapping[str, Any], kind: Environment) -> bool:
     """Return whether the scenario neither gives the agents' preferences nor specifies how to sample them."""
     if kind.plugin_hooks.agent_table is None or "utilities" in data:
         return False
+    if isinstance(data.get("mechanism"), dict) and data["mechanism"].get("name") == "protocol":
+        return False  # a bare protocol's inputs are optional, and are never drawn
     section, *keys = kind.plugin_hooks.agent_table.split(".")
     if section != "environment":
         return section not in data
