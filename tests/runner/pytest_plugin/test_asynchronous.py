@@ -72,9 +72,10 @@ def test_only_rejoining_keeps_the_state_of_the_others(virtual_network, on_state_
 
 @pytest.mark.asyncio
 async def test_processes_take_faults(process_network):
-    faults = {"event": [{"kind": "partition", "at": 0.0, "lasts": 2.0, "groups": [["a", "b"], ["c"]]}]}
-    reports = await process_network(PATH, detector, faults=faults, tick=0.01, **FREE)
-    assert [reports[i]["result"] for i in "abc"] == ["b", "b", "c"]
+    rules = {"ticks": 30, "timeout": 20}
+    reports = await process_network(PATH, detector, faults={"duplicate": 1.0}, rules=rules)
+    assert [report["result"] for report in reports.values()] == ["c"] * 3
+    assert all(report["rejected"]["duplicate"] >= 20 for report in reports.values())
 
 
 @pytest.mark.parametrize("as_class", [False, True])
