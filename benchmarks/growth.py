@@ -149,7 +149,7 @@ JOBS = {
     "private-goods": Job(30, resize("binary-tree-31", "environment.capacities=[{n}.0]")),
     "public-goods": Job(30, resize("public-tree-31")),
     "summary": Job(1000, resize("summary-tree-31", "environment.capacities=[{n}.0]")),
-    "consensus": Job(30, resize("consensus-ratio-tree-31")),
+    "consensus": Job(30, resize("consensus-ratio-tree-31", "record.thin=true")),
     "consensus-unrecorded": Job(30, resize("consensus-ratio-tree-31", "record.every=0")),
     "consensus-every-round": Job(30, resize("consensus-ratio-tree-31", "record.every=1")),
     SPARSE_LOOP: Job(30, resize("consensus-ratio-tree-31")),

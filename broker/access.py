@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Protocol
 
 from vicinal.broker import topics
 from vicinal.broker.cluster import cluster_section, mqtt_section, server_name, tls_section
-from vicinal.broker.transport import PACKET_LIMIT
+from vicinal.broker.transport import PACKET_LIMIT, BrokerError
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
@@ -232,6 +232,13 @@ authorization {{ timeout: {AUTH_TIMEOUT}, users: [
 """
 
 
+def require_mosquitto_values(*values: str) -> None:
+    """Raise ``BrokerError`` if a value has a line break, which Mosquitto's configuration cannot quote."""
+    for value in values:
+        if "\n" in value or "\r" in value:
+            raise BrokerError(f"{value!r} has a line break, which mosquitto.conf cannot hold; remove it")
+
+
 def mosquitto_config(host: str, port: int, acl_file: str, password_file: str) -> str:
     """Return the configuration of a Mosquitto 2 server that uses these ACL and password files.
 
@@ -239,7 +246,11 @@ def mosquitto_config(host: str, port: int, acl_file: str, password_file: str) ->
 
     User names serve as client ids, so that no user can take over another's connection. Every connection
     therefore needs its own user.
+
+    Raises:
+        BrokerError: if the host or a path has a line break.
     """
+    require_mosquitto_values(host, acl_file, password_file)
     return f"""\
 listener {port} {host}
 allow_anonymous false

@@ -65,6 +65,7 @@ async def _run_in_this_process(
             chosen.watch,
             stopped=stop.is_set,
             thin=loaded._thins_record,
+            thin_above=loaded._thin_above,
             _merged=merged.append,
             warn=chosen.warn,
         )

@@ -25,6 +25,7 @@ from vicinal.runner._judge.result import Result, evaluate_reports
 from vicinal.runner._judge.result_defaults import fill_report_defaults
 from vicinal.runner._launch.platform_support import require_fork_support
 from vicinal.runner._record import directory, downsampling, final_reports, parquet
+from vicinal.runner._record.sorted_scan import count_rows
 from vicinal.runner._show.python_progress import show_run_progress
 from vicinal.runner.errors import Interrupted, RunFailed, UserError
 from vicinal.topologies import LoadedScenario
@@ -320,7 +321,8 @@ def evaluate_and_save_run(
     recorded = ended._record
     if recorded is None and loaded.spec.record.every:
         recorded = _merge_and_load_record(loaded, run_dir, chosen.warn)
-    if recorded is not None and recorded.thinned_from is not None and loaded._thins_record:
+    # A record that can be read in pieces is a sample of a complete one.
+    if recorded is not None and recorded.thinned_from is not None and recorded._read_pieces is None:
         chosen.warn(downsampling.downsampling_notice(recorded.thinned_from))
     try:
         result = evaluate_reports(loaded, ended, recorded, foreseen=foreseen)
@@ -358,8 +360,9 @@ def _merge_and_load_record(loaded: LoadedScenario, run_dir: Path, warn: Warn) ->
         mechanism, "judge_accepts_sampled_record", ("judge",)
     )
     try:
-        parquet.merge_chunks(run_dir, thin=loaded._thins_record)
-        thinned = loaded._thins_record
+        values = count_rows(parquet.list_record_files(run_dir))
+        thinned = loaded._thins_record and values > loaded._thin_above
+        parquet.merge_chunks(run_dir, thin=thinned)
     except (parquet.RecordError, OSError) as error:
         thinned = False
         warn(f"{error}; the record remains in its chunks")

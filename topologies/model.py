@@ -26,6 +26,7 @@ from vicinal.interface.mechanism import PRIVATE_INPUTS
 from vicinal.interface.section import Section
 from vicinal.topologies._files.section import GraphFileSection
 from vicinal.topologies._graphs.generators import AnyGenerator
+from vicinal.topologies._sections.derived_settings import remove_derived_settings
 from vicinal.topologies._sections.utility_families import AnyUtilities, Plain, QuadraticFamily
 from vicinal.topologies._sections.value_types import ID_RULE, AgentId, Edge, conflicting_key_error
 from vicinal.topologies.faults import FaultsSection  # noqa: TC001 - pydantic reads the annotation
@@ -332,6 +333,9 @@ class RecordSection(Section):
         default=1000, ge=1, description="a whole number >= 1: how many agents are recorded at most"
     )
     thin: bool | None = Field(default=None, description="true or false: whether long runs keep fewer rounds")
+    thin_above: int | None = Field(
+        default=None, ge=0, description="a whole number >= 0: the most values of a record that is not thinned"
+    )
     plot: bool = Field(default=True, description="true or false")
 
 
@@ -369,4 +373,4 @@ class Scenario(Section):
     @model_validator(mode="before")
     @classmethod
     def _fill_default_plugins(cls, data: object) -> object:
-        return fill_default_plugins(data) if isinstance(data, dict) else data
+        return fill_default_plugins(remove_derived_settings(data)) if isinstance(data, dict) else data

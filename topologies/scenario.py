@@ -29,6 +29,7 @@ from vicinal.topologies._scenario_inputs import (
     inline_utilities_file,
     warn_of_default_sampling,
 )
+from vicinal.topologies._sections.derived_settings import add_derived_settings, remove_derived_settings
 from vicinal.topologies._sections.overrides import Overrides, apply_overrides, to_builtin_types
 from vicinal.topologies._sections.utility_families import CustomFamily, MixedFamily, QuadraticFamily
 from vicinal.topologies._user_code import loading
@@ -52,6 +53,8 @@ if TYPE_CHECKING:
 _RESOLVED_KEYS = frozenset(
     {"title", "seed", "learning", "synchrony", "stopping", "broker", "recovery", "record"}
 )
+# By default, a record with at most this many values keeps every round. Version 0.1 merged no larger record.
+_COMPLETE_RECORD_VALUES = 10_000_000
 _MAX_FILE_BYTES = 2**30
 _OUT_OF_MEMORY = "out of memory while loading; expected a smaller scenario (see docs/limits.md)"
 
@@ -81,9 +84,11 @@ class LoadedScenario:
     hash: str = field(init=False)
 
     def __post_init__(self) -> None:
-        plain = self.resolved()
-        # Exclude the agents' display names from the hash, because they do not affect the run.
+        plain = self._explicit_sections()
+        # Exclude the agents' display names and the size of a complete record from the hash, because they do
+        # not affect the run.
         plain["topology"].pop("labels", None)
+        plain["record"].pop("thin_above", None)
         content = json.dumps(plain, sort_keys=True, allow_nan=False)
         object.__setattr__(self, "hash", hashlib.sha256(content.encode()).hexdigest())
 
@@ -241,14 +246,30 @@ class LoadedScenario:
         record = self.spec.record
         if record.thin is not None:
             return record.thin
+        if record.thin_above is not None:
+            return True
         return self.spec.defaults != 1 and "every" not in record.model_fields_set
+
+    @property
+    def _thin_above(self) -> int:
+        """The number of values up to which the record stays complete, even if ``_thins_record`` is true."""
+        record = self.spec.record
+        if record.thin_above is not None:
+            return record.thin_above
+        return 0 if record.thin else _COMPLETE_RECORD_VALUES
 
     def resolved(self) -> dict[str, Any]:
         """Return the scenario as JSON data, with an explicit graph and explicit utilities.
 
         It is itself a scenario: saved as a .json file, ``load_scenario`` reads it back with an equal hash.
-        A password in ``broker.url`` is left out.
+        A password in ``broker.url`` is left out. Settings that the run derives from the problem have their
+        defaults of version 0.1, and are listed under ``derived``.
         """
+        sections = {"environment": self.spec.environment, "mechanism": self.spec.mechanism}
+        return add_derived_settings(self._explicit_sections(), sections)
+
+    def _explicit_sections(self) -> dict[str, Any]:
+        """Return ``resolved()`` without the settings that the run derives."""
         spec = self.spec
         spelt = self.environment.plugin_hooks.resolve(spec, self.utilities)
         plain = spec.model_dump(
@@ -263,6 +284,8 @@ class LoadedScenario:
             # Set record.thin explicitly. It defaults to false if a scenario sets record.every, and the
             # resolved scenario always does, so reloading would otherwise turn it off.
             plain["record"]["thin"] = True
+            if self._thin_above:
+                plain["record"]["thin_above"] = self._thin_above
         if spec.record.agents == RecordSection().agents:
             # Omit record.agents when it has its default value, so that the scenario hash of older runs does
             # not change.
@@ -442,7 +465,7 @@ def read_scenario_file(path: Path) -> tuple[str, dict[str, Any]]:
         raise ScenarioError(f"{path}: holds {type(data).__name__}; expected a table of sections")
     if path.suffix.lower() == ".json" and data.keys() >= _RESOLVED_KEYS:
         data.setdefault("defaults", 1)  # a resolved scenario without this key was written by version 0.1
-    return text, data
+    return text, remove_derived_settings(data)
 
 
 def _quote_error_line(text: str, message: str) -> str:

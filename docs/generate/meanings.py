@@ -308,6 +308,7 @@ MEANINGS: dict[str, dict[str, str]] = {
         "every": "the number of rounds between an agent's recorded rows",
         "agents": "the largest number of agents to record",
         "thin": "whether long runs keep only some later rounds; by default true unless `every` is given",
+        "thin_above": "the most values of a record that is not thinned; 10,000,000, or 0 with `thin = true`",
         "plot": "whether to draw a convergence plot at the end",
     },
 }

@@ -5,6 +5,7 @@ from __future__ import annotations
 from importlib.util import find_spec
 from typing import TYPE_CHECKING, ClassVar
 
+from vicinal.broker._system.installation import install_extra_command
 from vicinal.interface.checks import CONTRACTION, NASH, RATIONALITY
 from vicinal.interface.claims import Claims
 from vicinal.interface.errors import format_for_error, invalid
@@ -81,7 +82,7 @@ class Clearing(Mechanism):
                 raise invalid(
                     "mechanism.name",
                     f'"clearing" needs {package}',
-                    "it installed: pip install 'vicinal[convex]'",
+                    f"it installed: {install_extra_command('convex')}",
                 )
         for key, default in (("rule", "counters"), ("scale", None)):
             if (value := getattr(spec.stopping, key)) != default:

@@ -2,7 +2,7 @@
 
     python -m vicinal.mechanisms.fair.feeder 1-LV-rural2--0-sw --at "10.12.2016 10:45" > feeder.toml
 
-SimBench (data under the Open Database License) is optional: pip install 'vicinal[feeder]'. Loads become
+SimBench (data under the Open Database License) is optional: pip install simbench. Loads become
 agents, and loads that are adjacent along the lines become neighbours. A load's consumption in the chosen
 quarter hour is taken as its demand at price 0. The two types are the means of the high and the low consumers.
 """
@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING, Any
 
 import networkx as nx
 
+from vicinal.broker._system.installation import install_extra_command
 from vicinal.mechanisms.fair._protocol.allocation import SharingProblem, fair_shares_by_type
 
 if TYPE_CHECKING:
@@ -190,7 +191,7 @@ def read_simbench_grid(code: str, time: str | None) -> SimBenchFeeder:
     try:
         import simbench
     except ImportError:
-        raise SystemExit("SimBench is missing; install it with: pip install 'vicinal[feeder]'") from None
+        raise SystemExit(f"SimBench is missing; install it with: {install_extra_command('feeder')}") from None
     if code not in simbench.collect_all_simbench_codes():
         raise SystemExit(f"{code}: not a SimBench grid; expected a code like 1-LV-rural2--0-sw")
     net = simbench.get_simbench_net(code)

@@ -158,8 +158,9 @@ def check_stored_result(evidence: RecordedRun) -> Check:
     elif not gone:
         names.append("kept_promise")
     flaws = [flaw for name in names for flaw in _find_differences(name, stored.get(name), expected[name])]
-    if isinstance(shown := stored.get("presentation"), dict):
-        utility = expected.get("presentation", {}).get("utility")
+    key = "run_presentation" if "run_presentation" in expected else "presentation"
+    if isinstance(shown := stored.get(key), dict):
+        utility = expected.get(key, {}).get("utility")
         flaws += _find_differences("presentation.utility", shown.get("utility"), utility)
     return measured(STORED_RESULT_CHECK, float(len(flaws)), 0.0, reason, "; ".join(flaws[:3]) or None)
 

@@ -115,6 +115,8 @@ def sort_and_apply_tolerances(lines: Sequence[Line], tolerances: Mapping[str, fl
     renamed = {
         name: tolerances[former] for name, former in FORMER_CHECK_NAMES.items() if former in tolerances
     }
+    if "welfare-guarantee" in tolerances:  # this check appears under both of its names
+        renamed["welfare ratio"] = tolerances["welfare-guarantee"]
     tolerances = {**renamed, **tolerances}
     place = {name: k for k, name in enumerate(CHECK_ORDER)}
     ordered = sorted(lines, key=lambda line: place.get(line.name, place[STOP_ROUND_CHECK] - 0.5))

@@ -6,7 +6,9 @@ import re
 import shutil
 import sys
 from importlib import metadata
+from pathlib import Path
 
+from vicinal.broker._system.installation import install_command, install_extra_command
 from vicinal.broker.embedded import find_server
 from vicinal.broker.transport import BrokerError
 from vicinal.runner._doctor.diagnosis import Diagnosis
@@ -17,7 +19,18 @@ _REQUIREMENT = re.compile(r"(?P<name>[A-Za-z0-9._-]+)\s*(?P<bounds>[^;]*?)\s*(?:
 _BOUND = re.compile(r"(>=|<=|==|!=|<|>)\s*([0-9][^,\s]*)")
 _EXTRA = re.compile(r"extra\s*==\s*['\"]([^'\"]+)['\"]")
 # The optional extras to report on, with their purposes. Development extras are omitted.
-EXTRAS = {"plot": "figures", "compose": "vicinal compose", "fast": "a faster event loop"}
+EXTRAS = {
+    "plot": "figures",
+    "check": "vicinal check",
+    "page": "vicinal page",
+    "compose": "vicinal compose",
+    "convex": "convex agents",
+    "taxes": "taxes for correlated types",
+    "feeder": "SimBench grids",
+    "dask": "vicinal run --workers",
+    "xlsx": "xlsx workbooks",
+    "fast": "a faster event loop",
+}
 
 
 def check_python_version() -> Diagnosis:
@@ -36,14 +49,17 @@ def check_packages() -> list[Diagnosis]:
         needed = metadata.requires("vicinal") or []
         ours = metadata.version("vicinal")
     except metadata.PackageNotFoundError:
-        return [Diagnosis("vicinal", "broken", "is not installed", "pip install vicinal")]
+        clone = Path(__file__).resolve().parents[2]
+        return [Diagnosis("vicinal", "broken", "is not installed", install_command("--editable", str(clone)))]
     findings = [Diagnosis("vicinal", "ok", ours)]
     for requirement in needed:
         parts = _REQUIREMENT.match(requirement)
         assert parts is not None, requirement
         extra = _EXTRA.search(parts["marker"] or "")
         if extra is None or extra[1] in EXTRAS:
-            findings.append(check_package(parts["name"], parts["bounds"], extra[1] if extra else None))
+            finding = check_package(parts["name"], parts["bounds"], extra[1] if extra else None)
+            if finding not in findings:  # a package can belong to several extras
+                findings.append(finding)
     return findings
 
 
@@ -55,7 +71,7 @@ def check_package(name: str, bounds: str, extra: str | None = None) -> Diagnosis
         bounds: the version bounds, such as ``>=2.5,<2.6``.
         extra: the extra that the package belongs to, or None if it is required.
     """
-    fix = f"pip install 'vicinal[{extra}]'" if extra is not None else f"pip install '{name}{bounds}'"
+    fix = install_extra_command(extra) if extra is not None else install_command(name + bounds)
     why = f"for {EXTRAS[extra]}: " if extra is not None else ""
     try:
         found = metadata.version(name)

@@ -41,6 +41,9 @@ if TYPE_CHECKING:
 # The fields of an agent's result that count rounds. In asynchronous mode each agent counts on its own, so the
 # counts may differ between agents.
 _COUNTS = ("play_rounds", "rounds")
+# The fields of ``Result`` that a mechanism's metric of the same name displaces, and the keys that their own
+# values then have in ``result.json``.
+_DISPLACEABLE = {"notices": "run_notices", "presentation": "run_presentation"}
 # The display and export functions that ``Result`` calls. Their modules import this one, so they are given as
 # import paths to avoid a cycle.
 _VIEWS = {
@@ -83,12 +86,19 @@ class Result(RunStatistics):
     # attributes then hold the metrics, so vicinal calls ``list_run_checks``, ``has_passed`` and
     # ``explain_stall`` instead. This field keeps the reason for a stall in that case.
     _stall_reason: str | None = None
+    # The same holds for metrics named ``notices``, ``presentation`` and ``outcome_table``, with the methods
+    # ``list_notices``, ``get_presentation`` and ``tabulate_outcome``. This field keeps the displaced values.
+    _displaced: dict[str, Any] = field(default_factory=dict, compare=False)
 
     def __post_init__(self) -> None:
         if isinstance(self.stalled, str | None):
             object.__setattr__(self, "_stall_reason", self.stalled)
         if not isinstance(metric := self.numbers.get("stalled"), str | None):
             object.__setattr__(self, "stalled", metric)
+        for name in self.numbers.keys() & _DISPLACEABLE:
+            if (own := getattr(self, name)) is not self.numbers[name]:
+                object.__setattr__(self, "_displaced", {**self._displaced, name: own})
+                object.__setattr__(self, name, self.numbers[name])
 
     def __repr__(self) -> str:
         """Return a one-line summary that says whether the run passed its checks."""
@@ -96,8 +106,8 @@ class Result(RunStatistics):
         where = f"; {self.run_dir}" if self.run_dir is not None else ""
         if negative := self._count_negative_shares():
             where += f"; negative shares: {negative}"
-        if self.notices:
-            where += f"; notices: {len(self.notices)}"
+        if notices := self.list_notices():
+            where += f"; notices: {len(notices)}"
         return (
             f"<{self.scenario or self.mechanism}: {self.agents} agents, {self.rounds} rounds, {how}{where}>"
         )
@@ -158,8 +168,12 @@ class Result(RunStatistics):
         # own metric with the same name, such as a count, and belongs in `numbers`.
         if not isinstance(said.get("stalled"), str | None):
             names.remove("stalled")
-        facts = {name: said.pop(name) for name in names & said.keys()}
-        return cls(**facts, numbers=said)
+        # Likewise, the names in `displaced` belong to metrics.
+        displaced = {name: said.pop(key) for name, key in _DISPLACEABLE.items() if key in said}
+        if not isinstance(said.get("notices", []), list):
+            displaced.setdefault("notices", [])
+        facts = {name: said.pop(name) for name in (names - displaced.keys()) & said.keys()}
+        return cls(**facts, **displaced, numbers=said)
 
     @classmethod
     def of_play(
@@ -221,8 +235,24 @@ class Result(RunStatistics):
     @property
     def outcome_table(self) -> OutcomeTable | None:
         """The outcome with one row per agent, or None if the mechanism declares no outcome."""
-        if self.presentation:
-            return build_outcome_table(self.presentation, self.numbers)
+        own = "outcome_table" in self.numbers
+        table: OutcomeTable | None = self.numbers["outcome_table"] if own else self.tabulate_outcome()
+        return table
+
+    def list_notices(self) -> list[str]:
+        """Return the run's notices, even if the mechanism has a metric named ``notices``."""
+        notices: list[str] = self._displaced.get("notices", self.notices)
+        return notices
+
+    def get_presentation(self) -> dict[str, Any]:
+        """Return the outcome's layout, even if the mechanism has a metric named ``presentation``."""
+        presentation: dict[str, Any] = self._displaced.get("presentation", self.presentation)
+        return presentation
+
+    def tabulate_outcome(self) -> OutcomeTable | None:
+        """Return the outcome's table, even if the mechanism has a metric named ``outcome_table``."""
+        if presentation := self.get_presentation():
+            return build_outcome_table(presentation, self.numbers)
         outcome = self.family._declared_outcome
         return None if outcome is None else build_outcome_table(describe_columns(outcome), self.numbers)
 
@@ -272,6 +302,7 @@ class Result(RunStatistics):
         numbers = facts.pop("numbers")
         del facts["nodes"], facts["_family"]  # these fields may hold objects that JSON cannot represent
         del facts["_stall_reason"]
+        facts |= {_DISPLACEABLE[name]: value for name, value in facts.pop("_displaced").items()}
         laws = [law.as_dict() for law in self.list_run_checks()]
         return {**facts, **numbers, "kept_promise": self.has_passed(), "verdict": self.verdict, "laws": laws}
 
@@ -327,7 +358,11 @@ def evaluate_reports(
         nodes=loaded.nodes,
         stalled=stalled,
     )
-    allowed = {"stalled", "checks", "passed"} if family._former_interface else {"stalled"}
+    allowed = {"stalled", "outcome_table", *_DISPLACEABLE}
+    # A mechanism written for version 0.1 either uses that version's hooks or extends a bundled mechanism.
+    bases = type(family).__mro__[1:]
+    if family._former_interface or any(base.__module__.startswith("vicinal.mechanisms.") for base in bases):
+        allowed |= {"checks", "passed"}
     for name in sorted((numbers.keys() & dir(Result)) - allowed):
         if name in ("checks", "passed") or numbers[name] != getattr(result, name):
             raise UserError(
@@ -384,7 +419,10 @@ def result_from_json(path: Path, data: dict[str, Any], loaded: LoadedScenario) -
     # Drop the keys of result.json that are not fields of Result.
     for said in ("finished", "component_size", "kept_promise", "verdict", "laws"):
         found.pop(said, None)
-    if "presentation" not in found:  # written by an earlier version
+    # Version 0.1 wrote neither of these fields, so a single one in the file is a mechanism's metric.
+    if "presentation" in found and "notices" not in found:
+        found["run_presentation"] = describe_outcome(loaded, found, found.get("components", ()))
+    if "presentation" not in found:
         found["presentation"] = describe_outcome(loaded, found, found.get("components", ()))
     return Result.made(**found)
 

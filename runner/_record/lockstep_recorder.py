@@ -82,6 +82,7 @@ class LockstepRecorder:
         thin: whether the record will be thinned. If so, a vectorised implementation does not compute
             measurements for the rounds that thinning would drop.
         warn: called if the record cannot be written. The run then continues unrecorded.
+        thin_above: the number of values up to which the record stays complete, even with ``thin``.
     Attributes:
         merged: the whole record, if ``close`` wrote it as one file instead of in chunks.
     """
@@ -92,12 +93,13 @@ class LockstepRecorder:
         directory: Path | None,
         thin: bool,
         warn: Callable[[str], None],
+        thin_above: int = 0,
     ) -> None:
         self._ids = tuple(sorted(i for i, part in parts.items() if part.record_every))
         self._agents = [_AgentRecordingState(i, k, parts[i].record_every) for k, i in enumerate(self._ids)]
         self._indices = array("q", range(len(self._ids)))
         self._same_period = len({agent.every for agent in self._agents}) == 1
-        self._thin, self._warn = thin, warn
+        self._thin, self._thin_above, self._warn = thin, thin_above, warn
         self.merged: Record | None = None
         self._writer: ChunkWriter | None = None
         self._buffers: dict[Names, _MeasurementBuffer] = {}
@@ -193,7 +195,8 @@ class LockstepRecorder:
                 return True
         if round_ % every == 0:
             self._append(round_, names, values)
-            if self._thin and every == 1 and downsampling.needs_downsampling(self._rounds, self._values):
+            thin = self._thin and self._values > self._thin_above
+            if thin and every == 1 and downsampling.needs_downsampling(self._rounds, self._values):
                 self._skip_until = downsampling.next_interval_start(round_)
             self._rounds += 1
             self._values += values.size
@@ -256,7 +259,8 @@ class LockstepRecorder:
             try:
                 if last and self._thin and not self._writer.parts:
                     record = sort_rows(record)
-                    record = downsampling.downsample([record])
+                    if len(record) > self._thin_above:
+                        record = downsampling.downsample([record])
                     self._writer._write_merged(record)
                     self.merged = record
                 else:

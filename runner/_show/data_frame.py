@@ -5,6 +5,7 @@ from __future__ import annotations
 import importlib
 from typing import TYPE_CHECKING, Any, Literal
 
+from vicinal.broker._system.installation import install_command
 from vicinal.interface.suggestions import did_you_mean
 from vicinal.runner._judge.outcome_table import UNMATCHED
 from vicinal.runner._show.declared_tables import read_table
@@ -35,7 +36,7 @@ def result_to_frame(result: Result, library: FrameLibrary | None, of: RowKind) -
             read_table(result, f"{of}s") if of in ("bill", "period") else final_value_columns(result, of)
         )
         return module.table(columns) if name == "pyarrow" else module.DataFrame(columns)
-    raise UserError(f"to_frame({library!r}): {library} is not installed; pip install {library}")
+    raise UserError(f"to_frame({library!r}): {library} is not installed; {install_command(str(library))}")
 
 
 def final_value_columns(result: Result, of: RowKind = "agent") -> dict[str, list[object]]:
@@ -73,7 +74,7 @@ def _flatten_outcome(result: Result) -> dict[str, dict[str, object]]:
     columns: dict[str, dict[str, Any]] = (
         {"name": {i: table.labels.get(i, i) for i in table.rows}} if table.labels and not result.nodes else {}
     )
-    partners = {c["name"] for c in result.presentation.get("layout", ()) if c.get("of_agents")}
+    partners = {c["name"] for c in result.get_presentation().get("layout", ()) if c.get("of_agents")}
     nodes = {table.labels.get(i, i): node for i, node in result.nodes.items()}
     for column in table.named:
         if column.kind == "choice" and column.name in partners and nodes:

@@ -16,7 +16,7 @@ _DIGITS = 5  # significant digits of a column's scale
 
 def list_table_names(result: Result) -> list[str]:
     """Return the names of the declared tables that this result holds."""
-    return [name for name, key in result.presentation.get("tables", ()) if result.numbers.get(key)]
+    return [name for name, key in result.get_presentation().get("tables", ()) if result.numbers.get(key)]
 
 
 def read_table(result: Result, name: str) -> dict[str, list[object]]:
@@ -30,8 +30,8 @@ def read_table(result: Result, name: str) -> dict[str, list[object]]:
             f"{result.scenario}: this run of {result.mechanism} has no table of {name}; "
             "only solved runs of convex agents have one"
         )
-    rows = result.numbers[dict(result.presentation["tables"])[name]]
-    table = result.outcome_table
+    rows = result.numbers[dict(result.get_presentation()["tables"])[name]]
+    table = result.tabulate_outcome()
     labels = table.labels if table else {}
     if isinstance(rows, Mapping):
         rows = [{"agent": labels.get(agent, agent), **row} for agent, row in rows.items()]

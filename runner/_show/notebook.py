@@ -23,7 +23,7 @@ def result_to_html(result: Result) -> str:
     """
     verdict = "Passed." if result.has_passed() else f"Checks failed: {result.verdict}"
     parts = [f"<p><strong>{escape(result.scenario or result.mechanism)}</strong>: {escape(verdict)}</p>"]
-    parts += [f"<p>Notice: {escape(notice)}</p>" for notice in result.notices]
+    parts += [f"<p>Notice: {escape(notice)}</p>" for notice in result.list_notices()]
     outcome = format_outcome(result, MAX_LISTED_AGENTS)
     parts += [f"<p>{escape(line)}</p>" for line in outcome.common]
     if outcome.rows:

@@ -40,7 +40,7 @@ def get_outcome_table(result: Result) -> OutcomeTable:
     """Return the table of each agent's outcome. If the mechanism declares no outcome columns, build the table
     from the agents' final values instead.
     """
-    return result.outcome_table or tabulate_quantities(result.quantities)
+    return result.tabulate_outcome() or tabulate_quantities(result.quantities)
 
 
 def counts_decisions(result: Result) -> bool:
@@ -48,7 +48,7 @@ def counts_decisions(result: Result) -> bool:
     decisions if the outcome is a lottery. The agents build a lottery by deciding repeatedly, and each
     decision takes several rounds.
     """
-    return any(column["kind"] == "lottery" for column in result.presentation.get("layout", ()))
+    return any(column["kind"] == "lottery" for column in result.get_presentation().get("layout", ()))
 
 
 def format_outcome(result: Result, limit: int | None, *, private: bool = True) -> OutcomeText:

@@ -96,7 +96,7 @@ def print_result(
         _print_declared_table(result, console, name, whole=agents)
     hidden = () if details else _hidden_row_names(result)
     for title, every in result_sections(result):
-        rows = [row for row in every if row.holds is not None or row.name not in hidden]
+        rows = [row for row in every if row.name not in hidden or (row.holds and row.name not in _RATES)]
         if not rows:
             continue
         table = Table(box=None, show_header=False, pad_edge=False, padding=(0, 2, 0, 0))

@@ -4,7 +4,15 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from vicinal.runner._show.figures.canvas import DASHES, FAINT, MARKERS, PALETTE, WIDTH, figure_saved_on_exit
+from vicinal.runner._show.figures.canvas import (
+    DASHES,
+    FAINT,
+    MARKERS,
+    PALETTE,
+    WIDTH,
+    blank_control_characters,
+    figure_saved_on_exit,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -82,7 +90,9 @@ def draw_metric_panels(
     if numeric and min(places) > 0 and max(places) > LOG_AXIS_RATIO * min(places):
         bottom.set_xscale("log")
     if not numeric:
-        bottom.set_xticks(range(len(places)), [str(place) for place in places], parse_math=False)
+        bottom.set_xticks(
+            range(len(places)), [blank_control_characters(str(place)) for place in places], parse_math=False
+        )
         bottom.set_xlim(-0.5, len(places) - 0.5)
     bottom.set_xlabel(first or "all runs")
     runs = max(entry["runs"] for entry in summary)

@@ -87,6 +87,7 @@ def run_scenario_in_lockstep(
     protocol: ProtocolFactory = protocol_of,
     stopped: Callable[[], bool] = lambda: False,
     thin: bool = False,
+    thin_above: int = 0,
     warn: Callable[[str], None] = _log.warning,
     _merged: Callable[[Record], None] = lambda record: None,
 ) -> tuple[dict[str, dict[str, Any]], float]:
@@ -99,6 +100,7 @@ def run_scenario_in_lockstep(
         protocol: the protocol that every agent runs.
         stopped: polled in every round; True interrupts the run.
         thin: whether the record may omit the rounds that ``record.thin`` drops.
+        thin_above: the number of values up to which the record stays complete nevertheless.
         warn: called if the record cannot be written. The run then continues unrecorded.
         _merged: called with the record if it was written as one file, which saves reading it back.
     Returns:
@@ -108,7 +110,7 @@ def run_scenario_in_lockstep(
         Interrupted: if ``stopped()`` returned True.
     """
     began = time.monotonic()
-    recorder = LockstepRecorder(parts, directory, thin, warn)
+    recorder = LockstepRecorder(parts, directory, thin, warn, thin_above)
     report_at, first = began, next(iter(parts))
     # The progress display shows the latest measurements of the first agent. Keep them between rounds, because
     # an agent records constant values only once.

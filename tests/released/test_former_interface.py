@@ -146,7 +146,7 @@ def test_settings_that_are_now_derived_still_read_as_numbers():
     assert MatchingSection(name="apex-matching").cap == 50.0
     assert MatchingSection(name="apex-matching", cap=7.0).cap == 7.0
     section = PrivateGoodsSection(capacities=[1.0])
-    assert (section.eta, section.model_dump()["eta"]) == (25.0, None)
+    assert (section.eta, section.model_dump()["eta"]) == (25.0, 25.0)
     assert explicit_setting(section, "eta") is None
     assert explicit_setting(PrivateGoodsSection(capacities=[1.0], eta=25.0), "eta") == 25.0
 

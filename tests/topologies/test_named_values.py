@@ -122,7 +122,7 @@ def with_attributes(**attributes):
         ({"capacities": [8.0]}, None, {"theta": -0.5, "sigma": 3.0}),
         ({"capacities": [8.0], "mechanism": "unicast"}, None, {"family": "log", "w": 2.0}),
         ({"capacities": {"x": 1.0, "y": 2.0}, "mechanism": "maxmin"}, "needs", ["y"]),
-        (SUM, "value", 7.0),
+        (SUM, "values", 7.0),
         (VOTE, "scores", dict(zip(NAMES[::-1], range(4), strict=True))),
     ],
 )
@@ -134,11 +134,10 @@ def test_node_attributes_are_utilities(arguments, name, entry):
     )
 
 
-def test_a_node_without_attributes_is_refused_unless_a_draw_is_requested():
+def test_utilities_are_drawn_if_a_node_lacks_attributes_or_a_draw_is_requested():
     graph = with_attributes(theta=-0.5, sigma=3.0)
     graph.add_edge("a", "e")
-    with pytest.raises(ScenarioError, match="nothing for e"):
-        scenario_from_arguments(graph, capacities=[8.0])
+    assert "nothing for e" in scenario_from_arguments(graph, capacities=[8.0]).notes[-1]
     assert scenario_from_arguments(graph, capacities=[8.0], overrides="utilities.sigma=5.0").own["a"][
         "sigma"
     ] == [5.0]

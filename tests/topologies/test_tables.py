@@ -13,7 +13,7 @@ from tests.topologies.test_graph_files import READ
 from vicinal.interface.errors import Invalid
 from vicinal.mechanisms.apex._scenario import preference_files
 from vicinal.topologies import ScenarioError, load_scenario
-from vicinal.topologies._files import reading
+from vicinal.topologies._files import reading, table_loading
 from vicinal.topologies._files.graph_tables import read_graph_table as read_table
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
 
@@ -311,3 +311,19 @@ def test_a_missing_header_and_a_transposed_table_are_named(text, message, tmp_pa
     (tmp_path / "t.csv").write_text(text, "utf-8")
     with pytest.raises(ScenarioError, match=message):
         values(tmp_path / "t.csv")
+
+
+@pytest.mark.parametrize("sheet", [None, "small"])
+def test_a_worksheet_with_too_many_cells_is_refused_before_it_is_parsed(tmp_path, monkeypatch, sheet):
+    openpyxl = pytest.importorskip("openpyxl")
+    book = openpyxl.Workbook()
+    book.active.append(list(range(11)))
+    book.create_sheet("small").append([1, 2])
+    book.save(tmp_path / "t.xlsx")
+    monkeypatch.setattr(table_loading, "MAX_WORKSHEET_CELLS", 10)
+    if sheet:
+        assert table_loading.load_table_text(tmp_path / "t.xlsx", [], sheet=sheet) == '"1","2"\n'
+        return
+    monkeypatch.delattr(openpyxl, "load_workbook")
+    with pytest.raises(table_loading.UnreadableFile, match="more than 10 cells"):
+        table_loading.load_table_text(tmp_path / "t.xlsx", [])

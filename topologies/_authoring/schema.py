@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 from pydantic.json_schema import models_json_schema
 
 from vicinal.interface import plugins
+from vicinal.topologies._sections.derived_settings import DERIVED_KEY
 from vicinal.topologies._tables.table_file import TableFile
 from vicinal.topologies._validation_errors import MODEL_SELECTOR_KEYS
 from vicinal.topologies.model import Scenario
@@ -32,6 +33,11 @@ def build_schema() -> dict[str, object]:
     references, schema = models_json_schema([(model, "validation") for model in models])
     root = schema["$defs"].pop("Scenario")
     root["required"].remove("mechanism")
+    root["properties"][DERIVED_KEY] = {
+        "description": "written by vicinal: the settings whose values stand for ones that the run derives",
+        "type": "object",
+        "additionalProperties": {"type": "object"},
+    }
     root["properties"]["utilities"] = {
         "anyOf": [root["properties"]["utilities"], references[TableFile, "validation"]]
     }

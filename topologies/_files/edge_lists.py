@@ -46,6 +46,7 @@ _COLUMNS_HINT = 'set columns = ["FROM", "TO"] to name the columns that hold the 
 # These words are unlikely to be node names, so a row that contains one is probably a header.
 _HEADER_WORDS = {"source", "target", "src", "dst", "destination", "frombus", "tobus", "fromnode", "tonode"}
 _CAPACITY_HEADER_PATTERN = re.compile(r"(capacity|bandwidth)(in)?([kmgt]?(bps|bit/?s?|w|va))?")
+_WEIGHT_HEADER_PATTERN = re.compile(r"w|km|(weight|cost|length|dist|delay|latency|time|count|value).*")
 _IN_SERVICE = dict.fromkeys(("true", "yes", "1", "1.0", ""), True) | dict.fromkeys(
     ("false", "no", "0", "0.0"), False
 )
@@ -89,14 +90,38 @@ def detect_edge_columns(rows: Rows) -> EdgeListColumns:
     if telling and not set(heads[:2]) & {normalise_column_name(cell) for row in others for cell in row}:
         got = f"a column {min(telling)!r}, and none for the other end of an edge"
         raise UnreadableFile(f"line {line}: {got}; {_COLUMNS_HINT}")
-    numbered = bool(others) and all(len(row) > 1 and NUMBER_PATTERN.match(row[1]) for row in others)
     if not _is_header(cells, others):
         return EdgeListColumns()
-    if numbered or (len(cells) > 3 and not {row[0] for row in others} & {row[1] for row in others}):
+    if _first_column_may_name_edges(heads, others):
         raise UnreadableFile(f"line {line}: unknown header {format_name_list(cells)}; {_COLUMNS_HINT}")
-    # The headings are not recognised, but the table has two columns of names followed by numbers. Take those
+    # The headings are not recognised, but the table has two columns of nodes followed by numbers. Take those
     # two columns as the edges' endpoints.
     return _columns_from_header(first, heads, 0, 1)
+
+
+def _first_column_may_name_edges(heads: Sequence[str], rows: Sequence[Sequence[str]]) -> bool:
+    """Return whether the first column of a table with an unknown header may hold the edges' own names or
+    numbers, as in "line,p,q". Then the first two columns cannot be taken as the endpoints.
+    """
+    first, second, third = ({row[k] for row in rows} for k in range(3))
+    if len(first) < len(rows) or _are_paired_headings(heads[0], heads[1]):
+        return False
+    if len(heads) > 3 and not first & second:
+        return True
+    if _WEIGHT_HEADER_PATTERN.fullmatch(heads[2]) or _CAPACITY_HEADER_PATTERN.fullmatch(heads[2]):
+        return False
+    if not all(cell.isdecimal() or _FLOAT_ID.fullmatch(cell) for cell in second | third):
+        return False
+    return _are_paired_headings(heads[1], heads[2]) or (
+        bool(second & third) and all(row[1] != row[2] for row in rows)
+    )
+
+
+def _are_paired_headings(one: str, other: str) -> bool:
+    """Return whether two headings differ only in successive letters or digits, as "towna" and "townb" do."""
+    return len(one) == len(other) and [
+        ord(b) - ord(a) for a, b in zip(one, other, strict=True) if a != b
+    ] == [1]
 
 
 def find_named_columns(rows: Rows, names: Sequence[str]) -> EdgeListColumns:

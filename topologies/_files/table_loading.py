@@ -12,6 +12,7 @@ import warnings
 import zipfile
 from typing import TYPE_CHECKING
 
+from vicinal.broker._system.installation import install_extra_command
 from vicinal.interface.errors import format_for_error, format_name_list
 from vicinal.topologies._files.cells import split_into_rows
 from vicinal.topologies._files.graph_data import UnreadableFile, format_count
@@ -102,13 +103,16 @@ def _convert_workbook(data: bytes, sheet: str | None, notes: list[str]) -> str:
     try:
         import openpyxl
     except ImportError:
-        raise UnreadableFile("a workbook needs `pip install 'vicinal[xlsx]'`; or save it as CSV") from None
+        raise UnreadableFile(
+            f"a workbook needs `{install_extra_command('xlsx')}`; or save it as CSV"
+        ) from None
     try:
         if sum(part.file_size for part in zipfile.ZipFile(io.BytesIO(data)).infolist()) > 8 * MAX_FILE_BYTES:
             raise UnreadableFile(f"larger than {8 * MAX_FILE_BYTES // 2**20} MiB when unpacked")
         with warnings.catch_warnings():
             # openpyxl warns about styles and other features that vicinal does not read.
             warnings.simplefilter("ignore", UserWarning)
+            _require_few_cells(data, sheet)
             values, formulas = (
                 openpyxl.load_workbook(io.BytesIO(data), read_only=True, data_only=only)
                 for only in (True, False)
@@ -125,6 +129,32 @@ def _convert_workbook(data: bytes, sheet: str | None, notes: list[str]) -> str:
         raise
     except Exception as error:  # openpyxl has no common exception for damaged files
         raise UnreadableFile(f"not a valid .xlsx workbook: {error}") from error
+
+
+def _require_few_cells(data: bytes, sheet: str | None) -> None:
+    """Refuse a worksheet whose XML has too many cells. Counting tags is much faster than parsing them."""
+    from openpyxl.reader.excel import ExcelReader
+
+    reader = ExcelReader(io.BytesIO(data), read_only=True)
+    reader.read_manifest()
+    reader.read_workbook()
+    parts = (
+        relation.target
+        for page, relation in reader.parser.find_sheets()
+        if relation.target in reader.valid_files and "chartsheet" not in relation.Type
+        if (page.state == "visible" if sheet is None else page.name == sheet)
+    )
+    if (part := next(parts, None)) is None:
+        return
+    with reader.archive.open(part) as xml:
+        block, cells = xml.read(2**20), 0
+        root = re.search(rb"(<(?:\w+:)?)worksheet", block)
+        while root and block:
+            # This misses tags that span two blocks, and omitted cells. `_convert_sheet` counts exactly.
+            cells += sum(block.count(root[1] + tag) for tag in (b"c ", b"c>"))
+            if cells > MAX_WORKSHEET_CELLS:
+                raise UnreadableFile(f"more than {MAX_WORKSHEET_CELLS} cells")
+            block = xml.read(2**20)
 
 
 def _convert_sheet(values: ReadOnlyWorksheet, formulas: ReadOnlyWorksheet) -> str:

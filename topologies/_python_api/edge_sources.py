@@ -18,7 +18,8 @@ from vicinal.topologies._tables.agent_table import read_data_frame, restore_node
 
 
 def graph_from_edge_data(source: Any, notes: list[str]) -> nx.Graph:
-    """Return the graph that a Python object describes. A matrix is directed unless it is symmetric.
+    """Return the graph that a Python object describes. A matrix is directed unless it is symmetric or
+    triangular.
 
     Raises:
         networkx.NetworkXError, TypeError, ValueError: if it describes none.
@@ -31,6 +32,11 @@ def graph_from_edge_data(source: Any, notes: list[str]) -> nx.Graph:
     if labelled or isinstance(source, np.ndarray) or hasattr(source, "tocoo"):
         graph = nx.to_networkx_graph(source.fillna(0) if labelled else source, create_using=nx.DiGraph)
         if all(graph.has_edge(b, a) for a, b in graph.edges):
+            return nx.Graph(graph)
+        # Without a cycle, the matrix is triangular in some order of the nodes. As a directed graph it could
+        # never be strongly connected.
+        if nx.is_directed_acyclic_graph(nx.restricted_view(graph, (), nx.selfloop_edges(graph))):
+            notes.append("the matrix is triangular, so it is read as one half of an undirected graph")
             return nx.Graph(graph)
         notes.append("the matrix is not symmetric, so the graph is directed: row i listens to column j")
         return graph

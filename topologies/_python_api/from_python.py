@@ -25,6 +25,7 @@ from vicinal.topologies._python_api.named_links import (
 )
 from vicinal.topologies._python_api.node_attributes import lacks_utilities, read_node_preferences
 from vicinal.topologies._scenario_inputs import map_ids_to_node_names
+from vicinal.topologies._sections.derived_settings import remove_derived_settings
 from vicinal.topologies._sections.overrides import Overrides, apply_overrides, to_builtin_types
 from vicinal.topologies._table_insertion import ParsedAgents, insert_agent_table
 from vicinal.topologies._tables.agent_table import is_file_reference, to_builtins_keeping_labels
@@ -69,6 +70,34 @@ def scenario_from_arguments(
     Raises:
         ScenarioError: as for ``load_scenario``. An error in a table names the row, column and agent.
     """
+    attributes: list[str] = []
+    try:
+        return _build_scenario(source, overrides, seed, dict(brought), attributes)
+    except ScenarioError as error:
+        if not attributes:
+            raise
+        # Attributes such as `theta` may serve another purpose. If the scenario is valid without them, then
+        # they are not utilities.
+        try:
+            loaded = _build_scenario(source, overrides, seed, dict(brought), None)
+        except ScenarioError:
+            raise error from None
+        reason = str(error).partition("\n")[0].removeprefix(f"{PSEUDO_PATH}: ")
+        note = f"the node attributes {format_name_list(attributes)} are not valid utilities: {reason}"
+        loaded.graph.graph["notes"] = (*loaded.notes, f"{PSEUDO_PATH}: {note}")
+        return loaded
+
+
+def _build_scenario(
+    source: object,
+    overrides: Overrides,
+    seed: int | None,
+    brought: dict[str, object],
+    attributes: list[str] | None,
+) -> LoadedScenario:
+    """Build the scenario for ``scenario_from_arguments``. The names of the node attributes that are read as
+    utilities are appended to ``attributes``. If it is None, no attributes are read.
+    """
     notes, drawn = list[str](), False
     with as_scenario_errors(PSEUDO_PATH, {}, {}):
         source = _convert_if_graph(source, notes)
@@ -112,10 +141,11 @@ def scenario_from_arguments(
                     Problem("capacities", f"the scenario has {', '.join(own)} of its own", expected)
                 )
             section |= shared
-        if isinstance(source, nx.Graph) and unstated and kind is not None:
+        if isinstance(source, nx.Graph) and unstated and kind is not None and attributes is not None:
             rows, used = read_node_preferences(source, kind)
             if rows:
                 utilities = rows
+                attributes += used
                 notes.append(f"utilities were read from the node attributes {format_name_list(used)}")
         if kind is not None and utilities is not None:
             named = to_builtins_keeping_labels(capacities)
@@ -252,7 +282,12 @@ def _to_scenario_data(source: Any) -> tuple[Path, str, dict[str, Any], dict[str,
     if isinstance(source, Scenario):
         return PSEUDO_PATH, "", explicit_settings(source), None
     if isinstance(source, Mapping) and SECTIONS & set(source):
-        return PSEUDO_PATH, "", {"name": "scenario", **to_builtin_types(source)}, None
+        return (
+            PSEUDO_PATH,
+            "",
+            {"name": "scenario", **remove_derived_settings(to_builtin_types(source))},
+            None,
+        )
     graph = to_simple_graph(source)
     names = {node: str(node) for node in graph}
     if len(set(names.values())) < len(names):

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from numbers import Real
 from typing import TYPE_CHECKING, Any
 
 from vicinal.topologies._sections.utility_families import FAMILY_PARAMETER_MODELS, UtilityFamily
@@ -51,8 +50,6 @@ def read_node_preferences(
         models = parameter_table_models(kind.section, keys)
     if not models:
         name = keys[-1]
-        if name == "values" and all(isinstance(own.get("value"), Real) for own in nodes.values()):
-            name = name if any(name in own for own in nodes.values()) else "value"
         entries = {node: own[name] for node, own in nodes.items() if name in own}
         return entries, [name] if entries else []
     patterns = {frozenset(str(name).partition(".")[0] for name in own) for own in nodes.values()}

@@ -10,6 +10,7 @@ import argparse
 import sys
 from typing import TYPE_CHECKING, Any
 
+from vicinal.broker._system.installation import install_command
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
@@ -46,7 +47,7 @@ def main(arguments: argparse.Namespace, parser: Callable[[], argparse.ArgumentPa
     try:
         import shtab
     except ImportError:
-        raise UserError("no completion: shtab is missing; pip install shtab") from None
+        raise UserError(f"no completion: shtab is missing; {install_command('shtab')}") from None
     whole = parser()
     words = _completion_candidates()
     for action in _walk_arguments(whole):

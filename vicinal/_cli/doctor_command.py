@@ -7,6 +7,7 @@ import sys
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from vicinal.broker._system.installation import install_command
 from vicinal.broker._system.portability import NEEDS_POSIX, is_posix
 from vicinal.runner._doctor.diagnosis import Diagnosis
 from vicinal.runner.errors import UserError
@@ -139,13 +140,21 @@ def _print_diagnoses(findings: list[Diagnosis]) -> None:
     table = Table(box=None, show_header=False, pad_edge=False)
     for _ in range(4):
         table.add_column(overflow="fold")
+    commands: dict[str, list[str]] = {}
     for finding in findings:
         sign, letters, style = _MARKS.get(finding.verdict, _BROKEN)
+        todo, start, packages = finding.todo.partition(install_command())
+        if start:
+            commands.setdefault(start + packages, []).append(finding.name)
         table.add_row(
             f"[{style}]{letters if plain else sign}[/]",
-            *map(_escape_markup, (finding.name, finding.found, finding.todo)),
+            *map(_escape_markup, (finding.name, finding.found, todo.removesuffix(": "))),
         )
     console.print(table)
+    # A cell of the table would break a command into lines that cannot be copied.
+    for command, names in commands.items():
+        text = f"\nTo install {', '.join(dict.fromkeys(names))}:\n    {command}"
+        console.print(text, soft_wrap=True, markup=False, highlight=False)
 
 
 def _escape_markup(text: str) -> str:

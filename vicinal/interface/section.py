@@ -34,7 +34,7 @@ class Section(BaseModel):
         return (rest[0], *keys), model or cls
 
 
-def absent_reads_as(**values: float) -> Callable[[_SectionClass], _SectionClass]:
+def absent_reads_as(**values: Any) -> Callable[[_SectionClass], _SectionClass]:
     """Return a class decorator that makes absent settings read as these values instead of None.
 
     It is for settings that had a fixed default in version 0.1 and are now derived from the problem. Use

@@ -1,6 +1,6 @@
 """Schedule the batteries and solar plants of the SimBench grid 1-LV-rural1--2-sw for one day.
 
-Needs ``pip install 'vicinal[feeder]'``. Usage: ``python feeder.py [DD.MM.2016]``. Profiles and ratings are
+Needs ``pip install simbench``. Usage: ``python feeder.py [DD.MM.2016]``. Profiles and ratings are
 SimBench's; the tariff and the batteries' wear and initial charge are made up. The model has active power
 only, in kW, without losses or voltages.
 """

@@ -10,6 +10,7 @@ from pydantic_core import PydanticCustomError
 from vicinal.interface.section import Section, absent_reads_as, explicit_setting
 from vicinal.mechanisms.apex._protocol.bidding import BIDDING_RULES
 from vicinal.mechanisms.apex._protocol.schema import TOTAL_RULE
+from vicinal.topologies._sections.derived_settings import dump_former_defaults
 from vicinal.topologies._sections.value_types import AgentId, Number, Uniform, conflicting_key_error, to_float
 
 MAX_ALTERNATIVES = 1024
@@ -253,6 +254,7 @@ class VotingSection(ApexSection):
 
     legacy_defaults: ClassVar[dict[str, float]] = {"cap": 200.0}
     template_values: ClassVar[dict[str, object]] = {"rule": "steady", "lag": 1}
+    _dump_cap = dump_former_defaults("cap")
 
     name: Literal["apex-voting"] = Field(description="the name of a mechanism")
     rule: str = Field(
@@ -279,6 +281,7 @@ class AssignmentSection(ApexSection):
     """The settings shared by item allocation and matching."""
 
     legacy_defaults: ClassVar[dict[str, float]] = {"cap": 50.0}
+    _dump_cap = dump_former_defaults("cap")
 
     regulariser: Literal["entropy", "log", "inv"] | None = Field(
         default=None, description='"entropy", "log" or "inv"; by default every round has one assignment'

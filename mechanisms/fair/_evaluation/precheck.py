@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
+from vicinal.broker._system.installation import install_extra_command
 from vicinal.interface.game import Precheck
 from vicinal.mechanisms.fair._protocol import correlated_taxes, difference_constraints, unique_taxes
 from vicinal.mechanisms.fair._protocol.bayesian_taxes import NoTruthfulTaxes
@@ -87,7 +88,7 @@ def require_bayesian_taxes(game: Game, *, thorough: bool = False) -> Precheck:
     except ImportError:
         return Precheck(
             refuse="mechanism.taxes: one agent has to solve a linear program for them, and SciPy is missing; "
-            "install it with: pip install 'vicinal[taxes]'"
+            f"install it with: {install_extra_command('taxes')}"
         )
     except (NoTruthfulTaxes, TaxProgramUnsolved) as error:
         return Precheck(refuse=f"mechanism.eps: got {setting.eps:g}: not implementable: {error}")

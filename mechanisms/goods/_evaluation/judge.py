@@ -230,9 +230,10 @@ def _contraction_check(found: Result) -> Iterator[Check]:
         text = "no bound on the rounds, as shares have floors or ceilings; the final accuracy is proved"
         yield shown(CONTRACTION, bound, text, group=group)
     elif found.guaranteed:
-        # The contraction bound is a prediction made before the run, so display it without a pass or fail
-        # mark. `vicinal check` tests it against the recorded residuals.
-        yield shown(CONTRACTION, bound, f"bound on the factor per round, {found.norm}", group=group)
+        # This checks only that the agreed bound is at most 1. `vicinal check` tests it against the recorded
+        # residuals.
+        text = f"bound on the factor per round, {found.norm}"
+        yield measured(CONTRACTION, bound, 1.0, text, value=f"{bound:.9g}", group=group)
     else:
         yield shown(CONTRACTION, bound, f"not below 1, {found.norm}: no guarantee", group=group)
     if (radius := found.numbers.get("spectral_radius")) is not None:

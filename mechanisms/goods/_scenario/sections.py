@@ -7,6 +7,7 @@ from typing import Annotated, ClassVar, Literal
 from pydantic import Field, model_validator
 
 from vicinal.interface.section import Section, absent_reads_as
+from vicinal.topologies._sections.derived_settings import dump_former_defaults
 from vicinal.topologies._sections.utility_families import EXPECTED_NUMBERS
 from vicinal.topologies._sections.value_types import AgentId, Number, PerGood, conflicting_key_error
 
@@ -27,6 +28,7 @@ class PrivateGoodsSection(Section):
         default=None, description="a list of different names, one per good"
     )
     eta: float | None = Field(default=None, gt=1, description=ETA_DESCRIPTION)
+    _dump_eta = dump_former_defaults("eta")
     floor: PerGood | None = Field(
         default=None, description=f"{EXPECTED_NUMBERS}; without it shares may be negative"
     )
@@ -62,6 +64,7 @@ class PublicGoodsSection(Section):
     kind: Literal["public-goods"] = Field(description="the name of an environment")
     features: int = Field(default=1, ge=1, le=100_000, description="a whole number >= 1, at most 100000")
     eta: float | None = Field(default=None, gt=1, description=ETA_DESCRIPTION)
+    _dump_eta = dump_former_defaults("eta")
     each: ClassVar[str] = "feature of environment.features"
 
     @property

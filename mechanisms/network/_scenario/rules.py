@@ -257,7 +257,8 @@ def build_public_rules(spec: Scenario) -> dict[str, Any]:
         "mechanism": mechanism.name,
         "balance": mechanism.balance or BALANCE_OPTIONS[mechanism.name][0],
         **settings,
-        "exchange": mechanism.exchange or ("auto" if summable and spec.defaults > 1 else "flood"),
+        "exchange": explicit_setting(mechanism, "exchange")
+        or ("auto" if summable and spec.defaults > 1 else "flood"),
         "dynamics": {
             "rule": mechanism.prices,
             "kappa": mechanism.kappa,

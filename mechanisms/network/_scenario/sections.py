@@ -10,6 +10,7 @@ from pydantic_core import PydanticCustomError
 from vicinal.interface._utility_parameters import infer_utility_family
 from vicinal.interface.section import Section, absent_reads_as
 from vicinal.topologies._files.section import GraphFileSection
+from vicinal.topologies._sections.derived_settings import dump_former_defaults
 from vicinal.topologies._sections.value_types import ID_RULE, Number, Seed, Uniform, to_float
 from vicinal.topologies._sections.value_types import AgentId as Id
 
@@ -167,7 +168,7 @@ class LinkEnvironmentSection(Section):
         return locate_nested_error(rest) or (rest, cls)
 
 
-@absent_reads_as(xi=0.02, zeta=1.0, start=1.0)
+@absent_reads_as(xi=0.02, zeta=1.0, start=1.0, exchange="flood")
 class LinkMechanismSection(Section):
     """The settings of a network mechanism and its price dynamics."""
 
@@ -193,6 +194,7 @@ class LinkMechanismSection(Section):
     moves: int | None = Field(
         default=None, ge=1, le=1000, description="a whole number from 1 to 1000: price moves per step"
     )
+    _dump_derived = dump_former_defaults("xi", "zeta", "start", "exchange")
 
 
 Keys = tuple[str | int, ...]

@@ -217,10 +217,14 @@ def _welfare_checks(found: Result, group: str) -> Iterator[Check]:
     yield shown("welfare", found.welfare, f"the planner's is {found.optimal_welfare:.9g}", group=group)
     if found.price_taking or found.ratio is None:
         return
-    yield shown("welfare ratio", found.ratio, "of the optimum", group=group)
     name, reached = "welfare-guarantee", f"the welfare ratio {found.ratio:.6f}"
     if found.least_ratio is None:
+        yield shown("welfare ratio", found.ratio, "of the optimum", group=group)
         yield inapplicable(name, f"no lower bound on {reached}: {found.unproved}")
         return
+    shortfall = max(0.0, found.least_ratio - found.ratio)
+    # Programs look the guarantee up under either name, so both lines have its verdict.
+    value = f"{found.ratio:.9g}"
+    yield measured("welfare ratio", shortfall, found.tolerance, "of the optimum", value=value, group=group)
     text = f"shortfall of {reached} from {found.least_ratio:.6f}, proved for {found.suppliers} suppliers"
-    yield measured(name, max(0.0, found.least_ratio - found.ratio), found.tolerance, text, group=group)
+    yield measured(name, shortfall, found.tolerance, text, group=group)

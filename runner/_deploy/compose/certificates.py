@@ -11,6 +11,7 @@ import ipaddress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from vicinal.broker._system.installation import install_extra_command
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
@@ -52,7 +53,7 @@ class CertificateAuthority:
             from cryptography.hazmat.primitives.asymmetric import ec
         except ImportError:
             raise UserError(
-                "certificates need the package cryptography: pip install 'vicinal[compose]'"
+                f"certificates need the package cryptography: {install_extra_command('compose')}"
             ) from None
         self._x509, self._hashes, self._serialization, self._ec = x509, hashes, serialization, ec
         start = now if now is not None else datetime.datetime.now(datetime.UTC)

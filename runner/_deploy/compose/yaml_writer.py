@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
+from vicinal.broker._system.installation import install_extra_command
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
@@ -37,7 +38,9 @@ def dump_yaml(document: Mapping[str, object], comment: str) -> str:
     try:
         import yaml
     except ImportError:
-        raise UserError("compose files need the package pyyaml: pip install 'vicinal[compose]'") from None
+        raise UserError(
+            f"compose files need the package pyyaml: {install_extra_command('compose')}"
+        ) from None
 
     class Dumper(yaml.SafeDumper):  # type: ignore[misc]  # PyYAML ships no types
         def ignore_aliases(self, data: object) -> bool:

@@ -10,6 +10,7 @@ from importlib.metadata import version
 from typing import TYPE_CHECKING, Any, Self
 from urllib.parse import urlsplit
 
+from vicinal.broker._system.installation import install_extra_command
 from vicinal.node._build import build_id
 from vicinal.runner.errors import RunFailed, UserError
 
@@ -46,7 +47,9 @@ class DaskScheduler:
         try:
             import distributed
         except ImportError:
-            raise UserError("--workers needs the package distributed: pip install 'vicinal[dask]'") from None
+            raise UserError(
+                f"--workers needs the package distributed: {install_extra_command('dask')}"
+            ) from None
         # Silence Dask's logging, because this class reports each failure itself, in one line.
         for name in ("distributed", "distributed.client"):
             logging.getLogger(name).setLevel(logging.CRITICAL)

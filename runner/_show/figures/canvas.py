@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import importlib
 import math
+import re
 import textwrap
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -12,6 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from vicinal.broker._system.installation import install_extra_command
 from vicinal.interface.errors import format_name_list
 from vicinal.interface.suggestions import did_you_mean
 from vicinal.runner._record.files import replace_atomically
@@ -195,7 +197,7 @@ def require_matplotlib() -> ModuleType:
     try:
         return importlib.import_module("matplotlib")
     except ImportError as error:
-        raise PlotUnavailable("no plot: matplotlib is missing; pip install 'vicinal[plot]'") from error
+        raise PlotUnavailable(f"no plot: matplotlib is missing; {install_extra_command('plot')}") from error
 
 
 @contextlib.contextmanager
@@ -238,8 +240,15 @@ def save_figure(figure: Figure, path: str | os.PathLike[str], dpi: int = _DPI) -
         OSError: if it cannot be written.
     """
     kind = Path(path).suffix[1:].lower() or "png"
+    for text in figure.findobj(importlib.import_module("matplotlib.text").Text):
+        text.set_text(blank_control_characters(text.get_text()))
     with replace_atomically(path) as temporary:
         figure.savefig(temporary, format=kind, dpi=dpi, metadata=_UNDATED.get(kind))
+
+
+def blank_control_characters(text: str) -> str:
+    """Replace control characters other than newlines with blanks. Fonts lack them, and SVG forbids them."""
+    return re.sub(r"[\x00-\x09\x0b-\x1f\x7f-\x9f\ud800-\udfff\ufffe\uffff]", " ", text)
 
 
 def format_scientific(value: float) -> str:

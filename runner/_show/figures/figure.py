@@ -119,7 +119,7 @@ def _needs_outcome_panel(run: PlottedRun) -> bool:
     """Return whether the default figure needs a panel of the final allocation. The panel is needed if the run
     allocates something and no other panel shows each agent's share.
     """
-    table = run.result.outcome_table if run.ended else None
+    table = run.result.tabulate_outcome() if run.ended else None
     if table is None or "allocation" not in table.columns or list_period_charts(run):
         return False
     return bool(table.suppliers) or not _shows_convergence(run) or run.quantities[0].name != "allocation"
@@ -341,7 +341,7 @@ def _panels_for_name(
         side = min(_SIDE, width * _BESIDE_BAR / across)
         arrows = any(run.loaded.directed for run in runs)
         title = "Communication graph" + ("  (i → j: i listens to j)" if arrows else "")
-        if any(run.result.presentation.get("suppliers") for run in runs):
+        if any(run.result.get_presentation().get("suppliers") for run in runs):
             title += "  (squares: suppliers)"
         return [
             FigurePanel(

@@ -169,7 +169,7 @@ def _draw_graph(
     )
     if directed:
         _draw_arrowheads(axes, graph, at, size)
-    suppliers = set(run.result.presentation.get("suppliers", ()))
+    suppliers = set(run.result.get_presentation().get("suppliers", ()))
     for marker, scale, supplying in (("o", 1.0, False), ("s", 0.9, True)):
         if agents := [i for i in graph if (i in suppliers) == supplying]:
             x, y = np.array([at[i] for i in agents]).T

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from vicinal.interface.suggestions import did_you_mean
-from vicinal.runner._show.figures.canvas import ORANGE, PALETTE, axes_size_inches
+from vicinal.runner._show.figures.canvas import ORANGE, PALETTE, axes_size_inches, blank_control_characters
 from vicinal.runner._show.outcome_text import get_outcome_table
 from vicinal.runner.errors import UserError
 
@@ -146,7 +146,9 @@ def _draw_grid(
     else:
         bar = axes.figure.colorbar(image, cax=axes.inset_axes((1.015, 0, 0.02, 1)))
         if actions:
-            bar.set_ticks(range(len(actions)), labels=actions, parse_math=False)
+            bar.set_ticks(
+                range(len(actions)), labels=list(map(blank_control_characters, actions)), parse_math=False
+            )
     rectangle = importlib.import_module("matplotlib.patches").Rectangle
     for row, agent in enumerate(labels):
         if drawn.get(agent) in entries:
@@ -159,6 +161,7 @@ def _draw_grid(
 def _label_ticks(axis: Axis, names: Sequence[str], inches: float) -> None:
     """Label as many positions as fit along the axis."""
     step = max(1, math.ceil(len(names) / (_LABELS_PER_INCH * inches)))
-    shown = [name if len(name) <= _LONGEST_LABEL else f"{name[:_LONGEST_LABEL]}…" for name in names[::step]]
+    labelled = map(blank_control_characters, names[::step])
+    shown = [name if len(name) <= _LONGEST_LABEL else f"{name[:_LONGEST_LABEL]}…" for name in labelled]
     crowded = axis is axis.axes.xaxis and len(shown) * (1 + max(map(len, shown))) > 13 * inches
     axis.set_ticks(range(0, len(names), step), shown, rotation=90 if crowded else 0, parse_math=False)

@@ -86,7 +86,7 @@ def series_of_quantity(run: PlottedRun, quantity: Quantity) -> list[QuantitySeri
     # (targets) then have the wrong length for the recorded vector, so ignore those targets.
     matching = {name: target for name, target in quantity.targets.items() if len(target) == count}
     targets = np.array([matching.get(name, nothing) for name in names], float).reshape(-1, count)
-    entries = run.result.presentation.get("names", {}).get(quantity.each, ())
+    entries = run.result.get_presentation().get("names", {}).get(quantity.each, ())
     if len(entries) != count:
         entries = [f"{quantity.each} {k} of {count}" for k in range(count)]
     return [

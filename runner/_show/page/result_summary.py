@@ -36,7 +36,7 @@ def summarise_result(result: Result, legend: Legend) -> dict[str, object]:
             (an ``OutcomeText``) and ``groups`` (the terminal's result table).
     """
     table = format_outcome(result, _MAX_ROWS, private=False)
-    legend = replace(legend, names={**result.presentation.get("names", {}), **legend.names})
+    legend = replace(legend, names={**result.get_presentation().get("names", {}), **legend.names})
     discrete = any(column.kind in ("lottery", "actions") for column in get_outcome_table(result).named)
     lines = value_range_lines(result.quantities, legend, get_outcome_table(result).labels)
     if "bills" in (names := list_table_names(result)):

@@ -14,6 +14,7 @@ import socket
 from importlib import resources
 from typing import TYPE_CHECKING, Any, Protocol, runtime_checkable
 
+from vicinal.broker._system.installation import install_extra_command
 from vicinal.broker._system.portability import is_posix
 from vicinal.runner._show.page.event_stream import UpdateBroadcaster, encode_frames, initial_page_data
 from vicinal.runner._show.page.gallery import RunGallery, convergence_curve
@@ -30,7 +31,7 @@ if TYPE_CHECKING:
 
     ASGI = Callable[[MutableMapping[str, Any], Any, Any], Awaitable[None]]
 
-MISSING_PACKAGES_MESSAGE = "the page needs Starlette and uvicorn: pip install 'vicinal[page]'"
+MISSING_PACKAGES_MESSAGE = f"the page needs Starlette and uvicorn: {install_extra_command('page')}"
 LOCAL_HOST_NAMES = frozenset({"127.0.0.1", "localhost", "[::1]"})
 _CONTENT_TYPES = {".html": "text/html", ".js": "text/javascript", ".css": "text/css", ".svg": "image/svg+xml"}
 _HEADERS = {

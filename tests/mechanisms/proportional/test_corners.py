@@ -161,7 +161,11 @@ def test_check_detects_altered_results(tmp_path, name):
 @pytest.mark.parametrize(
     ("name", "bid", "laws"),
     [
-        (HUB, {"bid": 0.0}, {"nash-message", "best-deviation", "welfare-guarantee", "feasibility", "taxes"}),
+        (
+            HUB,
+            {"bid": 0.0},
+            {"nash-message", "best-deviation", "welfare ratio", "welfare-guarantee", "feasibility", "taxes"},
+        ),
         (NETWORK, {"bids": {"ab": 0.0}}, {"best-deviation"}),
         (HUB, {"bid": 50.0}, {"individual-rationality"}),
         (

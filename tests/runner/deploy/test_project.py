@@ -405,7 +405,7 @@ def test_an_unknown_scenario_and_a_misspelt_key(refused):
 @pytest.mark.parametrize("package", ["cryptography", "yaml"])
 def test_a_missing_package_says_how_to_get_it(refused, monkeypatch, package):
     monkeypatch.setitem(sys.modules, package, None)
-    assert "pip install 'vicinal[compose]'" in refused()
+    assert "pip install 'cryptography" in refused()
 
 
 def test_rewriting_keeps_recorded_runs_and_replaces_secrets(compose):

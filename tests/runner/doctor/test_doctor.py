@@ -12,6 +12,7 @@ import pytest
 
 from vicinal._cli import doctor_command
 from vicinal._cli.entry_point import main
+from vicinal.broker._system.installation import install_command
 from vicinal.runner._doctor import machine_checks, software_checks
 from vicinal.runner._launch import open_files
 from vicinal.runner.errors import UserError
@@ -81,9 +82,12 @@ def test_every_requirement_of_the_package_is_looked_at() -> None:
 
 def test_a_package_that_is_missing_is_broken_or_absent() -> None:
     needed = software_checks.check_package("no-such-package-here", ">=1")
-    assert (needed.verdict, needed.todo) == ("broken", "pip install 'no-such-package-here>=1'")
+    assert (needed.verdict, needed.todo) == ("broken", install_command("no-such-package-here>=1"))
     optional = software_checks.check_package("no-such-package-here", ">=1", "plot")
-    assert (optional.verdict, optional.todo) == ("absent", "for figures: pip install 'vicinal[plot]'")
+    assert (optional.verdict, optional.todo) == (
+        "absent",
+        f"for figures: {install_command('matplotlib>=3.8')}",
+    )
 
 
 @pytest.mark.parametrize(
@@ -143,3 +147,9 @@ def test_external_broker_is_not_started(tmp_path: Path) -> None:
     loaded = load_scenario("star-9", ["broker.url=mqtt://broker.example.org"])
     names = [finding.name for finding in doctor_command.run_diagnostics(tmp_path, None, loaded)]
     assert not [name for name in names if name.startswith(("broker", "port"))]
+
+
+def test_an_installation_command_is_printed_on_one_line(capsys, monkeypatch) -> None:
+    monkeypatch.setenv("COLUMNS", "60")
+    doctor_command._print_diagnoses([software_checks.check_package("no-such-package-here", ">=1", "check")])
+    assert f"\n    {install_command('cvxpy>=1.5', 'clarabel>=0.9')}\n" in capsys.readouterr().out

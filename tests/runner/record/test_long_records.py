@@ -24,6 +24,7 @@ GOODS = "binary-tree-31", ["topology.agents=4", "mechanism.parameters=eta"]
 
 @pytest.fixture(autouse=True)
 def low_thresholds(monkeypatch):
+    monkeypatch.setattr("vicinal.topologies.scenario._COMPLETE_RECORD_VALUES", 500)
     monkeypatch.setattr(downsampling, "FULL_ROUNDS", 20)
     monkeypatch.setattr(downsampling, "FULL_VALUES", 100)
     monkeypatch.setattr(arrow, "ROW_GROUP_SIZE", 700)
@@ -99,6 +100,15 @@ def test_a_long_run_is_thinned_and_says_so_unless_a_period_is_given(tmp_path, pr
     assert main(["check", str(tmp_path / "thin")]) == 0
 
 
+@pytest.mark.parametrize("mode", ["lockstep", "virtual"])
+def test_a_record_is_thinned_only_above_the_given_size(tmp_path, mode):
+    _, full = play(CONSENSUS, tmp_path / "full", "record.every=1")
+    result, record = play(CONSENSUS, tmp_path / "at", f"record.thin_above={len(full)}", mode=mode)
+    assert (rows_of(record), result.notices) == (rows_of(full), [])
+    _, record = play(CONSENSUS, tmp_path / "above", f"record.thin_above={len(full) - 1}", mode=mode)
+    assert rows_of(record) == thin_literally(rows_of(full))
+
+
 @pytest.mark.parametrize("mode", ["virtual", "hosts"])
 def test_every_execution_mode_keeps_the_same_rounds(tmp_path, mode):
     expected, reference = play(CONSENSUS, tmp_path / "lockstep")
@@ -135,6 +145,7 @@ def test_a_resolved_scenario_is_thinned_like_its_original(tmp_path, overrides, t
     play(("star-9", overrides), tmp_path / "run")
     original, resolved = load_scenario("star-9", overrides), load_scenario(tmp_path / "run" / "resolved.json")
     assert (original._thins_record, resolved._thins_record, resolved.hash) == (thins, thins, original.hash)
+    assert not thins or resolved._thin_above == original._thin_above
 
 
 def test_merging_ten_times_the_rounds_takes_no_more_memory(tmp_path, monkeypatch):

@@ -290,7 +290,7 @@ def test_missing_matplotlib_is_reported_before_anything_runs(tmp_path, capsys, m
     monkeypatch.setattr(pool, "run_cell", listened)
     code, _, errors = run_command(capsys, *SMALL, "--seeds", "0-1", "--out", tmp_path / "out")
     assert code == 0
-    assert "pip install 'vicinal[plot]'" in heard[0]
+    assert "pip install 'matplotlib" in heard[0]
     assert [*heard[1:], errors] == ["", ""]
 
 

@@ -70,6 +70,14 @@ async def test_an_operator_can_bring_a_certificate(make_garage, capsys):
     assert all((garage.root / name).read_bytes() == (garage.folder / name).read_bytes() for name in files)
 
 
+async def test_a_folder_whose_path_has_a_line_break_is_refused(make_garage, capsys):
+    garage = make_garage()
+    out = garage.root / "new\nline"
+    assert main(["network", "init", str(garage.source), "--out", str(out)]) == 2
+    assert "has a line break" in capsys.readouterr().err
+    assert not out.exists()
+
+
 async def test_an_invalid_or_unsafe_change_leaves_the_folder_unchanged(make_garage, capsys):
     garage = make_garage()
     before, text = contents(garage.folder), garage.source.read_text()

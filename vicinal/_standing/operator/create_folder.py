@@ -19,8 +19,8 @@ from vicinal._standing.operator.network_folder import (
     validate_edited_network,
 )
 from vicinal._standing.service.addresses import network_broker_address
-from vicinal.broker import tls
-from vicinal.broker.transport import BadCertificate
+from vicinal.broker import access, tls
+from vicinal.broker.transport import BadCertificate, BrokerError
 from vicinal.runner._deploy.compose.certificates import CertificateAuthority
 from vicinal.runner.errors import UserError
 
@@ -37,8 +37,13 @@ def create_network_folder(
     """Create the folder ``out`` for the network file ``source``, and return instructions for the operator.
 
     Raises:
-        UserError: if a file is invalid, or ``out`` already holds a network.
+        UserError: if a file is invalid, ``out`` already holds a network, or its path has a line break.
     """
+    for option, value in (("--out", str(out.absolute())), ("--listen", listen)):
+        try:
+            access.require_mosquitto_values(value)
+        except BrokerError as error:
+            raise UserError(f"{option}: {error}") from None
     network, data = read_editable_network(source)
     address = network_broker_address(network)
     files = _load_or_generate_tls_files(network.config.name, address, cert, key)

@@ -157,6 +157,7 @@ class NetworkFolder:
         # clients with one login.
         text = text.replace("use_username_as_clientid true\n", "")
         if tls is not None:
+            access.require_mosquitto_values(*tls)
             text += f"certfile {tls[0]}\nkeyfile {tls[1]}\n"
         if os.geteuid() == 0:
             text += "# Mosquitto's own user cannot read the private files.\nuser root\n"

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from vicinal.broker._system.installation import install_extra_command
 from vicinal.mechanisms.goods._protocol.scales import compute_scales_centrally
 from vicinal.runner.errors import UserError
 
@@ -47,8 +48,8 @@ def import_cvxpy() -> Any:
         import cvxpy as library
     except ImportError as error:
         raise UserError(
-            f"vicinal check needs cvxpy and Clarabel ({error}); install them with pip install "
-            "'vicinal[check]'"
+            f"vicinal check needs cvxpy and Clarabel ({error}); install them with: "
+            f"{install_extra_command('check')}"
         ) from None
     return library
 

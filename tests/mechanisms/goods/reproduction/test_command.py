@@ -75,7 +75,7 @@ def test_without_matplotlib_there_is_still_a_table(few, tmp_path, monkeypatch, c
     out = tmp_path / "out"
     assert entry_point.main(["reproduce", "chapter4", "--out", str(out), "--jobs", "1", "--json"]) == 1
     said = capsys.readouterr()
-    assert "pip install 'vicinal[plot]'" in said.err
+    assert "pip install 'matplotlib" in said.err
     assert json.loads(said.out)["figures"] == []
     assert len(json.loads((out / "table.json").read_text())) == 33
 

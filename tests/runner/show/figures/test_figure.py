@@ -5,6 +5,7 @@ from __future__ import annotations
 import importlib
 import itertools
 import re
+import xml.dom.minidom
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
@@ -20,9 +21,12 @@ from vicinal.runner._show.figures import figure, lines
 from vicinal.runner._show.figures.canvas import (
     CurveLabel,
     PlotUnavailable,
+    create_empty_figure,
     figure_saved_on_exit,
     label_curve_ends,
+    save_figure,
 )
+from vicinal.runner._show.figures.outcome_panels import _label_ticks
 from vicinal.runner._show.figures.plotted_run import PlottedRun, open_runs
 from vicinal.runner._show.graph_layout import lay_out_graph
 from vicinal.runner.errors import UserError
@@ -171,7 +175,7 @@ def test_missing_matplotlib_gives_an_install_hint(tmp_path: Path, monkeypatch: p
 
     run = made_up(recorded(tmp_path, rounds=20), optimal_allocation=optimum(5))
     monkeypatch.setattr(importlib, "import_module", without)
-    with pytest.raises(PlotUnavailable, match=r"pip install 'vicinal\[plot\]'"):
+    with pytest.raises(PlotUnavailable, match=r"pip install 'matplotlib"):
         figure.save_overview_figure(run, tmp_path / "plot.png")
 
 
@@ -193,3 +197,14 @@ def test_no_two_agents_share_a_position(scenario: str):
     assert spots.shape == (len(loaded.agents), 2)
     assert len(np.unique(spots.round(9), axis=0)) == len(loaded.agents)
     np.testing.assert_array_equal(spots, lay_out_graph(loaded.graph, loaded.agents))
+
+
+def test_control_characters_in_names_become_blanks_in_an_svg_file(tmp_path):
+    figure = create_empty_figure((2.0, 2.0))
+    axes = figure.subplots()
+    axes.set_title("Late\x01shift")
+    _label_ticks(axes.xaxis, ["Early\x0bshift"], 2.0)
+    save_figure(figure, tmp_path / "names.svg")
+    text = xml.dom.minidom.parse(str(tmp_path / "names.svg")).toxml()
+    assert "Early shift" in text
+    assert "Late shift" in text

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from collections.abc import AsyncIterator
     from pathlib import Path
 
-pytest.importorskip("uvicorn", reason="the page's server is not installed: pip install vicinal[page]")
+pytest.importorskip("uvicorn", reason="the page's server is not installed")
 
 
 @asynccontextmanager

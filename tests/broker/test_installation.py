@@ -1,0 +1,54 @@
+"""Test the commands that error messages give for installing a missing package."""
+
+import re
+import shlex
+import sys
+import tomllib
+from pathlib import Path
+
+import pytest
+
+from vicinal.broker._system import installation
+from vicinal.runner._doctor import software_checks
+
+ROOT = Path(__file__).parents[2]
+
+
+def test_the_extras_are_those_of_the_package_and_the_doctor_reports_each():
+    extras = tomllib.loads((ROOT / "pyproject.toml").read_text("utf-8"))["project"]["optional-dependencies"]
+    assert software_checks.EXTRAS.keys() == installation.EXTRA_REQUIREMENTS.keys()
+    assert software_checks.EXTRAS.keys() >= {"check", "page", "convex", "xlsx", "taxes", "dask"}
+    for name, requirements in installation.EXTRA_REQUIREMENTS.items():
+        assert list(requirements) == [line.partition(";")[0] for line in extras[name]]
+
+
+@pytest.mark.parametrize(
+    ("pip", "uv", "start"),
+    [
+        (True, "uv", ["/my env/python", "-m", "pip", "install"]),
+        (False, "uv", ["uv", "pip", "install", "--python", "/my env/python"]),
+        (False, None, ["/my env/python", "-m", "ensurepip", "&&", "/my env/python", "-m", "pip", "install"]),
+    ],
+)
+def test_a_command_names_the_interpreter_and_the_packages(monkeypatch, pip, uv, start):
+    monkeypatch.setattr(sys, "executable", "/my env/python")
+    monkeypatch.setattr(installation, "find_spec", lambda name: pip or None)
+    monkeypatch.setattr(installation.shutil, "which", lambda name: uv)
+    command = installation.install_extra_command("check")
+    assert shlex.split(command) == [*start, "cvxpy>=1.5", "clarabel>=0.9"]
+    assert command.endswith("'clarabel>=0.9'")
+
+
+def test_no_message_or_page_asks_the_package_index_for_vicinal():
+    folders = (
+        "broker",
+        "node",
+        "topologies",
+        "runner",
+        "mechanisms",
+        "vicinal/_cli",
+        "vicinal/_standing",
+        "docs",
+    )
+    files = [path for folder in folders for kind in ("*.py", "*.md") for path in (ROOT / folder).rglob(kind)]
+    assert [path for path in files if re.search(rb"pip install\s+'?vicinal", path.read_bytes())] == []
