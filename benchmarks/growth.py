@@ -149,7 +149,7 @@ JOBS = {
     "private-goods": Job(30, resize("binary-tree-31", "environment.capacities=[{n}.0]")),
     "public-goods": Job(30, resize("public-tree-31")),
     "summary": Job(1000, resize("summary-tree-31", "environment.capacities=[{n}.0]")),
-    "consensus": Job(30, resize("consensus-ratio-tree-31", "record.thin=true")),
+    "consensus": Job(30, resize("consensus-ratio-tree-31")),
     "consensus-unrecorded": Job(30, resize("consensus-ratio-tree-31", "record.every=0")),
     "consensus-every-round": Job(30, resize("consensus-ratio-tree-31", "record.every=1")),
     SPARSE_LOOP: Job(30, resize("consensus-ratio-tree-31")),
@@ -177,8 +177,15 @@ def run_job(name: str, agents: int) -> tuple[int, bool]:
     """Run a job once. Return its number of rounds and whether it passed its checks."""
     if name == SPARSE_LOOP:
         return run_sparse_loop(agents)
+    arguments = JOBS[name].arguments(agents)
+    overrides = arguments.get("overrides", {})
+    if "record.every" not in str(overrides):  # thin at any size, so that a job's two sizes are comparable
+        keyed = isinstance(overrides, dict)
+        arguments["overrides"] = (
+            {**overrides, "record.thin": True} if keyed else [*overrides, "record.thin=true"]
+        )
     with tempfile.TemporaryDirectory() as folder:
-        result = vicinal.run(**JOBS[name].arguments(agents), lockstep=True, plot=False, out=f"{folder}/run")
+        result = vicinal.run(**arguments, lockstep=True, plot=False, out=f"{folder}/run")
     return result.rounds, result.verdict == "kept"
 
 

@@ -23,8 +23,8 @@ LAYERS = ("broker", "node", "interface", "topologies", "runner", "_standing", "m
 MECHANISMS = sorted(path.parent for path in (ROOT / "mechanisms").glob("*/mechanism.py"))
 STANDARD_FOLDERS = {"_protocol", "_scenario", "_evaluation", "_experiments", "_standing"}
 # These mechanism names may appear outside mechanisms/, because they are also ordinary words: a JSON key, a
-# scale, an XML element or a column name.
-WORDS = {"summary", "linear", "consensus", "network", "bandwidth"}
+# scale, an XML element, a column name or an extra of the package.
+WORDS = {"summary", "linear", "consensus", "network", "bandwidth", "convex"}
 
 
 def modules(*folders):
