@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import unicodedata
 from typing import TYPE_CHECKING, Any
 
 from pydantic import TypeAdapter, ValidationError
@@ -31,7 +32,7 @@ def name_graph_after_table(data: dict[str, Any], names: Iterable[str], folder: P
     """
     distinct: dict[str, str] = {}
     for name in names:
-        distinct.setdefault(name.strip().casefold(), name)
+        distinct.setdefault(" ".join(unicodedata.normalize("NFKC", name).casefold().split()), name)
     ids = assign_agent_ids(distinct.values())
     topology: dict[str, object] = {"labels": {agent: name for name, agent in ids.items() if agent != name}}
     if "topology" not in data:

@@ -92,6 +92,8 @@ def insert_agent_table(
     rows: dict[str, AgentRow] = {}
     for agent, group in groups.items():
         for k, row in enumerate(group):
+            if twin := next((other for other in group[:k] if other.said == row.said), None):
+                notes.append(f"{row.place} repeats {twin.place}, so {row.agent} has this device twice")
             label = f"{agent}[{k}]" if group[1:] else agent
             rows[label], paths[label] = row, (agent, k) if group[1:] else (agent,)
     is_record = kind.kind == PRIVATE_INPUTS and list_record_fields(data.get("mechanism")) is not None

@@ -282,7 +282,8 @@ def _find_agent_column(
             return fitting[0]
     # A household has a row for each device, so its name may repeat too often for the test above.
     repeats = len(usual) == 1 and len(set(cells[usual[0]])) < len(records)
-    if repeats and (set(cells[usual[0]]) <= names if names else _INDEX not in header):
+    known = sum(cell in names for cell in cells[usual[0]]) if repeats else 0
+    if repeats and (2 * known > len(records) if names else _INDEX not in header):
         notes.append(f"the column {usual[0]!r} names the rows")
         return usual[0]
     if _INDEX in header:

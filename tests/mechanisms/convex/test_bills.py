@@ -159,7 +159,7 @@ def test_bad_input_is_named(key, value, message):
 )
 def test_a_table_names_the_graph_and_lists_several_devices(topology, tmp_path):
     rows = ["Müller,vehicle,8,7", "Müller,load,,1", "Koch,load,,2", "De Vries,load,,0"]
-    rows += ["Müller,load,,0", "Koch,load,,0"]
+    rows += ["Müller,load,,0", "Koch,load,,0", "müller ,load,,0", "Total,,8,10"]
     (tmp_path / "street.csv").write_text("\n".join(["household,device,energy,power", *rows]), "utf-8")
     (tmp_path / "street.toml").write_text(
         f'{topology}\nutilities.file = "street.csv"\n[environment]\nkind = "convex"\nperiods = 2\n'
