@@ -76,8 +76,8 @@ class ClearingResult(AgentResult):
 
 
 @dataclass(frozen=True, kw_only=True)
-class SingleRunResult(ClearingResult):
-    """An agent's result outside a standing network.
+class RefinedResult(ClearingResult):
+    """An agent's result after the repair of batteries and the choice among prices.
 
     Attributes:
         price_choice: ``nearest to zero``, which includes unique prices, or ``not unique`` if the agents
@@ -159,7 +159,7 @@ def compute_payments_and_result(
     )
     if task.private is None:
         return result
-    return SingleRunResult(**vars(result), price_choice=solution.price_choice, charging=solution.charging)
+    return RefinedResult(**vars(result), price_choice=solution.price_choice, charging=solution.charging)
 
 
 def _search_and_refine(rule: str, task: PriceSearchTask) -> Search:

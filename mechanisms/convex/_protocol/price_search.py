@@ -90,8 +90,7 @@ class PriceSearchTask:
         soft: whether to minimise the overload instead of the cost.
         suspicious: whether to give up early on signs of infeasibility.
         may_rescale: whether the search will be repeated if the units turn out too large.
-        private: the agent's input, in a single run. A standing network's decisions have deadlines, so they
-            leave it out, and neither repair batteries nor choose among prices.
+        private: the agent's input, or None to neither repair batteries nor choose among prices.
     """
 
     program: ConvexProgram
@@ -116,7 +115,7 @@ class PriceSearchTask:
             limits,
             stopping["tolerance"],
             stopping.get("max_rounds"),
-            private=None if private.get("standing") else private,
+            private=None if private.get("search_only") else private,
         )
 
 

@@ -57,7 +57,7 @@ class ClearingInput(TypedDict):
     rule: str
     export_price: NotRequired[float | list[float]]
     endowments: NotRequired[dict[str, float]]  # the agent's fraction of each limit that has unequal parts
-    standing: NotRequired[bool]  # whether this is a decision of a standing network
+    search_only: NotRequired[bool]  # set by standing networks with fallback shares, which correct the prices
     lossy_batteries: NotRequired[bool]  # whether any agent has one
 
 

@@ -199,7 +199,6 @@ class HorizonAdapter(StandingAdapter):
             "device": plan.device,
             "tariff": horizon.sample_profile(private["tariff"]),
             "rule": private["rule"],
-            "standing": True,
         }
         if grants is not None:
             return FirstPeriodBid(self.rules, own, plan, occasion, self.step)

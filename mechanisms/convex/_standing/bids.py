@@ -23,6 +23,7 @@ from vicinal._standing.member.mechanism_interface import (
     OutcomeVerdict,
     Proposal,
 )
+from vicinal.mechanisms.convex._protocol.batteries import is_lossy_battery
 from vicinal.mechanisms.convex._protocol.schema import typed_input, typed_rules
 from vicinal.node.consensus.spanning_tree import convergecast
 
@@ -58,13 +59,16 @@ class ScheduleBid(RepeatedMechanismRun):
         occasion: DecisionContext,
     ) -> None:
         super().__init__(mechanism, rules, private, occasion, names=["first period"])
-        self._plan, self.terms = (
-            plan,
-            AggregationTerms(maxima=(float(typed_input(private)["rule"] == "admm"),)),
+        own, self._plan = typed_input(private), plan
+        self.terms = AggregationTerms(
+            maxima=(float(own["rule"] == "admm"), float(is_lossy_battery(own["device"])))
         )
 
     def run_protocol(self, config: AgentConfig, roll: RollCall) -> Generator[Say, Heard, Proposal]:
-        self.private = _adopt_common_search(self.private, roll)
+        self.private = {
+            **_adopt_common_search(self.private, roll),
+            "lossy_batteries": bool(roll.totals.maxima[1]),
+        }
         proposal = yield from super().run_protocol(config, roll)
         result = {**(proposal.result or {}), **self._plan.report}
         if result["status"] == "infeasible":
@@ -115,7 +119,9 @@ class FirstPeriodBid(MechanismRun):
                 for j, x in zip(sorted(typed_rules(self._rules)["limits"]), roll.pool, strict=True)
             }
             rules, private = {**self._rules, "limits": limits}, _adopt_common_search(self._private, roll)
-            result = yield from run_mechanism(config, self._occasion.number, rules, private)
+            result = yield from run_mechanism(
+                config, self._occasion.number, rules, {**private, "search_only": True}
+            )
             status, converged = result.status, result.satisfied or result.status == "infeasible"
             if status == "optimal":
                 schedule = list(result.allocation)
