@@ -314,7 +314,7 @@ def _check_vicinal(arguments: list[str], folder: Path) -> None:
         apply_overrides(data, overrides)
         if "decisions" in data:
             load_network(path, [each for each in overrides if not each.startswith("inputs.")])
-        elif data["topology"].get("agents", 0) > MANY:
+        elif data.get("topology", {}).get("agents", 0) > MANY:
             Scenario.model_validate({"name": path.stem, **data})
         else:
             load_scenario(path, overrides, seed)

@@ -7,10 +7,10 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
+from vicinal.mechanisms.convex._evaluation.period_times import period_start_times
 from vicinal.mechanisms.convex._protocol.convex_program import Array, broadcast_to_vector, largest_entry
 from vicinal.mechanisms.convex._protocol.device_programs import build_part_programs, list_devices
 from vicinal.mechanisms.convex._protocol.schema import typed_inputs, typed_rules
-from vicinal.mechanisms.convex._scenario.period_times import period_start_times
 
 if TYPE_CHECKING:
     from collections.abc import Mapping

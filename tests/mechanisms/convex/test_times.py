@@ -8,7 +8,7 @@ import pandas as pd
 import pytest
 
 import vicinal
-from vicinal.mechanisms.convex._scenario.period_times import period_start_times
+from vicinal.mechanisms.convex._evaluation.period_times import period_start_times
 from vicinal.topologies import ScenarioError, load_scenario
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
 
