@@ -20,7 +20,7 @@ def main() -> None:
             settings = terms(unexpected=rule, relative=True)
             residual = (
                 DynamicGameSolver(game, settings).solve_policy().measure_equilibrium_error().residual
-                / game.scale
+                / game.largest_reward
             )
             print(f"game {number}, {rule}: residual {residual:.1e}", flush=True)
             if residual <= settings.tolerance:

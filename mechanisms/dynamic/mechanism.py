@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import logging
 import math
+import time
 from typing import TYPE_CHECKING, Any, ClassVar, cast
 
 from vicinal.interface.claims import Claims
@@ -27,6 +29,7 @@ if TYPE_CHECKING:
     from vicinal.interface.game import Game, Rules
     from vicinal.interface.section import Section
     from vicinal.mechanisms.dynamic._protocol.schema import DynamicGameRules
+    from vicinal.mechanisms.dynamic._protocol.solver import DynamicGameSolver
     from vicinal.runner._judge.recorded_run import RecordedRun
     from vicinal.runner._judge.result import Result
     from vicinal.topologies.model import Scenario
@@ -40,6 +43,8 @@ MAX_SUPPORT_PATTERNS = 100_000
 # The maximum size of a game, measured as the number of pure strategy profiles times the number of beliefs on
 # the grid. Within this limit, solving one stage takes seconds.
 MAX_PURE_CANDIDATES = 1_000_000
+# The least time between two notices about the progress of a long search, in seconds.
+PROGRESS_INTERVAL = 10.0
 
 
 class DynamicGame(Mechanism):
@@ -141,6 +146,7 @@ class DynamicGame(Mechanism):
         rules = dynamic_rules(game)
         players = select_players(rules, sorted(game.private))
         solved = cached_solver(rules, players)
+        _solve_with_progress(solved)
         book = solved.solve_policy()
         found = book.measure_equilibrium_error()
         return Precheck(
@@ -178,6 +184,20 @@ class DynamicGame(Mechanism):
         )
 
     workloads = lazy_method("vicinal.mechanisms.dynamic._experiments.workloads:WORKLOADS")
+
+
+def _solve_with_progress(solver: DynamicGameSolver) -> None:
+    """Run the solver to its end, and log its progress if that takes long."""
+    began = shown = time.monotonic()
+    while (sweep := solver.run_to_sweep(len(solver.swept))) is not None:
+        if (now := time.monotonic()) - shown >= PROGRESS_INTERVAL:
+            shown = now
+            logging.getLogger("vicinal").warning(
+                "searching for an equilibrium: sweep %d after %.0f s, regret %.1e",
+                len(solver.swept),
+                now - began,
+                sweep.residual,
+            )
 
 
 def public_game_description(spec: Scenario) -> Rules:

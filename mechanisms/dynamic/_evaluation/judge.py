@@ -74,7 +74,7 @@ def judge(run: FinishedRun) -> dict[str, object]:
     pi, wrong, astray, drift = typed.prior, 0.0, 0, 0.0
     for stage, profile in enumerate(actions):
         wrong = max(wrong, _belief_distance(pi, reported[stage]))
-        flat, _ = book.action_probabilities(stage, pi)
+        flat, _ = book.action_probabilities(stage, pi, tuple(actions[:stage]))
         gamma = tuple(g[:, :, 0] for g in split_player_arrays(typed, flat[None]))
         due = tuple(
             sampling.sample_action(dynamic_inputs(game)[i]["secret"], stage, gamma[k][types[stage][k]])
@@ -157,7 +157,7 @@ def guarantee_checks(found: Result) -> Iterator[Check]:
         EQUILIBRIUM,
         max(found.residual, found.bellman),
         most,
-        "largest regret or Bellman error of any type at any grid point, recomputed",
+        "largest regret or Bellman error of any type at any tabulated belief, recomputed",
         flaw,
     )
     yield _deviation_check(found, most)

@@ -33,7 +33,7 @@ def replay_honest_game(game: Game) -> PlayHistory:
     actions: list[tuple[int, ...]] = []
     beliefs, reached = [typed.prior], 0.0
     for stage in range(book.terms.stages):
-        flat, regret = book.action_probabilities(stage, beliefs[-1])
+        flat, regret = book.action_probabilities(stage, beliefs[-1], tuple(actions))
         gamma = tuple(g[:, :, 0] for g in split_player_arrays(typed, flat[None]))
         types = payoffs.true_types_by_stage(typed, inputs, actions)[-1]
         profile = tuple(

@@ -12,6 +12,7 @@ from vicinal.mechanisms.dynamic._protocol import beliefs as public
 from vicinal.mechanisms.dynamic._protocol import sampling
 from vicinal.mechanisms.dynamic._protocol import typed_game as games
 from vicinal.mechanisms.dynamic._protocol.backward_recursion import PolicyTable, split_player_arrays
+from vicinal.mechanisms.dynamic._protocol.histories.history_policy import build_policy
 from vicinal.mechanisms.dynamic._protocol.policy import (
     EquilibriumPolicy,
     ExtraGridPoints,
@@ -127,12 +128,12 @@ def play(
     players = select_players(rules, state.agents)
     mine = players.index(me) if me in players else None
     game, terms = games.build_game(rules, players), SolverSettings.from_rules(rules)
-    book = EquilibriumPolicy(
+    book = build_policy(
         game, terms, state.more, tuple(PolicyTable(np.array(v), np.array(t)) for v, t in state.tables)
     )
     while state.stage < terms.stages:
         stage, pi = state.stage, state.beliefs[-1]
-        flat, regret = book.action_probabilities(stage, pi)
+        flat, regret = book.action_probabilities(stage, pi, state.actions)
         gamma = tuple(g[:, :, 0] for g in split_player_arrays(game, flat[None]))
         known, value = _hash_policy_and_beliefs(book, pi), None
         if mine is not None:

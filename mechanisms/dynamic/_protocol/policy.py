@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import hashlib
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, ClassVar
 
 import numpy as np
 
@@ -31,6 +31,8 @@ GRID_TOLERANCE = 1e-9
 
 # For each agent, a probability distribution over its types.
 PublicBeliefs = tuple[tuple[float, ...], ...]
+# The action profiles of the stages played so far.
+History = tuple[tuple[int, ...], ...]
 # For each player, the extra beliefs at which the game is solved, in addition to the evenly spaced grid
 # points.
 ExtraGridPoints = tuple[tuple[float, ...], ...]
@@ -108,7 +110,10 @@ class EquilibriumPolicy:
         tables: one table per stage, last stage first. An endless game has a single table.
         mark: a hash of the tables. Agents compare it, because different tie-breaking would break the
             equilibrium.
+        by_history: whether the strategies depend on the whole history, and not only on the beliefs.
     """
+
+    by_history: ClassVar[bool] = False
 
     game: TypedGame
     terms: SolverSettings
@@ -160,7 +165,9 @@ class EquilibriumPolicy:
             residual, tuple(tuple(belief[:, at].tolist()) for belief in beliefs), bellman
         )
 
-    def action_probabilities(self, stage: int, pi: PublicBeliefs) -> tuple[Array, float]:
+    def action_probabilities(
+        self, stage: int, pi: PublicBeliefs, history: History = ()
+    ) -> tuple[Array, float]:
         """Return each player's equilibrium action probabilities by type, at the public beliefs ``pi``.
 
         Grid points are looked up. Elsewhere the stage game is solved with interpolated continuation values,
@@ -169,6 +176,7 @@ class EquilibriumPolicy:
         Args:
             stage: counted from 0.
             pi: the distribution of each agent's type.
+            history: the actions that led to ``pi``; only used if ``by_history``.
 
         Returns:
             The action probabilities, flattened over agents, types and actions, and the largest regret.
@@ -180,7 +188,9 @@ class EquilibriumPolicy:
             (_STRATEGY_CACHE[key],) = self.solve_at_beliefs(stage, [pi])
         return _STRATEGY_CACHE[key]
 
-    def solve_at_beliefs(self, stage: int, many: Sequence[PublicBeliefs]) -> list[tuple[Array, float]]:
+    def solve_at_beliefs(
+        self, stage: int, many: Sequence[PublicBeliefs], histories: Sequence[History] = ()
+    ) -> list[tuple[Array, float]]:
         """Return the equilibrium action probabilities and their largest regret at each of several beliefs.
         Rounding errors may depend on which beliefs are solved together.
         """

@@ -10,13 +10,16 @@ import numpy as np
 
 from vicinal.mechanisms.dynamic._protocol.backward_recursion import PolicyTable
 from vicinal.mechanisms.dynamic._protocol.belief_grid import build_belief_grid
-from vicinal.mechanisms.dynamic._protocol.policy import EquilibriumPolicy, ExtraGridPoints
+from vicinal.mechanisms.dynamic._protocol.beliefs import IMPOSSIBLE_PROBABILITY
+from vicinal.mechanisms.dynamic._protocol.histories.history_policy import build_policy
+from vicinal.mechanisms.dynamic._protocol.histories.newton import count_histories
 from vicinal.node.protocol import Heard, Say
 from vicinal.node.protocol.shapes import many, real, row
 
 if TYPE_CHECKING:
     from collections.abc import Generator
 
+    from vicinal.mechanisms.dynamic._protocol.policy import EquilibriumPolicy, ExtraGridPoints
     from vicinal.mechanisms.dynamic._protocol.solver import DynamicGameSolver
     from vicinal.node.protocol.agent_config import AgentId
     from vicinal.node.protocol.protocol import Accepts
@@ -75,7 +78,10 @@ def broadcast_policy(
         round_ += 1
     if len(tables) != many:
         raise ValueError(f"agent {teller} sent {len(tables)} tables; expected {many}")
-    return EquilibriumPolicy(game, terms, more, tuple(tables)), sweeps
+    rows = [len(table.theta) for table in tables]
+    if not more and rows != count_histories(game, terms.stages)[::-1]:
+        raise ValueError(f"agent {teller} sent tables of {rows} rows; expected one row per history")
+    return build_policy(game, terms, more, tuple(tables)), sweeps
 
 
 def _policy_message_validator(solver: DynamicGameSolver) -> Accepts:
@@ -94,15 +100,16 @@ def _policy_message_validator(solver: DynamicGameSolver) -> Accepts:
                 np.ndarray() as values,
                 np.ndarray() as theta,
             ):
-                if not (
-                    0 <= round_ < UNREACHABLE_COUNT
-                    and 0 <= sweeps < UNREACHABLE_COUNT
-                    and _are_valid_grid_points(more, game.types)
-                ):
+                if not (0 <= round_ < UNREACHABLE_COUNT and 0 <= sweeps < UNREACHABLE_COUNT):
                     return False
-                points = build_belief_grid(game.types, terms.grid, more).size
+                if not more and not terms.endless and theta.ndim == 2:  # one row per history
+                    points, allowed = len(theta), theta > IMPOSSIBLE_PROBABILITY
+                elif _are_valid_grid_points(more, game.types):
+                    points, allowed = build_belief_grid(game.types, terms.grid, more).size, theta >= 0.0
+                else:
+                    return False
                 shapes = values.shape == (points, sum(game.types)) and theta.shape == (points, rules)
-                return shapes and bool((theta >= 0.0).all())
+                return shapes and bool(allowed.all())
             case _:
                 return False
 

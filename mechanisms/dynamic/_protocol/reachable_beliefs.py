@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from vicinal.mechanisms.dynamic._protocol.exact_arrays import Array
-    from vicinal.mechanisms.dynamic._protocol.policy import EquilibriumPolicy, PublicBeliefs
+    from vicinal.mechanisms.dynamic._protocol.policy import EquilibriumPolicy, History, PublicBeliefs
 
 # The maximum number of reachable beliefs to enumerate. Larger games are not searched for deviations.
 MAX_REACHABLE_BELIEFS = 4000
@@ -74,6 +74,8 @@ class ReachableBeliefs:
         """The largest distance of a reachable belief from the solver's grid of beliefs. Expected payoffs are
         exact on the grid and interpolated elsewhere.
         """
+        if self.book.by_history:
+            return 0.0
         worst = 0.0
         for j, axis in enumerate(self.book.grid.axes):
             own = np.unique(np.array([pi[j] for pi in self.non_final_beliefs]), axis=0)
@@ -154,6 +156,7 @@ def enumerate_reachable_beliefs(book: EquilibriumPolicy) -> ReachableBeliefs | N
     """
     game, terms = book.game, book.terms
     level: list[PublicBeliefs] = [game.prior]
+    histories: list[History] = [()]
     stages: list[list[BeliefNode]] = []
     seen, regret = 0, 0.0
     for stage in range(terms.stages):
@@ -162,11 +165,12 @@ def enumerate_reachable_beliefs(book: EquilibriumPolicy) -> ReachableBeliefs | N
             if terms.endless and stages:
                 break
             return None
-        found = book.solve_at_beliefs(stage, level)
+        found = book.solve_at_beliefs(stage, level, histories)
         following: dict[PublicBeliefs, int] = {}
         nodes: list[BeliefNode] = []
         next_level: list[PublicBeliefs] = []
-        for pi, (flat, residual) in zip(level, found, strict=True):
+        next_histories: list[History] = []
+        for pi, history, (flat, residual) in zip(level, histories, found, strict=True):
             regret = max(regret, residual)
             gamma = tuple(g[:, :, 0] for g in split_player_arrays(game, flat[None]))
             then = {}
@@ -176,13 +180,14 @@ def enumerate_reachable_beliefs(book: EquilibriumPolicy) -> ReachableBeliefs | N
                 )
                 beliefs = tuple(tuple(map(float, belief)) for belief in moved)
                 key = tuple(tuple(round(p, MERGE_DECIMALS) for p in belief) for belief in beliefs)
-                if key not in following:
+                if key not in following or book.by_history:
                     following[key] = len(next_level)
                     next_level.append(beliefs)
+                    next_histories.append((*history, profile))
                 then[profile] = following[key]
             nodes.append(BeliefNode(pi, gamma, then))
         stages.append(nodes)
-        level = next_level
+        level, histories = next_level, next_histories
     return ReachableBeliefs(book, stages, level, _interpolate_payoffs(book, len(stages), level), regret)
 
 

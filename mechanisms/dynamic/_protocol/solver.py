@@ -1,5 +1,6 @@
 """Compute a game's equilibrium strategies by backward recursion on a grid of beliefs. The grid is refined by
-adding the beliefs that play can reach.
+adding the beliefs that play can reach. A short game that still misses the tolerance is solved at every
+history instead.
 """
 
 from __future__ import annotations
@@ -15,6 +16,10 @@ from vicinal.mechanisms.dynamic._protocol import reachable_beliefs
 from vicinal.mechanisms.dynamic._protocol import typed_game as games
 from vicinal.mechanisms.dynamic._protocol.backward_recursion import BackwardStageSolver, PolicyTable
 from vicinal.mechanisms.dynamic._protocol.belief_grid import BeliefGrid, build_belief_grid
+from vicinal.mechanisms.dynamic._protocol.beliefs import KEEP
+from vicinal.mechanisms.dynamic._protocol.histories.history_policy import HistoryPolicy
+from vicinal.mechanisms.dynamic._protocol.histories.newton import count_histories
+from vicinal.mechanisms.dynamic._protocol.histories.path_following import MAX_HISTORIES, trace_equilibrium
 from vicinal.mechanisms.dynamic._protocol.policy import (
     GRID_TOLERANCE,
     MAX_TABLE_BYTES,
@@ -42,14 +47,17 @@ CONVERGENCE_TOLERANCE = 1e-8
 SWEEPS_BEFORE_EXTRAPOLATING, EXTRAPOLATION_THRESHOLD = 20, 0.1
 # An action whose probability is within this distance of 0 or 1 counts as never or always played.
 PURE_ACTION_TOLERANCE = 1e-6
+# The number of steps of the search over histories that count as one sweep, and so take one message round.
+STEPS_PER_SWEEP = 25
 
 
 @dataclass(frozen=True, slots=True)
 class SweepSummary:
-    """The progress made by one sweep, which solves one stage at every belief on the grid.
+    """The progress made by one sweep, which solves one stage at every belief on the grid, or takes some
+    steps of the search over histories.
 
     Attributes:
-        change: the largest change of a value.
+        change: the largest change of a value; in the search over histories, of the regret.
         residual: the largest regret at any belief.
     """
 
@@ -70,7 +78,7 @@ class DynamicGameSolver:
     def __init__(self, game: TypedGame, terms: SolverSettings) -> None:
         self.game, self.terms = game, terms
         self.swept: list[SweepSummary] = []
-        self._work = _solve_with_grid_refinement(game, terms)
+        self._work = _solve(game, terms)
         self._book: EquilibriumPolicy | None = None
 
     def run_to_sweep(self, k: int) -> SweepSummary | None:
@@ -101,6 +109,38 @@ def cached_solver(rules: DynamicGameRules, agents: Sequence[AgentId]) -> Dynamic
 def _solver_for_json(text: str, agents: tuple[AgentId, ...]) -> DynamicGameSolver:
     told = json.loads(text)
     return DynamicGameSolver(games.build_game(told, agents), SolverSettings(**told["terms"]))
+
+
+def _solve(game: TypedGame, terms: SolverSettings) -> Generator[SweepSummary, None, EquilibriumPolicy]:
+    """Solve the game on the grid and, if that misses the tolerance, at every history. If neither meets the
+    tolerance, return the solution on the grid.
+    """
+    book = yield from _solve_with_grid_refinement(game, terms)
+    most = terms.tolerance * terms.reward_scale(game)
+    if (
+        terms.endless
+        or not terms.refine
+        or terms.unexpected == KEEP  # the search over histories chooses its own beliefs after any action
+        or sum(count_histories(game, terms.stages)) > MAX_HISTORIES
+        or _meets_tolerance(book, most)
+    ):
+        return book
+    before = 0.0
+    for step, (regret, tables) in enumerate(trace_equilibrium(game, terms.stages, most), 1):
+        if tables is not None or step % STEPS_PER_SWEEP == 0:
+            yield SweepSummary(abs(regret - before), regret)
+            before = regret
+        if tables is not None:
+            return HistoryPolicy(game, terms, (), tables)
+    return book
+
+
+def _meets_tolerance(book: EquilibriumPolicy, most: float) -> bool:
+    """Return whether no regret on the grid, and no gain from any deviation, exceeds ``most``."""
+    if book.measure_equilibrium_error().residual > most:
+        return False
+    everything = reachable_beliefs.enumerate_reachable_beliefs(book)
+    return everything is not None and reachable_beliefs.largest_deviation_gain(everything) <= most
 
 
 def _solve_with_grid_refinement(

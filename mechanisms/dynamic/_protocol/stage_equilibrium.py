@@ -53,6 +53,9 @@ MAX_BATCH_ENTRIES = 400_000
 # A failed equilibrium search is retried with other assumptions about what players infer from an unexpected
 # action. The retries run in batches of at most _COMBINATIONS assumptions and _RETRIED public beliefs.
 _MAX_BATCH_ASSUMPTIONS, _MAX_BATCH_BELIEFS = 200, 12
+# The retries are not attempted if the number of unsolved beliefs times the number of support patterns is
+# larger than this, because they would take minutes.
+MAX_RETRIED_PATTERNS = 20_000
 
 
 @dataclass(slots=True, eq=False)
@@ -128,6 +131,9 @@ def find_stage_equilibria(
     found = _search_with_fixed_update(slots, pi, tolerance, last)
     if slots.outlook.unexpected == SOLVED_UPDATE:
         unsolved = np.flatnonzero(found.residual > tolerance)
+        patterns = sum(map(len, supports.enumerate_support_patterns(slots.tried)))
+        if unsolved.size * patterns > MAX_RETRIED_PATTERNS:
+            return found
         for begin in range(0, unsolved.size, _MAX_BATCH_BELIEFS):
             if not _retry_with_trembles(
                 found, slots, pi, unsolved[begin : begin + _MAX_BATCH_BELIEFS], tolerance

@@ -1,0 +1,74 @@
+"""Verify and look up strategies that are tabulated by the history of actions."""
+
+from __future__ import annotations
+
+import functools
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, ClassVar
+
+import numpy as np
+
+from vicinal.mechanisms.dynamic._protocol.histories.newton import SmoothedGame
+from vicinal.mechanisms.dynamic._protocol.policy import EquilibriumPolicy, PolicyVerification
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from vicinal.mechanisms.dynamic._protocol.backward_recursion import PolicyTable
+    from vicinal.mechanisms.dynamic._protocol.exact_arrays import Array
+    from vicinal.mechanisms.dynamic._protocol.policy import (
+        ExtraGridPoints,
+        History,
+        PublicBeliefs,
+        SolverSettings,
+    )
+    from vicinal.mechanisms.dynamic._protocol.typed_game import TypedGame
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class HistoryPolicy(EquilibriumPolicy):
+    """A policy whose tables have one row per history, in the order of the module ``newton``. It has no grid,
+    so ``more`` is empty. Every action has a positive probability, and regrets are expected values.
+    """
+
+    by_history: ClassVar[bool] = True
+
+    def measure_equilibrium_error(self) -> PolicyVerification:
+        """Measure the largest regret and Bellman error at any history."""
+        return _verify(self)[0]
+
+    def action_probabilities(
+        self, stage: int, pi: PublicBeliefs, history: History = ()
+    ) -> tuple[Array, float]:
+        """Return the action probabilities after ``history``, and their largest regret."""
+        profiles = self.game.action_profiles()
+        row = sum(profiles.index(profile) * len(profiles) ** k for k, profile in enumerate(history))
+        return self.tables[-1 - stage].theta[row], float(_verify(self)[1][stage][row])
+
+    def solve_at_beliefs(
+        self, stage: int, many: Sequence[PublicBeliefs], histories: Sequence[History] = ()
+    ) -> list[tuple[Array, float]]:
+        """Return the action probabilities and their largest regret after each history."""
+        return [self.action_probabilities(stage, *at) for at in zip(many, histories, strict=True)]
+
+
+def build_policy(
+    game: TypedGame, terms: SolverSettings, more: ExtraGridPoints, tables: tuple[PolicyTable, ...]
+) -> EquilibriumPolicy:
+    """Rebuild a policy from a message or a snapshot. An empty ``more`` means that it has no grid."""
+    return (EquilibriumPolicy if more else HistoryPolicy)(game, terms, more, tables)
+
+
+@functools.lru_cache(maxsize=32)
+def _verify(book: HistoryPolicy) -> tuple[PolicyVerification, list[Array]]:
+    """Recompute all payoffs from the strategies. Return the errors, and each stage's regrets by history."""
+    game, tables = book.game, book.tables[::-1]
+    smoothed = SmoothedGame(game, book.terms.stages, 1.0)
+    flat = smoothed.normalise(np.concatenate([table.theta.T.ravel() for table in tables]))
+    with np.errstate(all="ignore"):  # without smoothing the step may be singular, but it is not used
+        found = smoothed.linearise(flat, np.zeros_like(flat))
+    stage = int(np.argmax([regrets.max() for regrets in found.regrets]))
+    beliefs = np.split(found.beliefs[stage][:, found.regrets[stage].argmax()], np.cumsum(game.types)[:-1])
+    bellman = max(float(np.abs(v.T - t.values).max()) for v, t in zip(found.values, tables, strict=True))
+    at = tuple(tuple(belief.tolist()) for belief in beliefs)
+    return PolicyVerification(found.regret, at, bellman), found.regrets
