@@ -124,7 +124,8 @@ def build_path(consumers: int, edges: int) -> Arguments:
 def build_stages(agents: int, stages: int) -> Arguments:
     """Build a multi-stage contribution game with two players. The other agents only relay messages."""
     environment = {"kind": "contribution", "players": name_agents(agents)[:2], "stages": stages}
-    return build(environment, {"grid": 3, "refine": 0}, agents)
+    # This grid is too coarse for an exact equilibrium, which does not matter for the sizes measured here.
+    return build(environment, {"grid": 3, "refine": 0, "unguaranteed": True}, agents)
 
 
 def build_periods(agents: int, periods: int) -> Arguments:

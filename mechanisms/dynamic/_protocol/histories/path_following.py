@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 # The maximum number of histories of a game. Larger games have paths that are too long to follow.
 MAX_HISTORIES = 400
 # The number of paths to try, each with other weights, and the number of steps after which one is given up.
-MAX_PATHS, MAX_STEPS = 2, 1000
+MAX_PATHS, MAX_STEPS = 3, 350
 # The limits on a step, which is the largest relative change of a probability or of the smoothing.
 SHORTEST_STEP, LONGEST_STEP = 1e-7, 2.0
 # The corrector has converged once its relative change is at most CORRECTOR_TOLERANCE.
@@ -77,7 +77,7 @@ def _draw_weights(smoothed: SmoothedGame, seed: int) -> Array:
         np.multiply(game.types, game.actions),
     )
     scales = np.concatenate([np.repeat(players, histories) for _, histories in smoothed.shapes])
-    return scales * np.array([0.5 + rng.random() for _ in scales])
+    return np.array([scale * (0.5 + rng.random()) for scale in scales])
 
 
 def _follow_path(smoothed: SmoothedGame, weights: Array) -> Iterator[_PathPoint]:
