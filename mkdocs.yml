@@ -145,6 +145,7 @@ nav:
       - Write scenario files: scenarios.md
       - Use graph files: graphs.md
       - Use tables of agents: tables.md
+      - Use prices, profiles and clock times: time-series.md
       - Choose or write utilities: utilities.md
       - Run your own code: own-code.md
       - Add a mechanism: adding-a-mechanism.md

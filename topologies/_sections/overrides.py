@@ -75,16 +75,13 @@ class TimedValues(list[Any]):
     @staticmethod
     def has_time_index(table: Any) -> bool:
         """Return whether the index of a pandas Series or frame holds times, as objects or as text."""
-        if table.index.inferred_type == "string":
-            return all(re.search(r"\d:\d\d", label) for label in table.index)
-        return table.index.inferred_type in (
-            "datetime64",
-            "datetime",
-            "date",
-            "time",
-            "period",
-            "timedelta64",
-        )
+        index, kind = table.index, table.index.inferred_type
+        # Clock times and durations place values only within one day. A longer series is read by position.
+        if kind == "timedelta64":
+            return bool(index.max().days < 1)
+        if kind == "time" or (kind == "string" and all(re.search(r"\d:\d\d", label) for label in index)):
+            return bool(index.is_unique) or (kind == "string" and len(index[0]) > len("12:00:00 AM"))
+        return kind in ("datetime64", "datetime", "date", "period")
 
 
 def to_builtin_types(value: Any) -> Any:

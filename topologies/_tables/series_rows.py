@@ -151,6 +151,10 @@ def build_series(
         with locate_time_errors(key, f"{source}, {row.place}: "):
             if row.start.day is None:
                 raise TimeError(f"{format_for_error(row.text)} has no date", "a date in every row or in none")
+            if offsets and not dated:
+                raise TimeError(
+                    f"{format_for_error(row.text)} has no date", f"no offsets, but {key}.timezone"
+                )
             if offsets and not (row.start.zone or zone):
                 got = f"{format_for_error(row.text)} has no UTC offset, but other rows have one"
                 raise TimeError(got, f"its zone as {key}.timezone")
@@ -194,10 +198,10 @@ def build_series(
     if not dated:
         if reached < edges[0] + SECONDS_PER_DAY and (regular or spans[-1][1] is not None):
             gaps.append((reached, edges[0] + SECONDS_PER_DAY, places[-1]))
-        reached = edges[0] + SECONDS_PER_DAY
-        if edges[-1] >= reached:
+        if edges[-1] >= edges[0] + SECONDS_PER_DAY:
             got = f"{source}, {places[-1]}: the clock times span more than a day"
             raise invalid(key, got, "clock times in order, or times with dates")
+        reached = edges[0] + SECONDS_PER_DAY
     zone = zone or next(iter(offsets), None)
     series = TimeSeries(
         [*edges, reached], values, zone, not dated, dated, gaps, source, (places[0], places[-1])
@@ -236,6 +240,9 @@ def _locate_row(row: SeriesRow, zone: tzinfo, seen: set[datetime]) -> tuple[floa
     if row.end is None:
         return start, None
     end = row.end.on_day(clock.date(), clock.tzinfo)
+    same_day = replace(row.end, day=None).on_day(clock.date(), clock.tzinfo)
+    if end < clock < same_day and same_day.timestamp() > same_day.replace(fold=1).timestamp():
+        end = same_day  # SMARD dates an end that daylight saving time skips to the day before
     if row.end.day is None and end <= clock and summer == winter:
         end += timedelta(days=1)
     if summer < winter and row.end.zone is None and end > clock:

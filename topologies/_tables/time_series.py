@@ -15,6 +15,8 @@ if TYPE_CHECKING:
 
 # Every zone changes its UTC offset at a multiple of a quarter of an hour.
 _OFFSET_CHANGE_GRID = 900
+# Dates begin in 1971. Earlier times stand for clock times without a date.
+FIRST_DATED_TIME = 365 * 86_400
 
 
 @dataclass(frozen=True)
@@ -58,13 +60,21 @@ class TimeSeries:
 
     def describe_gaps(self, start: float, end: float) -> list[str]:
         """Return a notice if data are missing between two times."""
-        gaps = [gap for gap in self.gaps if self.repeat or (gap[0] < end and start < gap[1])]
+        if self.repeat:
+            length = self.edges[-1] - self.edges[0]
+            clock = start + (0.0 if self.dated else utc_offset(start, self.zone))
+            gaps = [
+                gap for gap in self.gaps if (clock - gap[1]) % length + end - start > length - gap[1] + gap[0]
+            ]
+        else:
+            gaps = [gap for gap in self.gaps if gap[0] < end and start < gap[1]]
         if not gaps:
             return []
         first, last = (format_time(x, self.zone if self.dated else None) for x in gaps[0][:2])
-        span = f"{first} to {last}" if self.dated else f"{first[11:]} to {last[11:]}"
         more = f", nor in {len(gaps) - 1} later gaps" if gaps[1:] else ""
-        return [f"{self.source} has no value from {span}{more}; the one before ({gaps[0][2]}) is kept"]
+        return [
+            f"{self.source} has no value from {first} to {last}{more}; the one before ({gaps[0][2]}) is kept"
+        ]
 
     def _pieces(self, start: float, end: float) -> list[tuple[float, float]]:
         """Return (duration, value) of each step between two times."""
@@ -106,4 +116,5 @@ def utc_offset(time: float, zone: tzinfo | None) -> float:
 def format_time(time: float, zone: tzinfo | None) -> str:
     """Return a Unix time as text, with its UTC offset unless ``zone`` is None."""
     text = datetime.fromtimestamp(time, zone or UTC).isoformat(" ", "seconds" if time % 60 else "minutes")
-    return text if zone else text.removesuffix("+00:00")
+    text = text if zone else text.removesuffix("+00:00")
+    return text if time >= FIRST_DATED_TIME else text.partition(" ")[2]

@@ -16,6 +16,7 @@ from vicinal.interface.errors import format_for_error, format_key_path, invalid
 from vicinal.mechanisms.convex._scenario.sections import MAX_PERIODS, PROFILE_QUANTITIES, ConvexDevice
 from vicinal.topologies._tables.series_reading import SeriesReader, is_series
 from vicinal.topologies._tables.table_times import (
+    SECONDS_PER_DAY,
     UNIX_TIME_RANGE,
     TimeError,
     WrittenTime,
@@ -23,7 +24,7 @@ from vicinal.topologies._tables.table_times import (
     locate_time_errors,
     parse_time,
 )
-from vicinal.topologies._tables.time_series import TimeSeries, format_time
+from vicinal.topologies._tables.time_series import FIRST_DATED_TIME, TimeSeries, format_time
 from vicinal.topologies._tables.time_zones import read_zone
 from vicinal.topologies._tables.units import seconds_per_unit
 
@@ -125,20 +126,16 @@ def _choose_periods(
     """Determine the periods from the section's keys, or else from its first series, and store them."""
     leader = next((each for each in series.values() if not each.repeat), None)
     start, end = (_parse_setting(section, name) for name in ("start", "end"))
-    if start is None and leader is None:
-        if series or end is not None:
-            raise invalid(
-                "environment.start", "missing", "the date and time at which the first period begins"
-            )
-        return _Periods(None, 3600 * section.get("hours", 1.0), section.get("periods", 1), zone)
+    if end is not None and "periods" in section:
+        raise invalid("environment.end", "given beside environment.periods", "one of them")
+    if leader is None and (start is None or start.day is None):
+        return _choose_undated_periods(section, series, start, end)
     change = ""
     if zone is None:
         zone, change = _infer_zone(series, start)
     with locate_time_errors("environment.start"):
         if start is None:
             first = leader.edges[0] if leader else 0.0
-        elif start.day is None and leader is None:
-            raise TimeError(f"got {format_for_error(section['start'])}", "a date too, as in 2027-01-05 18:00")
         else:
             _require_known_zone(start, zone, change)
             first = start.next_after((leader.edges[0] if leader else 0.0) - 1, zone or UTC)
@@ -147,8 +144,6 @@ def _choose_periods(
     if "hours" not in section and model is not None:
         step = _usual_step(model, first)
         section["hours"] = step / 3600
-    if end is not None and "periods" in section:
-        raise invalid("environment.end", "given beside environment.periods", "one of them")
     inferred = "periods" not in section or start is None
     if "periods" not in section:
         whole_day = start is not None and start.day is not None and ":" not in str(section["start"])
@@ -170,6 +165,36 @@ def _choose_periods(
     if inferred and series:
         notes.append(f"{periods.count} periods of {step / 60:g} min, {periods.describe()}")
     return periods
+
+
+def _choose_undated_periods(
+    section: dict[str, Any],
+    series: Mapping[str, TimeSeries],
+    start: WrittenTime | None,
+    end: WrittenTime | None,
+) -> _Periods:
+    """Determine the periods of a scenario that has only clock times. Its results have no times."""
+    model, step = next(iter(series.values()), None), 3600 * section.get("hours", 1.0)
+    if start is None and model is None and end is None:
+        return _Periods(None, step, section.get("periods", 1), None)
+    dates = any(each.dated for each in series.values()) or (end is not None and end.day is not None)
+    if dates or (start or model) is None or any(each and each.zone for each in (start, end)):
+        got = f"got {format_for_error(section['start'])}" if start else "missing"
+        raise invalid("environment.start", got, "the date and time at which the first period begins")
+    first = start.seconds if start else model.edges[0] if model else 0.0
+    if "hours" not in section and model is not None:
+        step = _usual_step(model, first)
+        section["hours"] = step / 3600
+    if "periods" not in section:
+        last = first + SECONDS_PER_DAY
+        if end is not None:
+            last = end.next_after(first, UTC)
+        elif start is None and model is not None:
+            last = next((a for a, b, _ in model.gaps if b == model.edges[-1]), model.edges[-1])
+        section["periods"] = _count_periods(first, last, step, None, None, exact=end is not None)
+    section.pop("start", None)
+    section.pop("end", None)
+    return _Periods(first, step, section["periods"], None)
 
 
 def _parse_setting(section: Mapping[str, Any], name: str) -> WrittenTime | None:
@@ -234,7 +259,9 @@ def _count_periods(
 def _sample(key: str, series: TimeSeries, periods: _Periods, notes: list[str]) -> list[float]:
     """Return a series' mean in each period. Raise ``Invalid`` if it does not cover them."""
     edges, slack = [periods.edge(k) for k in range(periods.count + 1)], _EDGE_TOLERANCE * periods.step
-    if series.zone is None:
+    if edges[0] < FIRST_DATED_TIME:
+        series = replace(series, zone=None)
+    elif series.zone is None:
         with locate_time_errors(key):
             _require_known_zone(WrittenTime(None, 0.0), periods.zone, periods.offset_change)
         series = replace(series, zone=periods.zone)
@@ -308,13 +335,13 @@ def _locate_in_periods(
         if (
             periods.start is not None
             and unit == 3600
-            and format_time(periods.start, periods.zone)[11:16] != "00:00"
+            and "00:00" not in format_time(periods.start, periods.zone)[:16]
         ):
             got = f"{format_for_error(text)} can be a clock time or count from environment.start"
             raise TimeError(got, "a clock time such as 18:00")
         return float(duration[1]) * unit / periods.step
     written = parse_time(text, day_first=day_first)
-    if periods.start is None:
+    if periods.start is None or (written.day and periods.start < FIRST_DATED_TIME):
         expected = "a period, counted from 0, or the time at which the first one begins as environment.start"
         raise TimeError(f"got {format_for_error(value)}", expected)
     try:

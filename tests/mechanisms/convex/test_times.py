@@ -92,6 +92,12 @@ def test_a_car_gets_its_energy_between_clock_times_under_a_quarter_hour_tariff()
             ["23:00+0100"],
         ),
         (HOURLY, {"unit": "ct/kWh", "scale": 2, "add": 1}, [1.06, 1.02, 1.04], ["18:00", "19:00", "20:00"]),
+        (
+            "Datum von;Datum bis;Deutschland/Luxemburg\n31.03.2024 01:00;30.03.2024 02:00;6\n",
+            {},
+            [6],
+            ["01:00+0100"],
+        ),
         (HOURLY, {"stamps": "end"}, [3, 1, 2], ["17:00", "18:00", "19:00"]),
         ("utc_time,x\n2027-01-05 19:00,1\n2027-01-05 18:00,3\n", {}, [3, 1], ["18:00+0000", "19:00+0000"]),
     ],
@@ -115,6 +121,14 @@ def test_a_date_selects_a_calendar_day_and_finer_series_are_averaged(day, hours)
     assert section.tariff == pytest.approx(prices.resample("1h").mean()[:hours].tolist())
     assert section.limits["grid"].upper == [30] * (hours - 18) + [20] * 18
     assert stay(loaded) == (None, hours - 17)
+
+
+def test_clock_times_need_no_date():
+    tariff = pd.Series([3, 1, 2, 4], index=["23:00", "23:30", "00:00", "00:30"])
+    loaded = load({**CAR, "arrive": "23:30", "depart": "00:30"}, tariff=tariff)
+    section = loaded.spec.environment
+    assert (section.hours, section.tariff, stay(loaded), loaded.notes) == (0.5, [3, 1, 2, 4], (1, 3), ())
+    assert stay(load({**CAR, "depart": "07:00"}, start="18:00")) == (None, 13)
 
 
 def test_the_resolved_scenario_needs_no_files(folder):
