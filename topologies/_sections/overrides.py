@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 import re
 import tomllib
 from collections.abc import Mapping, Sequence
@@ -81,7 +82,14 @@ class TimedValues(list[Any]):
             return bool(index.max().days < 1)
         if kind == "time" or (kind == "string" and all(re.search(r"\d:\d\d", label) for label in index)):
             return bool(index.is_unique) or (kind == "string" and len(index[0]) > len("12:00:00 AM"))
-        return kind in ("datetime64", "datetime", "date", "period")
+        if kind not in ("datetime64", "datetime", "date", "period"):
+            return False
+        times = sorted(index.dropna().to_timestamp() if kind == "period" else index.dropna())
+        if times and times[0].year < 1971:  # pandas puts bare clock times in 1900 or 1970
+            return bool((times[-1] - times[0]).days < 1)
+        # Months and working days differ in length, so they too are read by position.
+        steps = {(b - a).total_seconds() for a, b in itertools.pairwise(times)}
+        return len(steps) < 2 or min(steps) < 23 * 3600
 
 
 def to_builtin_types(value: Any) -> Any:

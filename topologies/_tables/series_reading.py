@@ -8,7 +8,7 @@ import itertools
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
-from datetime import UTC, date, timedelta
+from datetime import UTC, date, datetime
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal
 
@@ -127,12 +127,19 @@ class SeriesReader:
         Args:
             quantity: decides how a unit is converted.
             owner: the name of the column to read by default from a table with several.
-            every: the default number of seconds that each entry of a list ``values`` lasts.
+            every: the default number of seconds that each entry of a list ``values``, or a lone row, lasts.
         """
         options = _read_options(key, value)
         zone = read_zone(f"{key}.timezone", options.timezone)
         if options.values is None:
-            series, lengths, heading = self._read_table(key, options, zone, quantity, owner)
+            series, lengths, heading = self._read_table(key, options, zone, quantity, owner, every)
+            if isinstance(value, TimedValues):
+                # The numbers of a bare Series are in the scenario's own units, whatever its name.
+                if (unit := unit_in_heading(heading)) and unit.lower() not in ("kw", "eur/kwh"):
+                    self.notes.append(
+                        f"{key}: {heading!r} is not converted; {{ data = ..., unit = ... }} does so"
+                    )
+                heading = ""
         else:
             step = options.every or every
             if step is None or options.start is None:
@@ -152,7 +159,13 @@ class SeriesReader:
         return replace(series, values=values, repeat=series.repeat or options.repeat)
 
     def _read_table(
-        self, key: str, options: SeriesOptions, zone: tzinfo | None, quantity: Quantity, owner: str
+        self,
+        key: str,
+        options: SeriesOptions,
+        zone: tzinfo | None,
+        quantity: Quantity,
+        owner: str,
+        every: float | None,
     ) -> tuple[TimeSeries, list[float], str]:
         """Return a table's series, the seconds that each of its rows lasts, and the heading of its values."""
         source, stated = options.file or "the series", None
@@ -194,7 +207,12 @@ class SeriesReader:
             records, values, columns, key=key, source=source, day_first=options.day_first, zoned=bool(zone)
         )
         stamps_end = options.stamps == "end" if options.stamps else not columns.start
-        series, lengths = series_rows.build_series(rows, zone, key=key, source=source, stamps_end=stamps_end)
+        series, lengths = series_rows.build_series(
+            rows, zone, key=key, source=source, stamps_end=stamps_end, lone_step=every or 3600
+        )
+        for row in dict.fromkeys(rows[:1] + rows[-1:]):
+            if row.value is None:
+                self.notes.append(f"{source}, {row.place} has no value, which shortens the series")
         if zone is None and (changed := next((r for r in rows if r.start.zone != series.zone), None)):
             series = replace(
                 series, offset_change=f"{source}, {changed.place}: {format_for_error(changed.text)}"
@@ -218,11 +236,11 @@ class SeriesReader:
         price, power = parse_price_unit(unit), parse_power_unit(unit)
         if not {"price": price, "power": power, "other": None}[quantity]:
             expected = {"price": "a price such as EUR/MWh", "power": "W, kW, MW, Wh, kWh or MWh"}
-            where = f"{key}.unit" if options.unit else f"{key}.column"
+            where = f"{key}.unit"
             raise invalid(
                 where, f"got {format_for_error(options.unit or heading)}", expected.get(quantity, "no unit")
             )
-        if written and (parse_price_unit(written), parse_power_unit(written)) != (price, power):
+        if (parse_price_unit(written), parse_power_unit(written)) not in ((price, power), (None, None)):
             got = f"got {format_for_error(unit)}, but {series.source} has {format_for_error(heading)}"
             raise invalid(f"{key}.unit", got, f"the column's own unit; {key}.per sets the unit to convert to")
         if price:
@@ -268,7 +286,9 @@ def _data_to_text(key: str, data: Any) -> tuple[list[str], Records, tzinfo | Non
 def _cell_to_text(cell: Any) -> str:
     if type(cell).__name__ == "Period":
         cell = cell.start_time
-    return cell.isoformat() if isinstance(cell, date) and not isinstance(cell, timedelta) else str(cell)
+    if isinstance(cell, datetime) and cell.year < 1971:
+        cell = cell.time()  # pandas puts bare clock times in 1900 or 1970
+    return cell.isoformat() if isinstance(cell, date) else str(cell)
 
 
 def _find_value_column(

@@ -134,13 +134,20 @@ def read_rows(
 
 
 def build_series(
-    rows: Sequence[SeriesRow], zone: tzinfo | None, *, key: str, source: str, stamps_end: bool
+    rows: Sequence[SeriesRow],
+    zone: tzinfo | None,
+    *,
+    key: str,
+    source: str,
+    stamps_end: bool,
+    lone_step: float,
 ) -> tuple[TimeSeries, list[float]]:
     """Return the rows as a series, and for each of its values the seconds that its row lasts.
 
     Args:
         zone: the zone of times without an offset, or None.
         stamps_end: whether a row's only time is its end.
+        lone_step: the seconds that the only row of a table lasts, unless it says so itself.
     Raises:
         Invalid: if rows overlap, or if a time depends on a zone that is not known.
     """
@@ -182,8 +189,7 @@ def build_series(
             neighbour = k - 1 if stamps_end else k
             length = steps[neighbour] if 0 <= neighbour < len(steps) else usual
             if length is None and dated:
-                got = f"{source}, {row.place}: {format_for_error(row.text)} is the only time"
-                raise invalid(key, got, "at least two rows, or a number")
+                length = lone_step
             length = min(length, usual) if regular and length and usual else length or SECONDS_PER_DAY
             start, end = (start - length, start) if stamps_end else (start, start + length)
         if edges and start > reached:

@@ -89,6 +89,15 @@ class WrittenTime:
         return self.to_unix_time(now.date() + timedelta(days=passed + days), zone)
 
 
+def anchor_clock_time(key: str, now: float, depart: float | None) -> tuple[float, int]:
+    """Return the arguments ``time`` and ``days`` of ``WrittenTime.next_after`` for a key of an input that is
+    sent at the Unix time ``now``. ``measured`` precedes that time, and ``arrive`` precedes ``depart``.
+    """
+    if key == "arrive":
+        return (now - 1, 0) if depart is None else (depart - 1, -1)
+    return now, -1 if key == "measured" else 0
+
+
 @contextlib.contextmanager
 def locate_time_errors(key: str, place: str = "", *, options: str | None = None) -> Iterator[None]:
     """Convert a ``TimeError`` to ``Invalid``.

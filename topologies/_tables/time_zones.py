@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import unicodedata
 import zoneinfo
 from datetime import UTC, timedelta, timezone
 from typing import TYPE_CHECKING
@@ -56,7 +57,7 @@ def read_zone(key: str, name: object) -> tzinfo | None:
 
 def bracketed_text(heading: str) -> str:
     """Return the unit or zone in a heading's last pair of brackets, or "" if it has none."""
-    return str(next(reversed(_BRACKETS.findall(heading)), "")).strip()
+    return str(next(reversed(_BRACKETS.findall(unicodedata.normalize("NFKC", heading))), "")).strip()
 
 
 def zone_in_heading(heading: str) -> tzinfo | None:

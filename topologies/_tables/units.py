@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import unicodedata
 from typing import TYPE_CHECKING, Any
 
 from vicinal.interface.errors import format_for_error, invalid
@@ -28,7 +29,11 @@ _WATTS = {"": 1, "k": 1000, "m": 1_000_000}
 _POWER_OR_ENERGY = re.compile(r"([km]?)w(h?)", re.I)
 _PRICE = re.compile(r"(.+?) ?(?:/|per) ?([km]?)wh", re.I)
 _HUNDREDTH = re.compile(r"(eur?o? ?|€ ?)?(c|ct|cents?)\.?|¢|p|pence|rp\.?|øre|öre|ore|snt|gr", re.I)
-_UNIT_SUFFIX = re.compile(r"(?:^|[ _])(?:([^ _]+?)(?:/|[ _]per[ _])|(eur|usd|gbp|ct)_)?([km]?wh?)$", re.I)
+# A unit anywhere in a heading whose underscores were replaced. A lone W counts only in brackets.
+_PRICE_IN_HEADING = re.compile(r"([^\s(\[,]+)(?: ?/ ?| per |(?<=eur|usd|gbp|chf| ct) )([km]?wh)\b", re.I)
+_POWER_IN_HEADING = re.compile(
+    r"\b(?:[km]?wh\b(?!/h\b)|[km]w(?=h/h\b)|[km]w\b(?!/))|(?<=[(\[])w(?=[)\]])", re.I
+)
 
 
 def seconds_per_unit(unit: str) -> int | None:
@@ -52,13 +57,12 @@ def parse_price_unit(unit: str) -> int | None:
 
 def unit_in_heading(heading: str) -> str:
     """Return the unit of a heading such as ``Price [EUR/MWh]`` or ``load_kw``, or "" if it has none."""
-    for unit in re.findall(r"[(\[] *([^(\[]*?) *[)\]]", heading):
-        if parse_price_unit(unit) or parse_power_unit(unit):
-            return str(unit)
-    if found := _UNIT_SUFFIX.search(heading):
-        currency = found[1] or found[2]
-        return f"{currency}/{found[3]}" if currency else found[3]
-    return ""
+    text = unicodedata.normalize("NFKC", re.sub(r"_w$", " (W)", heading, flags=re.I)).replace("_", " ")
+    if found := _PRICE_IN_HEADING.search(text):
+        return f"{found[1]}/{found[2]}"
+    if _HUNDREDTH.fullmatch(unit := bracketed_text(text)) and unit.lower() not in ("c", "p"):
+        return unit  # a price, though not of a known amount of energy
+    return found[0] if (found := _POWER_IN_HEADING.search(text)) else ""
 
 
 def apply_time_headings(

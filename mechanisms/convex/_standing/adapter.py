@@ -27,6 +27,7 @@ from vicinal.mechanisms.convex._standing.horizon import (
 )
 from vicinal.node.consensus.spanning_tree import MAX_INPUT_MAGNITUDE
 from vicinal.topologies._tables.series_reading import SeriesReader, is_series
+from vicinal.topologies._tables.table_times import anchor_clock_time, locate_time_errors, parse_time
 from vicinal.topologies._tables.time_series import TimeSeries, format_time, utc_offset
 from vicinal.topologies._tables.time_zones import read_zone
 
@@ -244,6 +245,18 @@ class HorizonAdapter(StandingAdapter):
                     f'{name} ignores daylight saving time; environment.timezone = "{zone}" changes that'
                 )
         return notices
+
+    def resolve_clock_times(self, update: Mapping[str, Any], now: float) -> Mapping[str, Any]:
+        if self._reader.zone is None:
+            return update
+        times: dict[str, float] = {}
+        for key in ("depart", "arrive", "measured"):
+            if isinstance(update.get(key), str):
+                with locate_time_errors(key, options=""):
+                    after, days = anchor_clock_time(key, now, times.get("depart"))
+                    written = parse_time(update[key], day_first=None)
+                    times[key] = written.next_after(after, self._reader.zone, days=days)
+        return {**update, **times}
 
     def list_input_warnings(self, private: PrivateInput, now: float) -> list[str]:
         zone, warnings = self._reader.zone or UTC, []

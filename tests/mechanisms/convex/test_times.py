@@ -210,3 +210,36 @@ def test_a_column_is_never_ignored_or_misread(columns, cells, message):
 def test_bad_times_name_the_row_and_the_remedy(text, keys, message):
     with pytest.raises(ScenarioError, match=message):
         load(tariff=write(text), **keys)
+
+
+@pytest.mark.parametrize(
+    "index",
+    [
+        pd.date_range("2027-01-01", periods=1),
+        pd.date_range("2027-01-01", periods=3, freq="h"),
+        pd.date_range("2027-01-01", periods=3, freq="MS"),
+        pd.period_range("2027-01-01", periods=3, freq="h"),
+        pd.to_datetime(range(3), unit="h"),
+        pd.to_datetime(range(30), unit="h"),
+        pd.to_timedelta(range(3), unit="h"),
+        pd.to_timedelta(range(30), unit="h"),
+    ],
+)
+def test_a_series_that_fits_the_periods_keeps_its_numbers(index):
+    tariff = pd.Series(np.arange(len(index)) / 7, index=index, name="price (EUR/MWh)")
+    section = load(tariff=tariff, periods=len(index)).spec.environment
+    assert (section.hours, section.tariff) == (1, tariff.tolist())
+
+
+@pytest.mark.parametrize(
+    ("heading", "price"),
+    [
+        ("price_eur_mwh", 0.003),
+        ("Price \uff08EUR/MWh\uff09", 0.003),
+        ("Rate (p/kWh incl. VAT)", 0.03),
+        ("Preis in ct/kWh brutto", 0.03),
+        ("Price (EUR)", 3),
+    ],
+)
+def test_a_unit_counts_anywhere_in_a_heading(heading, price):
+    assert load(tariff=write(HOURLY.replace("price", heading))).spec.environment.tariff[0] == price

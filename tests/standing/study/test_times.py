@@ -118,3 +118,9 @@ def test_outdated_prices_and_departures_get_a_notice(tmp_path):
     pool = network(tmp_path).pool("a", CAR)
     warn = [pool.list_input_warnings(pool.check_input({}), unix(CAR["depart"]) + k) for k in (-1, 1)]
     assert warn == [[], ["depart: 2027-01-05 06:00+00:00 is in the past, so the vehicle does not charge"]]
+
+
+def test_an_update_may_give_local_times(tmp_path):
+    pool = network(tmp_path, **BERLIN).pool("a", CAR)
+    update = pool.resolve_clock_times({"arrive": "06:00", "depart": "07:00"}, unix("2027-03-27T22:00+01:00"))
+    assert update == {"arrive": unix("2027-03-28T06:00+02:00"), "depart": unix("2027-03-28T07:00+02:00")}

@@ -161,6 +161,10 @@ class StandingAdapter:
 
     # The private half.
 
+    def resolve_clock_times(self, update: Mapping[str, Any], now: float) -> Mapping[str, Any]:
+        """Return an update that arrives at the Unix time ``now``, with Unix times for its local times."""
+        return update
+
     def list_input_warnings(self, private: PrivateInput, now: float) -> list[str]:
         """Return warnings about a valid input that is out of date at the Unix time ``now``."""
         return []

@@ -22,6 +22,7 @@ from vicinal.topologies._tables.table_times import (
     UNIX_TIME_RANGE,
     TimeError,
     WrittenTime,
+    anchor_clock_time,
     detect_day_first,
     locate_time_errors,
     parse_time,
@@ -170,13 +171,9 @@ class TableTimeline:
         """
         found: dict[str, Any] = {key: cells[key] for key in cells.keys() & {"tag", "online"}}
         for key in sorted(cells.keys() - found.keys(), key=lambda key: key == "arrive"):
-            text, after, days = cells[key], self.times[row], 0
-            if key == "measured":
-                days = -1
-            elif key == "arrive":
-                after, days = (found["depart"] - 1, -1) if "depart" in found else (after - 1, 0)
+            after, days = anchor_clock_time(key, self.times[row], found.get("depart"))
             with locate_time_errors(f"{self._places[row]}, column {key!r}"):
-                written = parse_time(text, day_first=self._day_first)
+                written = parse_time(cells[key], day_first=self._day_first)
                 zone = written.zone or zone_in_heading(self._headings.get(key, ""))
                 found[key] = self._to_unix_time(replace(written, zone=zone), after, days)
         self.deadline = max(self.deadline, found.get("depart", -math.inf))

@@ -29,6 +29,7 @@ from vicinal.interface.errors import (
 from vicinal.node import utilities
 from vicinal.node.protocol._user_code import format_user_error_location
 from vicinal.topologies import scenario
+from vicinal.topologies._sections.overrides import TimedValues, to_builtin_types
 from vicinal.topologies._user_code import loading
 from vicinal.topologies._user_code.user_objects import utility_class_and_arguments
 from vicinal.topologies._validation_errors import translate_validation_errors
@@ -91,6 +92,10 @@ class MechanismWithInput(MemberMechanism):
             values = self._adapter.merge_input_update(self.base, _to_json(update))
             self._refuse_new_user_code(values)
             return self._adapter.read_input(self._member, values, self._fallback)
+
+    def resolve_clock_times(self, update: Mapping[str, Any], now: float) -> Mapping[str, Any]:
+        with self._as_input_errors():
+            return self._adapter.resolve_clock_times(update, now)
 
     def list_input_warnings(self, checked: Mapping[str, Any], now: float) -> list[str]:
         return self._adapter.list_input_warnings(dict(checked), now)
@@ -177,7 +182,11 @@ def _to_json(value: Any, keys: _Keys = ()) -> Any:
     if len(keys) > _MAX_NESTING:
         raise invalid(format_key_path(keys[:1]), "is nested too deeply", f"at most {_MAX_NESTING} levels")
     if hasattr(value, "tolist"):
-        value = value.tolist()
+        value = to_builtin_types(value)
+    if isinstance(value, TimedValues):
+        if len(set(value.times)) < len(value):
+            raise invalid(format_key_path(keys), "has a time twice", "distinct times")
+        value = dict(zip(value.times, value, strict=True))
     if isinstance(value, Mapping):
         return {str(key): _to_json(item, (*keys, str(key))) for key, item in value.items()}
     if isinstance(value, list | tuple):

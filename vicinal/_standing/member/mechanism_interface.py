@@ -166,6 +166,10 @@ class MemberMechanism(ABC):
             InputError: naming the key, the value and what was expected.
         """
 
+    def resolve_clock_times(self, update: Mapping[str, Any], now: float) -> Mapping[str, Any]:
+        """Return an update that arrives at the Unix time ``now``, with Unix times for its local times."""
+        return update
+
     def list_input_warnings(self, checked: Mapping[str, Any], now: float) -> list[str]:
         """Return warnings about a checked input that is out of date at the Unix time ``now``."""
         return []

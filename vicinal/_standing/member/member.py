@@ -201,6 +201,7 @@ class Member:
             self._pool,
             *(pool for config, pool in self._pending_terms if config.first_decision <= first),
         ]
+        parsed = replace(parsed, values=pools[-1].resolve_clock_times(parsed.values, self._clock.wall()))
         checked = pools[-1].check_input(parsed.values)
         self.input_warnings = pools[-1].list_input_warnings(checked, self._clock.wall())
         self._process_event(partial(self._account.store_input, parsed, on_stored))
