@@ -13,6 +13,7 @@ MAX_PERIODS = 750
 # The keys that take a time series, and what they measure. A heat pump's `low` and `high` are temperatures.
 PROFILE_QUANTITIES: dict[str, Literal["price", "power", "other"]] = {
     "tariff": "price",
+    "export_price": "price",
     "linear": "price",
     **dict.fromkeys(("upper", "lower", "equal", "power", "low", "high", "u"), "power"),
     "outside": "other",

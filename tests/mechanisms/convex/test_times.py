@@ -243,3 +243,8 @@ def test_a_series_that_fits_the_periods_keeps_its_numbers(index):
 )
 def test_a_unit_counts_anywhere_in_a_heading(heading, price):
     assert load(tariff=write(HOURLY.replace("price", heading))).spec.environment.tariff[0] == price
+
+
+def test_the_price_of_exports_can_be_a_series():
+    loaded = load(tariff=write(HOURLY), export_price={"file": "series.csv", "scale": 0.5})
+    assert loaded.spec.environment.export_price == [1.5, 0.5, 1]
