@@ -78,7 +78,7 @@ def parse_time_series(
 
 def profile_quantity(key: str) -> Quantity:
     """Return what the profile with this dotted key measures."""
-    return PROFILE_QUANTITIES[key.rpartition(".")[2]]
+    return PROFILE_QUANTITIES.get(key.rpartition(".")[2], "other")
 
 
 def series_to_json(key: str, series: TimeSeries, every: float | None, by_clock: bool) -> dict[str, Any]:
