@@ -72,7 +72,9 @@ def copied_path(tmp_path_factory):
 
 def without_lottery(fields):
     """Drop APEX's draw. Its seed is a hash of the public rules, which include the protocol's import path."""
-    return {key: value for key, value in fields.items() if key not in ("mark", "drawn", "drawn_names")}
+    return {
+        key: value for key, value in fields.items() if key not in ("mark", "drawn", "drawn_names", "ranks")
+    }
 
 
 def observe(name, out):
