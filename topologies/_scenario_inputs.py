@@ -73,7 +73,7 @@ def inline_utilities_file(data: dict[str, Any], folder: Path) -> ParsedAgents:
         kind = plugins.environment(str(section.get("kind", plugins.DEFAULT_PLUGIN_NAME)))
     except KeyError:
         return ParsedAgents()
-    notes = _derive_graph(data, table, folder)
+    notes = derive_graph_from_table(data, table, folder)
     nodes = map_ids_to_node_names(data, folder)
     parsed = insert_agent_table(data, kind, table, nodes, folder=folder)
     if kind.all_want and (missing := [agent for agent in nodes or () if agent not in parsed.agents]):
@@ -83,7 +83,7 @@ def inline_utilities_file(data: dict[str, Any], folder: Path) -> ParsedAgents:
     return replace(parsed, notes=(*notes, *parsed.notes))
 
 
-def _derive_graph(data: dict[str, Any], table: object, folder: Path) -> list[str]:
+def derive_graph_from_table(data: dict[str, Any], table: object, folder: Path) -> list[str]:
     """Take the graph's nodes from the table if the graph is missing or generated. Return notices."""
     if "topology" not in data:
         rows = read_agent_table(table, "utilities", folder=folder)

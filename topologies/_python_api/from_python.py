@@ -24,7 +24,7 @@ from vicinal.topologies._python_api.named_links import (
     replace_link_names_with_ids,
 )
 from vicinal.topologies._python_api.node_attributes import lacks_utilities, read_node_preferences
-from vicinal.topologies._scenario_inputs import map_ids_to_node_names
+from vicinal.topologies._scenario_inputs import derive_graph_from_table, map_ids_to_node_names
 from vicinal.topologies._sections.derived_settings import remove_derived_settings
 from vicinal.topologies._sections.overrides import Overrides, apply_overrides, to_builtin_types
 from vicinal.topologies._table_insertion import ParsedAgents, insert_agent_table
@@ -151,6 +151,8 @@ def _build_scenario(
             named = to_builtins_keeping_labels(capacities)
             if is_file_reference(data.get("utilities")):
                 del data["utilities"]  # The `utilities` argument replaces the file that the scenario names.
+            if "topology" not in data and not kind.takes_utilities:
+                notes += derive_graph_from_table(data, utilities, path.parent)
             agents = nodes or map_ids_to_node_names(data, path.parent)
             table = insert_agent_table(
                 data, kind, utilities, agents, list(named) if isinstance(named, dict) else None

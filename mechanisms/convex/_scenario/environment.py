@@ -143,7 +143,8 @@ class ConvexDevices(Environment):
         """Return an agent's device for ``vicinal show``. A program is summarised by its size."""
         heading, device = "[environment.agents]  private", typed_input(own)["device"]
         if "devices" in device:
-            return heading, {str(k): _summarise_device(one) for k, one in enumerate(device["devices"])}
+            parts = enumerate(map(_summarise_device, device["devices"]))
+            return heading, {f"[{k}].{key}": value for k, part in parts for key, value in part.items()}
         return heading, _summarise_device(device)
 
     def legend(self, game: Game) -> Legend:

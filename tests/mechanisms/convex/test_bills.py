@@ -177,3 +177,11 @@ def test_a_table_names_the_graph_and_lists_several_devices(topology, tmp_path):
     )
     with pytest.raises(ScenarioError, match=r"b\[1\].energy: missing.*line 5"):
         load_scenario(tmp_path / "street.toml")
+
+
+def test_a_frame_gives_a_scenario_its_graph(tmp_path):
+    (tmp_path / "street.toml").write_text(
+        'environment = { kind = "convex", tariff = 2, limits.cable.upper = 9 }'
+    )
+    rows = [{"agent": name, "device": "load", "power": 1} for name in ("ann", "ben", "ann")]
+    assert totals(run(tmp_path / "street.toml", utilities=rows)) == pytest.approx({"ann": 4, "ben": 2})
