@@ -82,9 +82,6 @@ class ApexMechanismBase(Mechanism):
         "certificate",
         "utility",
         "least_utility",
-        "tally",
-        "ranks",
-        "rank_counts",
         "scores",
         "tie",
     }

@@ -72,9 +72,8 @@ def copied_path(tmp_path_factory):
 
 def without_lottery(fields):
     """Drop APEX's draw. Its seed is a hash of the public rules, which include the protocol's import path."""
-    return {
-        key: value for key, value in fields.items() if key not in ("mark", "drawn", "drawn_names", "ranks")
-    }
+    drawn = ("mark", "drawn", "drawn_names", "ranks", "rank_counts", "outcome_summary")
+    return {key: value for key, value in fields.items() if key not in drawn}
 
 
 def observe(name, out):
