@@ -93,7 +93,7 @@ def main() -> None:
         loaded = decide_command.build_scenario(chosen)
         result = vicinal.run(loaded, lockstep=True, plot=False, out=Path(folder) / "run")
     found = {"passed": result.passed, "cpu_seconds": round(time.process_time() - start)}
-    found |= {key: result.numbers[key] for key in ("delta", "regret", "bound")}
+    found |= {key: result.numbers.get(key) for key in ("delta", "regret", "bound")}
     if chosen.decision != "vote" and not loaded.spec.environment.forbidden:
         found |= compare(loaded.private, result)
     print(json.dumps(found))

@@ -94,7 +94,8 @@ def _join(parts: Sequence[str]) -> str:
 
 
 def measure_tally_inversion(run: FinishedRun) -> dict[str, object]:
-    """Compare the chances in a one-choice vote with its tally. Return an empty dict for other decisions.
+    """Compare the chances in a one-choice vote with its tally. Return an empty dict if there is no order
+    of votes to compare with.
 
     Returns:
         inversion: the largest lead in chance of an alternative over one with more votes.
@@ -107,6 +108,8 @@ def measure_tally_inversion(run: FinishedRun) -> dict[str, object]:
         voters = [private[i] for i in part.agents]
         if not part.reported or (votes := count_single_choices(voters)) is None:
             continue
+        if len({votes[k] for k in list_candidates(voters[0])}) == 1:
+            continue  # equal votes have no order to invert
         chances = dict(enumerate(run.results[part.reported[0]]["allocation"]))
         names = voters[0].get("names") or [str(k + 1) for k in range(len(votes))]
         leads.append((0.0, None))

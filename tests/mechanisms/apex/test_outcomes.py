@@ -70,7 +70,11 @@ def test_an_inverted_tally_fails_and_names_the_rule_that_works():
     assert '"steady"' in check.flaw
 
 
-@pytest.mark.parametrize("votes", [[3, 2, 2, 1], [4, 3, 0]])
+def test_pace_inverts_a_close_tally():
+    assert verdicts(one_choice_vote([11, 10, 6], rule="pace"))["tally"] == "fail"
+
+
+@pytest.mark.parametrize("votes", [[11, 10, 6], [4, 3, 0]])
 def test_steady_bids_keep_the_order_of_the_tally(votes):
     assert verdicts(one_choice_vote(votes, rule="steady"))["tally"] == "pass"
 
