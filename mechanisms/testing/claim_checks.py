@@ -31,7 +31,7 @@ _MAX_TWIN_RUNS = 4
 
 
 def check_claims(
-    scenario: str | Path | LoadedScenario, *, tolerance: float = 1e-4, scale: float = 0.0
+    scenario: str | Path | LoadedScenario, *, tolerance: float = 1e-4, amount: float = 0.0, money: float = 0.0
 ) -> Report:
     """Search for counterexamples to the ``claims`` of a scenario's mechanism: equal treatment, independence
     of names, graph and solver, and Pareto efficiency.
@@ -42,7 +42,7 @@ def check_claims(
         scenario: a file, the name of a bundled scenario, or a loaded scenario.
         tolerance: the allowed difference between allocations or payments, relative to the largest one, and
             the allowed gain in utility, relative to the largest utility.
-        scale: a typical amount. It is needed only if all allocations are zero up to rounding.
+        amount, money: a typical allocation and payment, needed only if all are zero up to rounding.
     Returns:
         A report with the finding ``run passes``, which covers the claims that every run checks, and one
             finding per property above. An unclaimed property is skipped, with the mechanism's reason.
@@ -50,7 +50,7 @@ def check_claims(
     from vicinal.topologies import LoadedScenario, load_scenario
 
     loaded = scenario if isinstance(scenario, LoadedScenario) else load_scenario(scenario)
-    search = _CounterexampleSearch(loaded, tolerance, scale)
+    search = _CounterexampleSearch(loaded, tolerance, {"allocation": amount, "utility": money})
     failure = search.original.failure
     findings = [Finding("run passes", float(bool(failure)), 0.0, failure)]
     for name in KIT_CLAIMS:
@@ -86,8 +86,8 @@ _Difference = tuple[float, str]
 class _CounterexampleSearch:
     """The runs of one scenario's variants, and their comparison with the original run."""
 
-    def __init__(self, loaded: LoadedScenario, tolerance: float, scale: float) -> None:
-        self.loaded, self.tolerance, self.amount_scale = loaded, tolerance, scale
+    def __init__(self, loaded: LoadedScenario, tolerance: float, typical: Mapping[str, float]) -> None:
+        self.loaded, self.tolerance, self.typical = loaded, tolerance, typical
         self.claims = get_claims(loaded.family) or Claims()
         self.sections = {key: value for key, value in loaded.resolved().items() if key != "faults"}
         self.original = _run_scenario(self._load(self.sections))
@@ -154,7 +154,7 @@ class _CounterexampleSearch:
         """The largest magnitude of each column, and of the utilities, in the twin runs. They give a scale to
         an outcome that is zero up to the mechanism's accuracy.
         """
-        scales = {"utility": 0.0, "allocation": self.amount_scale}
+        scales = dict(self.typical)
         for _, _, outcome in self._twin_runs:
             numbers = {
                 name: [x for row in rows.values() for x in row] for name, rows in outcome.columns.items()

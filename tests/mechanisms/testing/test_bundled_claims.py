@@ -28,7 +28,7 @@ def test_the_kit_finds_no_counterexample(name, shape, tmp_path):
     path = tmp_path / "scenario.json"
     path.write_text(json.dumps(round_number_case(name, shape).scenario(1.0, 1.0)))
     loaded = load_scenario(path)
-    report = check_claims(loaded, scale=1.0)  # the cases have amounts of order 1
+    report = check_claims(loaded, amount=1.0, money=1.0)  # the cases have numbers of order 1
     report.raise_if_broken()
     if len(loaded.agents) > 2:  # two agents have only one graph, which may leave nothing to check
         assert set(KIT_CLAIMS) - set(report.unchecked)
