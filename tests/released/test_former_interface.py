@@ -189,3 +189,14 @@ def test_a_member_renamed_twice_is_overridden_under_any_name(override):
     alias_members(Base, {"first": "second", "second": "third"})
     subclass = type("Subclass", (Base,), {override: extend})
     assert subclass().first() == subclass().second() == subclass().third() == ["base", "override"]
+
+
+def test_members_that_the_released_manual_names_keep_their_names():
+    from vicinal.runner.commands.deviate.experiment import DeviateOptions, experiment
+    from vicinal.runner.commands.deviate.play import ExperimentSetup
+
+    from vicinal.topologies import load_scenario
+
+    setup = ExperimentSetup.of(load_scenario("star-9"))
+    report = experiment(setup, DeviateOptions(("a02",), "shift", (0.0, 0.5)))
+    assert report.held_peaks_at_honesty is report.honesty_is_best_response is True

@@ -39,8 +39,19 @@ RENAMED_MEMBERS = {
     },
     "vicinal.interface.deviations": {"DeviationModel": {"life": "protocol", "held": "unilateral_payoffs"}},
 }
-# Renamed data fields, which users read but do not override, in the same format.
+# Renamed members that users read but do not override, in the same format.
 _RENAMED_FIELDS = {
+    "vicinal.runner._deviate.experiment": {
+        "DeviationReport": {
+            "best_held": "best_unilateral_deviation",
+            "held_peaks_at_honesty": "honesty_is_best_response",
+            "lies": "effective_deviations",
+            "total": "total_gain",
+        }
+    },
+    "vicinal.mechanisms.network._evaluation.incentives": {
+        "AgentIncentives": {"temptation": "relative_deviation_gain", "loss": "relative_participation_loss"}
+    },
     "vicinal.interface.game": {"FinishedRun": {"parts": "finished_components"}},
     "vicinal.runner._judge.components": {"Component": {"heard": "reported"}},
 }
