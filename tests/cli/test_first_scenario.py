@@ -37,7 +37,8 @@ def validator():
 def test_a_template_states_the_problem_of_its_example(name, validator):
     Path("mine.toml").write_text(text := build_template(name), "utf-8")
     validator.validate(tomllib.loads(text))
-    mine, example = load_scenario("mine.toml"), load_scenario(_find_example(name)[1])
+    recommended = ["mechanism.rule=steady", "mechanism.lag=1"] if name == "apex-voting" else []
+    mine, example = load_scenario("mine.toml"), load_scenario(_find_example(name)[1], recommended)
     assert mine.family.name == name
     assert mine.resolved() | {"name": "", "title": ""} == example.resolved() | {"name": "", "title": ""}
 
