@@ -140,7 +140,7 @@ def trading_post_checks(found: Result) -> Iterator[Check]:
             EFFICIENCY, found.missing, tolerance, f"{text}; limited by stopping.tolerance", group=group
         )
     else:
-        yield _unproved_check(EFFICIENCY, found.missing, text, group)
+        yield _unproved_check(EFFICIENCY, found.missing, tolerance, text, group)
     off = f"{found.allocation_error:.1e}"
     yield shown(
         "amounts",
@@ -160,7 +160,7 @@ def trading_post_checks(found: Result) -> Iterator[Check]:
         most, text = tolerance * (1.0 + BUDGET_ROUNDING), f"{text}; limited by stopping.tolerance"
         yield measured(DEVIATION, found.regret, most, text, flaw, group=group)
     else:
-        yield _unproved_check(DEVIATION, found.regret, text, group)
+        yield _unproved_check(DEVIATION, found.regret, tolerance, text, group)
     yield measured(
         FEASIBILITY,
         max(found.overshoot, 0.0),
@@ -184,7 +184,13 @@ def trading_post_checks(found: Result) -> Iterator[Check]:
     )
 
 
-def _unproved_check(name: str, number: float, text: str, group: str) -> Check:
+def _unproved_check(name: str, number: float, tolerance: float, text: str, group: str) -> Check:
+    """Show an error that asynchronous mode does not bound, and fail if it exceeds the square root of the
+    tolerance. That limit allows for agents that report at different times.
+    """
+    if number > (limit := tolerance**0.5):
+        reason = f"{text}; limited by the square root of stopping.tolerance"
+        return measured(name, number, limit, reason, group=group)
     return shown(
         name, number, f"{text}; no guarantee in asynchronous mode", value=f"{number:.1e}", group=group
     )
