@@ -39,6 +39,8 @@ class Case:
         units: the further pairs (amount, money) to run.
         key: the attribute of the result that holds the agents' amounts.
         tolerance: the allowed error, relative to the largest correct value, or to 1 if that is larger.
+        rounds_depend_on_units: true if the mechanism also aims for an absolute accuracy, so that larger
+            amounts take more rounds. The rounds are then not compared.
     """
 
     name: str
@@ -47,6 +49,7 @@ class Case:
     units: Sequence[tuple[float, float]] = ((1e9, 1e-6), (1e-6, 1e9), (1e-6, 1e-6), (1e9, 1e9))
     key: str = "allocation"
     tolerance: float = 1e-4
+    rounds_depend_on_units: bool = False
 
 
 def check_case(case: Case, *, overrides: Overrides = ()) -> Report:
@@ -96,6 +99,8 @@ def check_case(case: Case, *, overrides: Overrides = ()) -> Report:
         runs.append(_UnitInvariants(units, taxes, verdicts, result.rounds))
     for other in runs[1:]:
         _compare_unit_invariants(runs[0], other, worst)
+    if case.rounds_depend_on_units:
+        del limits["similar rounds"]
     # Skip a check if too few runs have finished. Of the six checks, the first needs no finished run and the
     # next two need one. The last three compare runs in different units, so they need two.
     checked = list(limits)[: (1, 3, 6)[min(len(runs), 2)]]

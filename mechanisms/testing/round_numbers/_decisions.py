@@ -115,4 +115,11 @@ def build_averaging_case(sampler: CaseSampler) -> Case:
         return sampler.build_scenario({"kind": "consensus", "values": scaled}, primitive=primitive)
 
     mean = sum(values.values()) / len(values)
-    return Case(sampler.name, scenario, dict.fromkeys(values, mean), AMOUNT_UNITS, key="values")
+    return Case(
+        sampler.name,
+        scenario,
+        dict.fromkeys(values, mean),
+        AMOUNT_UNITS,
+        key="values",
+        rounds_depend_on_units=True,
+    )
