@@ -18,7 +18,7 @@ from vicinal.mechanisms.convex._protocol.batteries import STORAGE_TOLERANCE, loc
 from vicinal.mechanisms.convex._protocol.convex_program import Array, largest_entry, measure_violation
 from vicinal.mechanisms.convex._protocol.price_search import FEASIBILITY_TOLERANCE
 from vicinal.mechanisms.convex._protocol.schema import typed_inputs, typed_results, typed_rules
-from vicinal.mechanisms.convex._protocol.smallest_prices import UNDECIDED
+from vicinal.mechanisms.convex._protocol.smallest_prices import NEAREST_ZERO, UNDECIDED
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
@@ -264,5 +264,8 @@ def verify_recorded_run(evidence: RecordedRun) -> Iterator[Check]:
             ),
             ExpectedField(agent, "tax", tax, outcome.turnover, "variables and price"),
         ]
+    if (choice := first.get("price_choice")) is not None:  # earlier versions do not report it
+        choice = UNDECIDED if choice == UNDECIDED else NEAREST_ZERO
+        fields += [ExpectedField(agent, "price_choice", choice) for agent in outcome.uses]
     yield compare_result_fields(evidence.results, fields)
     yield from list_checks(evidence.judged())
