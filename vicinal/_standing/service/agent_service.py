@@ -9,6 +9,7 @@ import logging
 import math
 import time
 from dataclasses import dataclass, replace
+from datetime import UTC
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
@@ -38,6 +39,14 @@ if TYPE_CHECKING:
 _log = logging.getLogger("vicinal.agent")
 # Seconds between checks for a changed network file.
 _FILE_POLL_SECONDS = 0.5
+# How far ahead a network's time series are examined for gaps, in seconds.
+_NOTICE_HORIZON_SECONDS = 86_400
+
+
+def log_time_notices(network: NetworkFile, member: str, now: float) -> None:
+    """Warn if the network's time series have a gap or end within a day of the Unix time ``now``."""
+    for notice in network.adapter.list_time_notices(now, now + _NOTICE_HORIZON_SECONDS, UTC):
+        _log.warning("%s: %s", member, notice)
 
 
 @dataclass(frozen=True, slots=True)
@@ -117,6 +126,7 @@ class AgentService:
         for task in self._tasks:
             task.add_done_callback(self._check_task)
         self._owner.publish_problems(self.problems)
+        log_time_notices(self._network, self._settings.member, time.time())
         self._tick()
         either: set[asyncio.Future[Any]] = {self._tasks[-1], self.stopped}
         await asyncio.wait(either, return_when=asyncio.FIRST_COMPLETED)
@@ -300,3 +310,4 @@ class AgentService:
         self._links[0].update_subscriptions(self.member.subscriptions())
         self._set_timer()
         _log.info("%s: loaded revision %d of %s", name, new.revision, new.path)
+        log_time_notices(new, name, time.time())
