@@ -84,7 +84,7 @@ class LoadedScenario:
     hash: str = field(init=False)
 
     def __post_init__(self) -> None:
-        plain = self._explicit_sections()
+        plain = self.explicit_sections()
         # Exclude the agents' display names and the size of a complete record from the hash, because they do
         # not affect the run.
         plain["topology"].pop("labels", None)
@@ -266,9 +266,9 @@ class LoadedScenario:
         defaults of version 0.1, and are listed under ``derived``.
         """
         sections = {"environment": self.spec.environment, "mechanism": self.spec.mechanism}
-        return add_derived_settings(self._explicit_sections(), sections)
+        return add_derived_settings(self.explicit_sections(), sections)
 
-    def _explicit_sections(self) -> dict[str, Any]:
+    def explicit_sections(self) -> dict[str, Any]:
         """Return ``resolved()`` without the settings that the run derives."""
         spec = self.spec
         spelt = self.environment.plugin_hooks.resolve(spec, self.utilities)

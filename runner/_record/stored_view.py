@@ -19,6 +19,7 @@ from vicinal.interface.mechanism import Mechanism
 from vicinal.interface.outcome import Column, OutcomeSpec
 from vicinal.runner._record.files import write_file_atomically
 from vicinal.topologies._graph_building import build_graph
+from vicinal.topologies._sections.derived_settings import remove_derived_settings
 from vicinal.topologies.model import Scenario
 from vicinal.topologies.scenario import LoadedScenario
 
@@ -201,6 +202,9 @@ class StoredScenario(LoadedScenario):
 
     def resolved(self) -> dict[str, object]:
         return dict(json.loads(self.text))
+
+    def explicit_sections(self) -> dict[str, object]:
+        return remove_derived_settings(self.resolved())
 
 
 def restore_scenario_for_display(

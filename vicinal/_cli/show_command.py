@@ -22,7 +22,7 @@ _MAX_PRIVATE_INPUTS_SHOWN = 40
 
 def format_scenario(loaded: LoadedScenario, width: int = 100) -> str:
     """Format the resolved scenario's sections, the agents' private inputs and the graph."""
-    resolved = loaded._explicit_sections()
+    resolved = loaded.explicit_sections()
     lines = [
         str(resolved["name"]),
         replace_control_characters(str(resolved.get("title", ""))),
