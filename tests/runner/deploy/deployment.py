@@ -7,6 +7,7 @@ host names are rewritten; commands and configuration are otherwise used as gener
 from __future__ import annotations
 
 import os
+import re
 import shutil
 import signal
 import socket
@@ -159,10 +160,10 @@ class Deployment:
             ('"host": "broker"', '"host": "localhost"'),
             ('"host": "recorder"', '"host": "localhost"'),
             ("recorder:8886", "localhost:8886"),
-            ("8883", str(self.ports[8883])),
-            *((str(port), str(self.ports[port])) for port in (8884, 8885, 8886, 8230)),
         ):
             text = text.replace(there, here)
+        # Match whole numbers only, because a temporary folder's name may contain a port's digits.
+        text = re.sub(r"\b\d{4}\b", lambda port: str(self.ports.get(int(port[0]), port[0])), text)
         return str(self.project.out / "runs") if text == "/runs" else text
 
     def err(self, service: str) -> str:
