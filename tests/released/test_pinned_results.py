@@ -1,0 +1,38 @@
+"""Test that scenarios, decisions and simulations give the results that they gave in version 0.3.0."""
+
+import json
+from pathlib import Path
+
+import pytest
+
+from tests.released.pinned_results import SEEDS, compute_decision, compute_digest, compute_outcome
+from vicinal.topologies import load_scenario
+
+PINNED = json.loads((Path(__file__).parent / "134be277/results.json").read_text())
+
+# The last bits depend on the processor's BLAS kernels.
+ROUNDING = 1e-9
+
+
+@pytest.mark.parametrize("scenario", PINNED["outcomes"])
+def test_a_bundled_scenario_keeps_its_outcome(scenario):
+    pinned, found = PINNED["outcomes"][scenario], compute_outcome(scenario)
+    spec = load_scenario(scenario).spec
+    # Convex agents solve their problems iteratively, and promise no more than the run's tolerance.
+    tolerance = spec.stopping.tolerance if spec.environment.kind == "convex" else ROUNDING
+    assert found["passed"] == pinned["passed"]
+    for row, expected in zip(found["rows"], pinned["rows"], strict=True):
+        assert row == {
+            key: pytest.approx(value, rel=tolerance, abs=tolerance) if isinstance(value, float) else value
+            for key, value in expected.items()
+        }
+
+
+@pytest.mark.parametrize("decision", PINNED["decisions"])
+def test_a_decision_keeps_its_winners_for_each_seed(decision):
+    assert [compute_decision(decision, seed) for seed in SEEDS] == PINNED["decisions"][decision]
+
+
+@pytest.mark.parametrize("faults", PINNED["digests"])
+def test_a_simulation_keeps_its_digest_for_each_seed(faults):
+    assert [compute_digest(faults, seed) for seed in SEEDS] == PINNED["digests"][faults]
