@@ -118,6 +118,7 @@ class SeriesReader:
     zone: tzinfo | None
     notes: list[str]
     _files: dict[TableFile, tuple[list[str], Records, str]] = field(default_factory=dict)
+    _time_columns: dict[tuple[TableFile, str], series_rows.TimeColumns] = field(default_factory=dict)
 
     def read(
         self, key: str, value: object, quantity: Quantity, *, owner: str = "", every: float | None = None
@@ -191,7 +192,11 @@ class SeriesReader:
         while records[1:] and _is_footer(records[-1][1], header):
             self.notes.append(f"{source}: {records[-1][0]} is left out")
             records = records[:-1]
-        columns = series_rows.find_time_columns(header, records, key, source)
+        # The search reads every column. Repeating it for each household's column would take quadratic time.
+        selection = table, repr(options.where)
+        if options.file is None or selection not in self._time_columns:
+            self._time_columns[selection] = series_rows.find_time_columns(header, records, key, source)
+        columns = self._time_columns[selection]
         times = (*columns.start, *columns.end)
         if options.file and re.fullmatch(r"\d[-\d./:T +Z]{4,}", times[0]):
             raise invalid(

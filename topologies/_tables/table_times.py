@@ -172,7 +172,8 @@ def _strptime_date(text: str, form: str) -> date | None:
 
 def _parse_date(text: str, cell: str, day_first: bool | None) -> date:
     text, formats = _WEEKDAY.sub("", text).replace(",", ""), (*_NUMERIC_DATE_FORMATS, *_NAMED_MONTH_FORMATS)
-    candidates = [(text, form) for form in formats]
+    # Every format has three fields. Trying formats is slow, because ``strptime`` caches only five of them.
+    candidates = [(text, form) for form in formats] if len(re.findall(r"\w+", text)) >= 3 else []
     if found := _SLASHED.fullmatch(text):
         if day_first is None and int(found[1]) != int(found[2]):
             expected = f"a date such as 2027-01-05{_DAY_FIRST_HINT}"
