@@ -60,11 +60,11 @@ class CrashEvent(Section):
 
     kind: Literal["crash"] = Field(description=_KINDS)
     at: At
-    agents: Agents = Field(description=_AGENTS)
+    agents: Agents = Field(title="the agents to kill", description=_AGENTS)
     down: Annotated[
         Annotated[float, Field(gt=0)] | Literal["forever"],
         Field(description='a number of seconds > 0, or "forever"'),
-    ] = 1.0
+    ] = Field(default=1.0, title="the time until the restart")
 
     @property
     def downtime(self) -> float:
@@ -77,8 +77,8 @@ class StateLossEvent(Section):
 
     kind: Literal["amnesia"] = Field(description=_KINDS)
     at: At
-    agents: Agents = Field(description=_AGENTS)
-    down: Lasting = 1.0
+    agents: Agents = Field(title="the agents to kill and whose stores to delete", description=_AGENTS)
+    down: Lasting = Field(default=1.0, title="the time until the restart")
 
 
 class PauseEvent(Section):
@@ -86,8 +86,8 @@ class PauseEvent(Section):
 
     kind: Literal["pause"] = Field(description=_KINDS)
     at: At
-    agents: Agents = Field(description=_AGENTS)
-    lasts: Lasting
+    agents: Agents = Field(title="the agents to pause", description=_AGENTS)
+    lasts: Lasting = Field(title="the duration")
 
 
 class LinkCutEvent(Section):
@@ -95,8 +95,8 @@ class LinkCutEvent(Section):
 
     kind: Literal["cut"] = Field(description=_KINDS)
     at: At
-    links: Links = Field(description=_LINKS)
-    lasts: Lasting
+    links: Links = Field(title="the links to cut", description=_LINKS)
+    lasts: Lasting = Field(title="the duration")
 
 
 class PartitionEvent(Section):
@@ -105,9 +105,10 @@ class PartitionEvent(Section):
     kind: Literal["partition"] = Field(description=_KINDS)
     at: At
     groups: Annotated[tuple[Agents, ...], Field(strict=False), AfterValidator(_require_nonempty)] = Field(
-        description="a list of lists of agent ids; the agents in none of them form one more group"
+        title="the groups of agents to separate",
+        description="a list of lists of agent ids; the agents in none of them form one more group",
     )
-    lasts: Lasting
+    lasts: Lasting = Field(title="the duration")
 
 
 class BrokerRestartEvent(Section):
@@ -115,8 +116,10 @@ class BrokerRestartEvent(Section):
 
     kind: Literal["broker-kill"] = Field(description=_KINDS)
     at: At
-    down: Lasting = 1.0
-    forget: bool = Field(default=False, description="true or false")
+    down: Lasting = Field(default=1.0, title="the time until the restart")
+    forget: bool = Field(
+        default=False, title="whether the broker loses its retained messages", description="true or false"
+    )
 
 
 class LeaveEvent(Section):
@@ -124,7 +127,7 @@ class LeaveEvent(Section):
 
     kind: Literal["leave"] = Field(description=_KINDS)
     at: At
-    agents: Agents = Field(description=_AGENTS)
+    agents: Agents = Field(title="the agents that leave permanently", description=_AGENTS)
 
 
 class JoinEvent(Section):
@@ -132,7 +135,7 @@ class JoinEvent(Section):
 
     kind: Literal["join"] = Field(description=_KINDS)
     at: At
-    agents: Agents = Field(description=_AGENTS)
+    agents: Agents = Field(title="the agents that start late", description=_AGENTS)
 
 
 AnyEvent = (
@@ -160,25 +163,40 @@ EVENTS: dict[str, type[Section]] = {
 class LinkFaults(Section):
     """Fault rates for specific links. Omitted keys use the rates for all links."""
 
-    links: Links = Field(description=_LINKS)
-    loss: Probability | None = Field(default=None, description="a probability in [0, 1]")
-    duplicate: Probability | None = Field(default=None, description="a probability in [0, 1]")
-    reorder: Probability | None = Field(default=None, description="a probability in [0, 1]")
-    delay: Seconds = None
+    links: Links = Field(title="the links that these rates apply to", description=_LINKS)
+    loss: Probability | None = Field(
+        default=None, title="the probability that a message is lost", description="a probability in [0, 1]"
+    )
+    duplicate: Probability | None = Field(
+        default=None,
+        title="the probability that a message arrives twice",
+        description="a probability in [0, 1]",
+    )
+    reorder: Probability | None = Field(
+        default=None,
+        title="the probability that a message is held back, so that later ones overtake it",
+        description="a probability in [0, 1]",
+    )
+    delay: Seconds = Field(default=None, title="the range of extra delay per message, in seconds")
 
 
 class RandomFaultSchedule(Section):
     """A random fault schedule: a count for each kind of event, with seeded times, targets and durations."""
 
-    between: Range = Field(description="[lo, hi], two finite numbers of seconds with 0 <= lo <= hi")
-    crash: Count = 0
-    amnesia: Count = 0
-    pause: Count = 0
-    cut: Count = 0
-    partition: Count = 0
-    broker_kill: Count = 0
+    between: Range = Field(
+        title="the time interval in which events start",
+        description="[lo, hi], two finite numbers of seconds with 0 <= lo <= hi",
+    )
+    crash: Count = Field(default=0, title="the number of crashes")
+    amnesia: Count = Field(default=0, title="the number of crashes with state loss")
+    pause: Count = Field(default=0, title="the number of pauses")
+    cut: Count = Field(default=0, title="the number of cut links")
+    partition: Count = Field(default=0, title="the number of partitions")
+    broker_kill: Count = Field(default=0, title="the number of broker crashes")
     lasts: Range = Field(
-        default=(0.1, 3.0), description="[lo, hi], two finite numbers of seconds with 0 < lo <= hi"
+        default=(0.1, 3.0),
+        title="the range of the events' durations",
+        description="[lo, hi], two finite numbers of seconds with 0 < lo <= hi",
     )
 
     @field_validator("lasts")
@@ -192,25 +210,36 @@ class RandomFaultSchedule(Section):
 class FaultsSection(Section):
     """All faults of a run. The link fault rates apply from the start until ``until``."""
 
-    seed: Seed = None
-    loss: Probability = 0.0
-    duplicate: Probability = 0.0
-    reorder: Probability = 0.0
-    delay: Seconds = None
+    seed: Seed = Field(default=None, title="the seed of all random faults")
+    loss: Probability = Field(default=0.0, title="the probability that a message is lost; 1 needs `until`")
+    duplicate: Probability = Field(default=0.0, title="the probability that a message arrives twice")
+    reorder: Probability = Field(
+        default=0.0, title="the probability that a message is held back, so that later ones overtake it"
+    )
+    delay: Seconds = Field(default=None, title="the range of extra delay per message, in seconds")
     until: float | None = Field(
-        default=None, ge=0, description="a number of seconds >= 0; by default link faults never end"
+        default=None,
+        ge=0,
+        title="the time at which losses, duplicates and delays end",
+        description="a number of seconds >= 0; by default link faults never end",
     )
     slow: dict[AgentId, Annotated[float, Field(ge=1)]] = Field(
-        default_factory=dict, description="a table: agent id -> how many times slower it is, >= 1"
+        default_factory=dict,
+        title="the slowdown factor by agent",
+        description="a table: agent id -> how many times slower it is, >= 1",
     )
     link: Annotated[tuple[LinkFaults, ...], Field(strict=False)] = Field(
-        default=(), description="tables [[faults.link]] with `links` and their fault rates"
+        default=(),
+        title="fault rates for individual links",
+        description="tables [[faults.link]] with `links` and their fault rates",
     )
     event: Annotated[tuple[Annotated[AnyEvent, Field(discriminator="kind")], ...], Field(strict=False)] = (
-        Field(default=(), description="tables [[faults.event]] with `kind` and `at`")
+        Field(
+            default=(), title="scheduled faults", description="tables [[faults.event]] with `kind` and `at`"
+        )
     )
     storm: RandomFaultSchedule | None = Field(
-        default=None, description="a table with `between` and counts by kind"
+        default=None, title="a random fault schedule", description="a table with `between` and counts by kind"
     )
 
     @property

@@ -44,29 +44,46 @@ class ExplicitTopology(Section):
     """An explicit list of agents and edges. A directed edge [i, j] means that i receives messages from j."""
 
     nodes: Annotated[tuple[AgentId, ...], Field(strict=False)] = Field(
-        description=f"a list of at least 2 different agent ids, each {ID_RULE}"
+        title="the agent ids", description=f"a list of at least 2 different agent ids, each {ID_RULE}"
     )
     edges: Annotated[tuple[Edge, ...], Field(strict=False)] = Field(
-        description="a list of pairs [i, j] of different agent ids"
+        title="the edges: [i, j] means that i listens to j",
+        description="a list of pairs [i, j] of different agent ids",
     )
-    directed: bool = Field(default=False, description="true or false")
+    directed: bool = Field(default=False, title="whether edges are one-way", description="true or false")
     labels: dict[AgentId, str] = Field(
-        default_factory=dict, description="a table: agent id = its display name, any text"
+        default_factory=dict,
+        title="display names by agent id",
+        description="a table: agent id = its display name, any text",
     )
 
 
 class FileTopology(GraphFileSection):
     """A graph file whose nodes are the agents."""
 
-    file: str = Field(min_length=1, description="the path of a graph file")
-    directed: bool | None = Field(default=None, description="true or false; without it the file decides")
-    component: Literal["all", "largest"] = Field(default="all", description='"all" or "largest"')
+    file: str = Field(
+        min_length=1,
+        title="a graph file, relative to the scenario file",
+        description="the path of a graph file",
+    )
+    directed: bool | None = Field(
+        default=None,
+        title="whether edges are one-way",
+        description="true or false; without it the file decides",
+    )
+    component: Literal["all", "largest"] = Field(
+        default="all",
+        title="whether to use the whole graph or its largest connected component",
+        description='"all" or "largest"',
+    )
 
 
 class SharedLinkTopology(Section):
     """A communication graph that connects the agents who use the same network link in the environment."""
 
-    links: Literal["hub", "ring", "complete"] = Field(description='"hub", "ring" or "complete"')
+    links: Literal["hub", "ring", "complete"] = Field(
+        title="the graph that connects the users of each link", description='"hub", "ring" or "complete"'
+    )
 
 
 def _topology_tag(value: object) -> str | None:
@@ -190,13 +207,19 @@ class LearningSection(Section):
     dynamics: str = Field(
         default="cournot",
         pattern=r"^(cournot|k-period|exponential|fictitious|[A-Za-z_][\w.]*:[A-Za-z_]\w*)$",
+        title="the rule that turns received messages into beliefs",
         description='"cournot", "k-period", "exponential", "fictitious" or "module:Class"',
     )
     k: int | None = Field(
-        default=None, ge=1, description='a whole number >= 1 of rounds, with dynamics = "k-period"'
+        default=None,
+        ge=1,
+        title="the number of rounds to average",
+        description='a whole number >= 1 of rounds, with dynamics = "k-period"',
     )
     parameters: dict[str, Plain] | None = Field(
-        default=None, description="a table of the class's arguments: numbers, strings or lists"
+        default=None,
+        title="the arguments of a custom dynamic, which may also stand directly in `[learning]`",
+        description="a table of the class's arguments: numbers, strings or lists",
     )
 
     @model_validator(mode="before")
@@ -236,9 +259,17 @@ DEFAULT_TICK_SECONDS = 0.02
 class SynchronySection(Section):
     """The synchrony mode: common rounds, or independent ticks (asynchronous mode)."""
 
-    mode: Literal["rounds", "free"] = Field(default="rounds", description='"rounds" or "free"')
+    mode: Literal["rounds", "free"] = Field(
+        default="rounds",
+        title="whether agents wait for each round's messages or run asynchronously",
+        description='"rounds" or "free"',
+    )
     tick: float | None = Field(
-        default=None, gt=0, le=3600, description='a number of seconds in (0, 3600], with mode = "free"'
+        default=None,
+        gt=0,
+        le=3600,
+        title="the seconds between an agent's steps, with 20 % jitter, or between samples of `node.record`",
+        description='a number of seconds in (0, 3600], with mode = "free"',
     )
 
     @model_validator(mode="after")
@@ -263,36 +294,76 @@ class StoppingSection(Section):
     """
 
     rule: Literal["counters", "windows", "proof", "observed"] = Field(
-        default="counters", description='"counters" or "windows"; for networks "proof" or "observed"'
+        default="counters",
+        title="the method for detecting that all agents have converged",
+        description='"counters" or "windows"; for networks "proof" or "observed"',
     )
-    tolerance: float = Field(default=1e-6, gt=0, lt=1, description="a number in (0, 1)")
+    tolerance: float = Field(
+        default=1e-6,
+        gt=0,
+        lt=1,
+        title="the guaranteed accuracy, relative to `scale`; for averages absolute if set, else "
+        "relative to the inputs' range",
+        description="a number in (0, 1)",
+    )
     scale: float | None = Field(
-        default=None, gt=0, description="a finite number > 0; without it max |capacity| / N"
+        default=None,
+        gt=0,
+        title="the size that the tolerance is relative to; for private goods by default the largest "
+        "capacity / N",
+        description="a finite number > 0; without it max |capacity| / N",
     )
-    max_rounds: int | None = Field(default=None, ge=1, description="a whole number >= 1; without it no limit")
+    max_rounds: int | None = Field(
+        default=None,
+        ge=1,
+        title="the number of rounds after which agents stop even if they have not converged",
+        description="a whole number >= 1; without it no limit",
+    )
 
 
 class BrokerSection(Section):
     """The MQTT broker and the agents' connections to it."""
 
-    server: Literal["nats", "mosquitto"] = Field(default="nats", description='"nats" or "mosquitto"')
-    client: Literal["gmqtt", "aiomqtt"] = Field(default="gmqtt", description='"gmqtt" or "aiomqtt"')
-    connections: Literal["agent", "host"] = Field(default="agent", description='"agent" or "host"')
-    port: int = Field(default=0, ge=0, le=65535, description="a port number, 0 to 65535; 0 takes a free one")
+    server: Literal["nats", "mosquitto"] = Field(
+        default="nats", title="the embedded broker to start", description='"nats" or "mosquitto"'
+    )
+    client: Literal["gmqtt", "aiomqtt"] = Field(
+        default="gmqtt", title="the agents' MQTT library", description='"gmqtt" or "aiomqtt"'
+    )
+    connections: Literal["agent", "host"] = Field(
+        default="agent",
+        title="one per agent or one per process; the broker cannot tell apart agents that share one",
+        description='"agent" or "host"',
+    )
+    port: int = Field(
+        default=0,
+        ge=0,
+        le=65535,
+        title="the port of the embedded broker",
+        description="a port number, 0 to 65535; 0 takes a free one",
+    )
     url: str | None = Field(
         default=None,
+        title="the address of an existing broker",
         description="mqtt://[USER:PASSWORD@]HOST[:PORT] or mqtts://...; without it a broker is started",
     )
     ca: str | None = Field(
         default=None,
         min_length=1,
+        title="the authority that must have signed the broker's certificate",
         description="the path of a PEM file with the authority that signed the broker's certificate",
     )
     cert: str | None = Field(
-        default=None, min_length=1, description="the path of a PEM file, a client certificate; with key"
+        default=None,
+        min_length=1,
+        title="the client certificate",
+        description="the path of a PEM file, a client certificate; with key",
     )
     key: str | None = Field(
-        default=None, min_length=1, description="the path of a PEM file, the private key of cert"
+        default=None,
+        min_length=1,
+        title="the private key of the client certificate",
+        description="the path of a PEM file, the private key of cert",
     )
 
     @field_validator("url")
@@ -313,17 +384,37 @@ class RecoverySection(Section):
     """The handling of crashes: restarts, durable state, and whether to continue without an agent."""
 
     restart: bool = Field(
-        default=False, description="true or false: whether killed processes are started again"
+        default=False,
+        title="whether to restart killed processes, including the embedded broker",
+        description="true or false: whether killed processes are started again",
     )
     durable: Literal["none", "snapshot", "round"] = Field(
-        default="none", description='"none", "snapshot" or "round"'
+        default="none",
+        title="the failures that an agent's state survives: none, process crashes, or machine crashes",
+        description='"none", "snapshot" or "round"',
     )
-    on_down: Literal["wait", "continue"] = Field(default="wait", description='"wait" or "continue"')
+    on_down: Literal["wait", "continue"] = Field(
+        default="wait",
+        title="whether the other agents wait for an agent that is down or continue without it",
+        description='"wait" or "continue"',
+    )
     on_state_loss: Literal["restart", "rejoin"] = Field(
-        default="restart", description='"restart" or "rejoin"'
+        default="restart",
+        title="whether all agents restart when one loses its state, or that agent rejoins alone",
+        description='"restart" or "rejoin"',
     )
-    grace: float = Field(default=10.0, ge=1, le=86_400, description="a number of seconds from 1 to 86400")
-    capacity: Literal["whole", "members"] | None = Field(default=None, description='"whole" or "members"')
+    grace: float = Field(
+        default=10.0,
+        ge=1,
+        le=86_400,
+        title="the seconds that an agent may be silent before the others continue without it",
+        description="a number of seconds from 1 to 86400",
+    )
+    capacity: Literal["whole", "members"] | None = Field(
+        default=None,
+        title="whether each component of a split network uses the whole capacity or its share",
+        description='"whole" or "members"',
+    )
 
     @model_validator(mode="after")
     def _check_keys_consistent(self) -> RecoverySection:
@@ -336,30 +427,52 @@ class RecordSection(Section):
     """The settings for recording and plotting a run."""
 
     every: int = Field(
-        default=1, ge=0, description="a whole number >= 0: rounds between two rows; 0 records nothing"
+        default=1,
+        ge=0,
+        title="the number of rounds between an agent's recorded rows",
+        description="a whole number >= 0: rounds between two rows; 0 records nothing",
     )
     agents: int = Field(
-        default=1000, ge=1, description="a whole number >= 1: how many agents are recorded at most"
+        default=1000,
+        ge=1,
+        title="the largest number of agents to record, spread evenly over the ids",
+        description="a whole number >= 1: how many agents are recorded at most",
     )
-    thin: bool | None = Field(default=None, description="true or false: whether long runs keep fewer rounds")
+    thin: bool | None = Field(
+        default=None,
+        title="whether long runs keep only some later rounds; by default true unless `every` is given",
+        description="true or false: whether long runs keep fewer rounds",
+    )
     thin_above: int | None = Field(
-        default=None, ge=0, description="a whole number >= 0: the most values of a record that is not thinned"
+        default=None,
+        ge=0,
+        title="the most values of a record that is not thinned; 10,000,000, or 0 with `thin = true`",
+        description="a whole number >= 0: the most values of a record that is not thinned",
     )
-    plot: bool = Field(default=True, description="true or false")
+    plot: bool = Field(
+        default=True, title="whether to draw a convergence plot at the end", description="true or false"
+    )
 
 
 class PrivacySection(Section):
     """Whether agents hide their terms of sums from each other (docs/guides/masked-sums.md)."""
 
-    sums: Literal["plain", "masked"] = Field(default="plain", description='"plain" or "masked"')
+    sums: Literal["plain", "masked"] = Field(
+        default="plain",
+        title="whether each agent's term of a sum is masked",
+        description='"plain" or "masked"',
+    )
     colluders: int | None = Field(
         default=None,
         ge=1,
         le=63,
+        title="how many agents may pool what they know",
         description='a whole number from 1 to 63, with sums = "masked"; without it 7',
     )
     min_participants: int | None = Field(
-        default=None, description='a whole number >= 3, with sums = "masked"; without it all agents'
+        default=None,
+        title="the fewest agents whose terms are summed",
+        description='a whole number >= 3, with sums = "masked"; without it all agents',
     )
 
     @model_validator(mode="after")
@@ -378,45 +491,98 @@ class PrivacySection(Section):
 class UnitsSection(Section):
     """The units in which output shows the scenario's numbers. They are labels, and convert nothing."""
 
-    amount: str | None = Field(default=None, pattern=_UNIT, description=f'{_UNIT_RULE}, such as "kW"')
-    money: str | None = Field(default=None, pattern=_UNIT, description=f'{_UNIT_RULE}, such as "EUR"')
-    price: str | None = Field(default=None, pattern=_UNIT, description=f'{_UNIT_RULE}, such as "EUR/kWh"')
+    amount: str | None = Field(
+        default=None,
+        pattern=_UNIT,
+        title="the unit of allocations",
+        description=f'{_UNIT_RULE}, such as "kW"',
+    )
+    money: str | None = Field(
+        default=None,
+        pattern=_UNIT,
+        title="the currency of payments and utilities",
+        description=f'{_UNIT_RULE}, such as "EUR"',
+    )
+    price: str | None = Field(
+        default=None,
+        pattern=_UNIT,
+        title="the unit of prices; by default money/amount",
+        description=f'{_UNIT_RULE}, such as "EUR/kWh"',
+    )
 
 
 class Scenario(Section):
     """A complete scenario file. Only ``topology`` and ``environment`` are required."""
 
-    name: AgentId | None = Field(default=None, description=f"a name of {ID_RULE}; without it the file's name")
-    title: str = Field(default="", description="one line of text")
-    seed: int = Field(default=0, ge=0, description="a whole number >= 0")
+    name: AgentId | None = Field(
+        default=None,
+        title="the name of the scenario, used in the run id; by default the file's name",
+        description=f"a name of {ID_RULE}; without it the file's name",
+    )
+    title: str = Field(default="", title="the heading of the result table", description="one line of text")
+    seed: int = Field(
+        default=0, ge=0, title="the seed for every table that sets none", description="a whole number >= 0"
+    )
     defaults: Literal[1, 2] = Field(
-        default=2, description="2 for defaults derived from the problem, or 1 for those of version 0.1"
+        default=2,
+        title="the edition of the default settings: 1 has the constants of version 0.1, and 2 derives them",
+        description="2 for defaults derived from the problem, or 1 for those of version 0.1",
     )
     include: list[str] | None = Field(
-        default=None, description="a list of files or folders, relative to the scenario's folder"
+        default=None,
+        title="data files that are copied along with your own code",
+        description="a list of files or folders, relative to the scenario's folder",
     )
     topology: Topology = Field(
+        title="the communication graph",
         description="a table with `generator`, with `nodes` and `edges`, with `file`, "
-        "or, for a network, with `links`"
+        "or, for a network, with `links`",
     )
     environment: AnyEnvironment = Field(
-        description="a table with `capacities` and optionally `kind`, `eta`; other kinds have other keys"
+        title="the resource to allocate, or the problem to solve",
+        description="a table with `capacities` and optionally `kind`, `eta`; other kinds have other keys",
     )
-    utilities: AnyUtilities = Field(default_factory=QuadraticFamily, description="a table")
-    mechanism: AnyMechanism = Field(description="a table")
-    learning: LearningSection = Field(default_factory=LearningSection, description="a table")
-    synchrony: SynchronySection = Field(default_factory=SynchronySection, description="a table")
-    stopping: StoppingSection = Field(default_factory=StoppingSection, description="a table")
-    broker: BrokerSection = Field(default_factory=BrokerSection, description="a table")
-    recovery: RecoverySection = Field(default_factory=RecoverySection, description="a table")
+    utilities: AnyUtilities = Field(
+        default_factory=QuadraticFamily, title="the agents' private utilities", description="a table"
+    )
+    mechanism: AnyMechanism = Field(title="the mechanism and its parameters", description="a table")
+    learning: LearningSection = Field(
+        default_factory=LearningSection, title="the learning dynamic", description="a table"
+    )
+    synchrony: SynchronySection = Field(
+        default_factory=SynchronySection,
+        title="synchronous rounds or asynchronous mode",
+        description="a table",
+    )
+    stopping: StoppingSection = Field(
+        default_factory=StoppingSection,
+        title="the stopping rule and the required accuracy",
+        description="a table",
+    )
+    broker: BrokerSection = Field(
+        default_factory=BrokerSection, title="the MQTT broker and client", description="a table"
+    )
+    recovery: RecoverySection = Field(
+        default_factory=RecoverySection,
+        title="the handling of killed processes and silent neighbours",
+        description="a table",
+    )
     faults: FaultsSection | None = Field(
-        default=None, description="a table; without it no faults are injected"
+        default=None, title="the faults to inject", description="a table; without it no faults are injected"
     )
-    record: RecordSection = Field(default_factory=RecordSection, description="a table")
+    record: RecordSection = Field(
+        default_factory=RecordSection, title="the measurements to record", description="a table"
+    )
     privacy: PrivacySection | None = Field(
-        default=None, description="a table; without it sums are not masked"
+        default=None,
+        title="whether agents learn only the totals of sums",
+        description="a table; without it sums are not masked",
     )
-    units: UnitsSection | None = Field(default=None, description="a table; without it output shows no units")
+    units: UnitsSection | None = Field(
+        default=None,
+        title="the units and the currency that output shows",
+        description="a table; without it output shows no units",
+    )
 
     _dump_optional_sections = omit_absent_from_dumps("privacy", "units")
 

@@ -1,7 +1,7 @@
 """Generate the reference of scenario keys from the pydantic models.
 
-A model provides each key's type, range, default and description. Error messages use the same description.
-The module ``meanings`` provides the key's purpose.
+A field provides its key's type, range and default. Its ``title`` says what the key is for. Its
+``description`` says which values are expected, and error messages use it too.
 """
 
 from __future__ import annotations
@@ -15,18 +15,25 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Literal, get_args, get_origin
 
 import annotated_types as limits
-from meanings import meaning
 from pydantic.fields import FieldInfo
 from pydantic_core import PydanticUndefined
 
+from vicinal._standing.files.input_times import TimeOptions
+from vicinal._standing.files.network import _DecisionsSection
 from vicinal.interface import plugins
+from vicinal.interface._generic.async_agents import AsyncAgentsSection
+from vicinal.interface._generic.bare_protocol import BareProtocolSection
+from vicinal.interface._generic.private_inputs import PrivateInputsSection
 from vicinal.interface.section import Section
+from vicinal.topologies._tables.series_reading import SeriesOptions
 from vicinal.topologies._tables.table_file import TableFile
 from vicinal.topologies._validation_errors import MODEL_SELECTOR_KEYS
 from vicinal.topologies.model import Scenario
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
+
+    from pydantic import BaseModel
 
 _HEAD = """# Scenario file: every key
 
@@ -37,6 +44,17 @@ after "Expected" also appears in the error message for an invalid value.
 """
 _OBVIOUS = {"", "a table", "true or false"}  # descriptions that only repeat the type column
 _LEFT_OUT = {"kind", "generator", "name", "family"}  # keys that select the variant of a table
+# The models for a user's own agents, which no plugin registers, and their headings.
+_OWN_CODE: dict[str, dict[type[BaseModel], str]] = {
+    "environment": {PrivateInputsSection: "for your own agents"},
+    "mechanism": {AsyncAgentsSection: '`name = "async"`', BareProtocolSection: '`name = "protocol"`'},
+}
+# Tables that are read before or beside the scenario's own model.
+_OTHER_TABLES: dict[str, type[BaseModel]] = {
+    "a time series": SeriesOptions,
+    "[decisions]": _DecisionsSection,
+    "times of a study's inputs": TimeOptions,
+}
 
 
 @dataclass(frozen=True)
@@ -49,18 +67,19 @@ class Table:
     """
 
     header: str
-    models: tuple[type[Section], ...]
+    models: tuple[type[BaseModel], ...]
 
 
 def tables() -> list[Table]:
     """Return all tables in the order of the models' fields, each followed by its nested tables."""
-    return [Table("top level", (Scenario,)), *_below(Scenario, "")]
+    others = [Table(header, (model,)) for header, model in _OTHER_TABLES.items()]
+    return [Table("top level", (Scenario,)), *_below(Scenario, ""), *others]
 
 
-def _below(model: type[Section], prefix: str) -> Iterator[Table]:
+def _below(model: type[BaseModel], prefix: str) -> Iterator[Table]:
     for key, field in model.model_fields.items():
         if model is Scenario and key in MODEL_SELECTOR_KEYS:  # plugins provide the models of this table
-            inside = plugins.section_models(key)
+            inside = (*plugins.section_models(key), *_OWN_CODE[key])
         else:
             inside = tuple(dict.fromkeys(_sections(_annotation(field))))
         # Add the model for utilities that are given as a file. The field's type does not include this model,
@@ -90,14 +109,14 @@ def page() -> str:
 
 def _merged(found: list[Table]) -> list[Table]:
     """Merge tables with the same header, such as the ``[utilities.agents.ID]`` of all utility families."""
-    by_header: dict[str, tuple[type[Section], ...]] = {}
+    by_header: dict[str, tuple[type[BaseModel], ...]] = {}
     for table in found:
         by_header[table.header] = tuple(dict.fromkeys((*by_header.get(table.header, ()), *table.models)))
     return [Table(header, models) for header, models in by_header.items()]
 
 
 def _table(table: Table) -> str:
-    title = table.header if table.header == "top level" else f"`{table.header}`"
+    title = f"`{table.header}`" if table.header.startswith("[") else table.header
     parts = [f"## {title[0].upper()}{title[1:]}\n"]
     for model in table.models:
         if len(table.models) > 1:
@@ -110,8 +129,11 @@ def _table(table: Table) -> str:
     return "\n".join(parts)
 
 
-def _variant(model: type[Section]) -> str:
+def _variant(model: type[BaseModel]) -> str:
     """Return a variant's heading: the key and value that select it, or else its required keys."""
+    for headings in _OWN_CODE.values():
+        if model in headings:
+            return headings[model]
     for key in ("generator", "kind", "family", "name"):
         if key in model.model_fields and get_origin(model.model_fields[key].annotation) is Literal:
             values = " or ".join(f'"{value}"' for value in get_args(model.model_fields[key].annotation))
@@ -119,12 +141,12 @@ def _variant(model: type[Section]) -> str:
     return "with " + ", ".join(f"`{key}`" for key, field in model.model_fields.items() if field.is_required())
 
 
-def _prose(model: type[Section]) -> str:
+def _prose(model: type[BaseModel]) -> str:
     doc = " ".join((model.__doc__ or "").split())
     return re.sub(r" \(docs/[^)]*\)", "", doc).replace("``", "`")
 
 
-def _rows(model: type[Section]) -> list[str]:
+def _rows(model: type[BaseModel]) -> list[str]:
     rows = []
     for key, field in model.model_fields.items():
         if (
@@ -134,11 +156,9 @@ def _rows(model: type[Section]) -> list[str]:
         ):
             continue
         annotation = _annotation(field)
-        names, own = tuple(base.__name__ for base in model.__mro__), ".mechanisms." in model.__module__
-        purpose = field.title or meaning(names, key, needed=not own)
         said = described(field)
         expected = f"*Expected:* {_escaped(said)}" if said not in _OBVIOUS else ""
-        text = "<br>".join(part for part in (_escaped(purpose), expected) if part)
+        text = "<br>".join(part for part in (_escaped(field.title or ""), expected) if part)
         cells = (f"`{field.alias or key}`", _type(annotation), _range(field), _default(field), text)
         rows.append("| " + " | ".join(cells) + " |")
     return rows

@@ -35,26 +35,42 @@ class SummarySection(Section):
 
     name: Literal["summary"] = Field(description="the name of a mechanism")
     variant: Literal["anchored", "weighted", "plain"] = Field(
-        default="anchored", description='"anchored", or for private goods "weighted" or "plain"'
+        default="anchored",
+        title="the variant of the contract",
+        description='"anchored", or for private goods "weighted" or "plain"',
     )
     parameters: Literal["tuned", "eta", "explicit"] = Field(
-        default="tuned", description='"tuned", "eta" or "explicit"'
+        default="tuned",
+        title="how the weights and delta are chosen: from the curvatures, from eta alone, or delta by you",
+        description='"tuned", "eta" or "explicit"',
     )
     cap: float | None = Field(
         default=None,
         gt=0,
         lt=0.5,
+        title="the largest weight that an agent may have",
         description='a number in (0, 0.5), at least 1/N, with variant = "weighted"; without it 0.45',
     )
     delta: float | None = Field(
-        default=None, gt=0, description='a finite number > 0, with parameters = "explicit"'
+        default=None,
+        gt=0,
+        title="the price scale",
+        description='a finite number > 0, with parameters = "explicit"',
     )
-    solver: SolverName | None = Field(default=None, description=SOLVER_DESCRIPTION)
+    solver: SolverName | None = Field(
+        default=None,
+        title="the method for reaching the equilibrium: best responses or a price search",
+        description=SOLVER_DESCRIPTION,
+    )
     unguaranteed: bool = Field(
         default=False,
         description="true or false: whether to run even if convergence is not proved",
     )
-    payments: PaymentRule | None = Field(default=None, description=PAYMENTS_DESCRIPTION)
+    payments: PaymentRule | None = Field(
+        default=None,
+        title="the tax: the market's, or VCG payments, with which no false input pays",
+        description=PAYMENTS_DESCRIPTION,
+    )
     _dump_payments = omit_absent_from_dumps("payments")
 
     @model_validator(mode="after")

@@ -15,7 +15,6 @@ from vicinal.interface.section import Section
 
 sys.path.insert(0, str(DOCS / "generate"))
 import api
-import meanings
 import scenario_keys
 import sources
 
@@ -64,9 +63,20 @@ def test_a_row_says_type_range_and_default(row, there):
     assert (row in scenario_keys.page()) == there
 
 
-def test_key_descriptions_refer_to_existing_models():
+def test_a_key_without_a_title_has_a_description_of_its_own():
+    # A description that keys of different names share, such as "a finite number", explains none of them.
     models = {model for table in scenario_keys.tables() for model in table.models}
-    assert meanings.MEANINGS.keys() - {base.__name__ for model in models for base in model.__mro__} == {""}
+    fields = [(model, key, field) for model in models for key, field in model.model_fields.items()]
+    keys_by_description = {}
+    for _, key, field in fields:
+        keys_by_description.setdefault(scenario_keys.described(field), set()).add(key)
+    unexplained = [
+        f"{model.__name__}.{key}"
+        for model, key, field in fields
+        if not field.title and key != "generator"
+        if len(keys_by_description[scenario_keys.described(field)]) > 1
+    ]
+    assert sorted(unexplained) == []
 
 
 def test_the_reference_lists_every_exported_name_and_mechanism_folder():

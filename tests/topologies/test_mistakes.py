@@ -4,20 +4,17 @@
 from __future__ import annotations
 
 import re
-from pathlib import Path
 from typing import TYPE_CHECKING
 
 import pytest
 
-from vicinal.interface import plugins
 from vicinal.interface.section import Section
 from vicinal.topologies import ScenarioError, load_scenario
-from vicinal.topologies._sections.utility_families import FAMILY_PARAMETER_MODELS, FAMILY_SECTIONS
-from vicinal.topologies._validation_errors import GENERATORS, SECTIONS, fields_by_key
-from vicinal.topologies.model import ExplicitTopology, FileTopology, Scenario
+from vicinal.topologies._validation_errors import GENERATORS, SECTIONS
 
 if TYPE_CHECKING:
     from collections.abc import Callable
+    from pathlib import Path
 
 EDGES = '[["a", "b"], ["b", "c"], ["c", "d"]]'
 NODES = 'nodes = ["a", "b", "c", "d"]'
@@ -328,28 +325,6 @@ def test_every_key_of_the_format_says_what_it_expects() -> None:
         if info.description is None and key != "generator"
     ]
     assert silent == []
-
-
-def test_the_manual_names_every_key_and_generator() -> None:
-    # Read all pages, because each mechanism's keys are documented on a separate page.
-    pages = (Path(__file__).parents[2] / "docs").rglob("*.md")
-    text = "\n".join(page.read_text("utf-8") for page in sorted(pages))
-    kinds = [*plugins.section_models("environment"), *plugins.section_models("mechanism")]
-    kinds += FAMILY_SECTIONS.values()
-    tables = [
-        Scenario,
-        *SECTIONS.values(),
-        *kinds,
-        *FAMILY_PARAMETER_MODELS.values(),
-        *GENERATORS.values(),
-        ExplicitTopology,
-        FileTopology,
-    ]
-    words = {*GENERATORS, *(key for table in tables for key in fields_by_key(table))}
-    assert all(f'`"{family}"`' in text for family in FAMILY_SECTIONS)
-    assert {
-        word for word in words if not re.search(rf"[`\[.]{word}[`\].]|^{word} = ", text, re.MULTILINE)
-    } == set()
 
 
 # Summary mechanisms -------------------------------------------------------------------------------------

@@ -14,13 +14,21 @@ from vicinal.topologies._files.reading import Format
 class GraphFileSection(Section):
     """A graph file, with a path relative to the scenario file. docs/guides/tables.md lists the formats."""
 
-    file: str | None = Field(default=None, min_length=1, description="the path of a graph file")
+    file: str | None = Field(
+        default=None,
+        min_length=1,
+        title="a graph file, relative to the scenario file",
+        description="the path of a graph file",
+    )
     format: Format | None = Field(
-        default=None, description=f"one of {', '.join(get_args(Format))}; by default detected from the file"
+        default=None,
+        title="the format of the file",
+        description=f"one of {', '.join(get_args(Format))}; by default detected from the file",
     )
     encoding: str | None = Field(
         default=None,
         min_length=1,
+        title="the character encoding of the file",
         description='an encoding such as "cp1250"; by default UTF-8, UTF-16 or cp1252 is detected',
     )
     names: Names | None = Field(

@@ -70,7 +70,7 @@ class BinaryTree(DeterministicGenerator):
     """Full binary tree, filled level by level from the root."""
 
     generator: Literal["binary-tree"]
-    agents: AgentCount
+    agents: AgentCount = Field(title="the number of agents")
 
     def generate(self, seed: int) -> nx.Graph:
         return _build_full_tree(2, self.agents)
@@ -80,8 +80,10 @@ class FullTree(DeterministicGenerator):
     """Full tree in which every inner agent has ``branching`` children, filled level by level."""
 
     generator: Literal["tree"]
-    agents: AgentCount
-    branching: int = Field(ge=1, description="a whole number >= 1")
+    agents: AgentCount = Field(title="the number of agents")
+    branching: int = Field(
+        ge=1, title="the number of children of an inner node", description="a whole number >= 1"
+    )
 
     def _estimate_size(self) -> ProblemSize:
         return _undirected_problem_size(self.agents, self.agents - 1, min(self.branching, self.agents - 1))
@@ -94,7 +96,7 @@ class RandomTree(GraphGenerator):
     """Tree drawn uniformly among all labelled trees (its Pruefer sequence is uniform)."""
 
     generator: Literal["random-tree"]
-    agents: AgentCount
+    agents: AgentCount = Field(title="the number of agents")
     seed: Seed = None
 
     def generate(self, seed: int) -> nx.Graph:
@@ -108,8 +110,8 @@ class ErdosRenyi(GraphGenerator):
     """
 
     generator: Literal["erdos-renyi"]
-    agents: SmallAgentCount
-    p: Probability
+    agents: SmallAgentCount = Field(title="the number of agents")
+    p: Probability = Field(title="the probability of an edge (small-world: of rewiring an edge)")
     seed: Seed = None
 
     def _estimate_size(self) -> ProblemSize:
@@ -135,9 +137,18 @@ class SmallWorld(GraphGenerator):
     """
 
     generator: Literal["small-world"]
-    agents: AgentCount
-    neighbours: int = Field(ge=2, description="a whole number >= 2")
-    p: float = Field(ge=0, le=1, description="a probability in [0, 1]")
+    agents: AgentCount = Field(title="the number of agents")
+    neighbours: int = Field(
+        ge=2,
+        title="the number of nearest neighbours of each agent before rewiring",
+        description="a whole number >= 2",
+    )
+    p: float = Field(
+        ge=0,
+        le=1,
+        title="the probability of an edge (small-world: of rewiring an edge)",
+        description="a probability in [0, 1]",
+    )
     seed: Seed = None
 
     def _estimate_size(self) -> ProblemSize:
@@ -158,8 +169,13 @@ class ScaleFree(GraphGenerator):
     """Barabasi-Albert graph: each new agent links to ``links`` earlier ones by preferential attachment."""
 
     generator: Literal["scale-free"]
-    agents: AgentCount
-    links: int = Field(default=2, ge=1, description="a whole number >= 1")
+    agents: AgentCount = Field(title="the number of agents")
+    links: int = Field(
+        default=2,
+        ge=1,
+        title="the number of existing agents that each new agent connects to",
+        description="a whole number >= 1",
+    )
     seed: Seed = None
 
     def _estimate_size(self) -> ProblemSize:
@@ -180,8 +196,10 @@ class RandomRegular(GraphGenerator):
     """
 
     generator: Literal["random-regular"]
-    agents: AgentCount
-    degree: int = Field(default=3, ge=2, description="a whole number >= 2")
+    agents: AgentCount = Field(title="the number of agents")
+    degree: int = Field(
+        default=3, ge=2, title="the number of neighbours of each agent", description="a whole number >= 2"
+    )
     seed: Seed = None
 
     def _estimate_size(self) -> ProblemSize:
@@ -203,7 +221,7 @@ class RingGraph(DeterministicGenerator):
     """A cycle through all agents."""
 
     generator: Literal["ring"]
-    agents: AgentCount
+    agents: AgentCount = Field(title="the number of agents")
 
     def generate(self, seed: int) -> nx.Graph:
         return nx.cycle_graph(self.agents)
@@ -213,7 +231,7 @@ class PathGraph(DeterministicGenerator):
     """A path through all agents, which has the largest possible diameter."""
 
     generator: Literal["path"]
-    agents: AgentCount
+    agents: AgentCount = Field(title="the number of agents")
 
     def generate(self, seed: int) -> nx.Graph:
         return nx.path_graph(self.agents)
@@ -223,7 +241,7 @@ class StarGraph(DeterministicGenerator):
     """A star: one central agent is linked to all others."""
 
     generator: Literal["star"]
-    agents: AgentCount
+    agents: AgentCount = Field(title="the number of agents")
 
     def _estimate_size(self) -> ProblemSize:
         return _undirected_problem_size(self.agents, self.agents - 1, self.agents - 1)
@@ -236,7 +254,7 @@ class CompleteGraph(DeterministicGenerator):
     """A complete graph: every pair of agents is linked."""
 
     generator: Literal["complete"]
-    agents: SmallAgentCount
+    agents: SmallAgentCount = Field(title="the number of agents")
 
     def _estimate_size(self) -> ProblemSize:
         return _undirected_problem_size(self.agents, self.agents * (self.agents - 1) // 2)
@@ -249,8 +267,8 @@ class GridGraph(DeterministicGenerator):
     """Rectangular grid, numbered row by row."""
 
     generator: Literal["grid"]
-    rows: GridSide
-    columns: GridSide
+    rows: GridSide = Field(title="the number of rows")
+    columns: GridSide = Field(title="the number of columns")
 
     def _estimate_size(self) -> ProblemSize:
         return _undirected_problem_size(
@@ -268,8 +286,13 @@ class DirectedRing(GraphGenerator):
 
     is_directed: ClassVar[bool] = True
     generator: Literal["directed-ring"]
-    agents: SmallAgentCount
-    chords: int = Field(default=0, ge=0, description="a whole number >= 0")
+    agents: SmallAgentCount = Field(title="the number of agents")
+    chords: int = Field(
+        default=0,
+        ge=0,
+        title="the number of one-way edges added to the cycle",
+        description="a whole number >= 0",
+    )
     seed: Seed = None
 
     def _estimate_size(self) -> ProblemSize:

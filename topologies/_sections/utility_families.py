@@ -70,8 +70,8 @@ class QuadraticParameters(Section):
     The utility is the sum over goods of theta x^2 + sigma x, where x is the amount of the good.
     """
 
-    theta: PerGood = Field(description=EXPECTED_NUMBERS)
-    sigma: PerGood = Field(description=EXPECTED_NUMBERS)
+    theta: PerGood = Field(title="the coefficient of x^2", description=EXPECTED_NUMBERS)
+    sigma: PerGood = Field(title="the slope at 0", description=EXPECTED_NUMBERS)
 
 
 class QuadraticFormParameters(Section):
@@ -80,8 +80,11 @@ class QuadraticFormParameters(Section):
     The utility is x'Hx/2 + sigma'x, where x holds the amounts of the goods and H is ``hessian``.
     """
 
-    hessian: Matrix = Field(description="a list of K lists of K finite numbers")
-    sigma: PerGood = Field(description=EXPECTED_NUMBERS)
+    hessian: Matrix = Field(
+        title="the second derivatives, a symmetric matrix with negative eigenvalues",
+        description="a list of K lists of K finite numbers",
+    )
+    sigma: PerGood = Field(title="the slope at 0", description=EXPECTED_NUMBERS)
 
 
 class LogCoshParameters(Section):
@@ -91,11 +94,17 @@ class LogCoshParameters(Section):
     centre)/width), where x is the amount of the good.
     """
 
-    low: PerGood = Field(description=_POSITIVE)
-    high: PerGood = Field(description=_POSITIVE)
-    sigma: PerGood = Field(description=EXPECTED_NUMBERS)
-    centre: PerGood = Field(default=0.0, description=EXPECTED_NUMBERS)
-    width: PerGood = Field(default=1.0, description=_POSITIVE)
+    low: PerGood = Field(title="the curvature far from the centre", description=_POSITIVE)
+    high: PerGood = Field(title="the curvature at the centre", description=_POSITIVE)
+    sigma: PerGood = Field(
+        title="the slope at the centre, without the term in `low`", description=EXPECTED_NUMBERS
+    )
+    centre: PerGood = Field(
+        default=0.0, title="the amount at which the curvature is largest", description=EXPECTED_NUMBERS
+    )
+    width: PerGood = Field(
+        default=1.0, title="the width of the region of high curvature", description=_POSITIVE
+    )
 
 
 class UtilityFamily(Section):
@@ -127,10 +136,18 @@ class QuadraticFamily(UtilityFamily):
 
     drawn = ("theta", "sigma")
     family: Literal["quadratic"] = Field(default="quadratic", description='"quadratic"')
-    theta: Parameter | None = Field(default=None, description=EXPECTED_NUMBERS_OR_RANGE)
-    sigma: Parameter | None = Field(default=None, description=EXPECTED_NUMBERS_OR_RANGE)
+    theta: Parameter | None = Field(
+        default=None,
+        title="the coefficient of x^2; by default drawn from [-eta/2, -1/(2 eta)]",
+        description=EXPECTED_NUMBERS_OR_RANGE,
+    )
+    sigma: Parameter | None = Field(
+        default=None, title="the slope at 0", description=EXPECTED_NUMBERS_OR_RANGE
+    )
     agents: dict[AgentId, QuadraticParameters] | None = Field(
-        default=None, description=_per_agent_field("theta and sigma")
+        default=None,
+        title="explicit parameters by agent, instead of sampled ones",
+        description=_per_agent_field("theta and sigma"),
     )
 
 
@@ -141,10 +158,18 @@ class QuadraticFormFamily(UtilityFamily):
 
     drawn = ("curvature", "sigma")
     family: Literal["quadratic-form"] = Field(description='"quadratic-form"')
-    curvature: Parameter | None = Field(default=None, description=EXPECTED_NUMBERS_OR_RANGE)
-    sigma: Parameter | None = Field(default=None, description=EXPECTED_NUMBERS_OR_RANGE)
+    curvature: Parameter | None = Field(
+        default=None,
+        title="the eigenvalues of minus the Hessian; by default drawn from [1/eta, eta]",
+        description=EXPECTED_NUMBERS_OR_RANGE,
+    )
+    sigma: Parameter | None = Field(
+        default=None, title="the slope at 0", description=EXPECTED_NUMBERS_OR_RANGE
+    )
     agents: dict[AgentId, QuadraticFormParameters] | None = Field(
-        default=None, description=_per_agent_field("hessian and sigma")
+        default=None,
+        title="explicit parameters by agent, instead of sampled ones",
+        description=_per_agent_field("hessian and sigma"),
     )
 
 
@@ -153,13 +178,33 @@ class LogCoshFamily(UtilityFamily):
 
     drawn = ("low", "high", "sigma", "centre", "width")
     family: Literal["log-cosh"] = Field(description='"log-cosh"')
-    low: Parameter | None = Field(default=None, description=EXPECTED_NUMBERS_OR_RANGE)
-    high: Parameter | None = Field(default=None, description=EXPECTED_NUMBERS_OR_RANGE)
-    sigma: Parameter | None = Field(default=None, description=EXPECTED_NUMBERS_OR_RANGE)
-    centre: Parameter | None = Field(default=None, description=EXPECTED_NUMBERS_OR_RANGE)
-    width: Parameter | None = Field(default=None, description=EXPECTED_NUMBERS_OR_RANGE)
+    low: Parameter | None = Field(
+        default=None,
+        title="the curvature far from the centre; by default drawn from [1/eta, 1]",
+        description=EXPECTED_NUMBERS_OR_RANGE,
+    )
+    high: Parameter | None = Field(
+        default=None,
+        title="the curvature at the centre; by default drawn from [1, eta]",
+        description=EXPECTED_NUMBERS_OR_RANGE,
+    )
+    sigma: Parameter | None = Field(
+        default=None,
+        title="the slope at the centre, without the term in `low`",
+        description=EXPECTED_NUMBERS_OR_RANGE,
+    )
+    centre: Parameter | None = Field(
+        default=None,
+        title="the amount at which the curvature is largest",
+        description=EXPECTED_NUMBERS_OR_RANGE,
+    )
+    width: Parameter | None = Field(
+        default=None, title="the width of the region of high curvature", description=EXPECTED_NUMBERS_OR_RANGE
+    )
     agents: dict[AgentId, LogCoshParameters] | None = Field(
-        default=None, description=_per_agent_field("low, high, sigma and optionally centre, width")
+        default=None,
+        title="explicit parameters by agent, instead of sampled ones",
+        description=_per_agent_field("low, high, sigma and optionally centre, width"),
     )
 
 
@@ -171,14 +216,18 @@ class CustomFamily(UtilityFamily):
     class_: str = Field(
         alias="class",
         pattern=r"^[A-Za-z_][\w.]*:[A-Za-z_]\w*$",
+        title="the utility class, searched on Python's path and then beside the scenario file",
         description='"module:Class", a class with value, gradient and curvature (docs/guides/utilities.md)',
     )
     parameters: dict[str, Argument] | None = Field(
         default=None,
+        title="the arguments of the class, either common to all agents or sampled",
         description="a table of the class's arguments: { uniform = [lo, hi] }, numbers, strings or lists",
     )
     agents: dict[AgentId, dict[str, Plain]] | None = Field(
-        default=None, description=_per_agent_field("the class's arguments: numbers, strings, lists of them")
+        default=None,
+        title="explicit parameters by agent, instead of sampled ones",
+        description=_per_agent_field("the class's arguments: numbers, strings, lists of them"),
     )
 
 
@@ -187,7 +236,8 @@ class MixedFamily(UtilityFamily):
 
     family: Literal["mixed"] = Field(description='"mixed"')
     agents: dict[AgentId, dict[str, Any]] = Field(
-        description=_per_agent_field("family, its parameters, and class if the family is custom")
+        title="explicit parameters by agent, instead of sampled ones",
+        description=_per_agent_field("family, its parameters, and class if the family is custom"),
     )
 
 

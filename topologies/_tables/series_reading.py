@@ -53,21 +53,64 @@ class SeriesOptions(BaseModel):
 
     file: str | None = Field(default=None, description="the path of a CSV file or an .xlsx workbook")
     data: Any = Field(default=None, description="a data frame, a Series, or a table of time = value")
-    values: list[float] | None = Field(default=None, min_length=1, description="a list of finite numbers")
-    start: Any = Field(default=None, description=EXPECTED_TIME_FORMATS)
-    every: float | None = Field(
-        default=None, ge=0.001, le=1e9, description="a number of seconds from 0.001 to 1e9"
+    values: list[float] | None = Field(
+        default=None,
+        min_length=1,
+        title="the values of a series without a file, from `start` and `every` seconds apart",
+        description="a list of finite numbers",
     )
-    repeat: bool = Field(default=False, description="true or false")
-    timezone: str | None = Field(default=None, description=EXPECTED_ZONE)
-    column: str | None = Field(default=None, description="the name of the column of values")
-    where: dict[str, str | int] = Field(default={}, description="a table of column = value")
-    stamps: Literal["start", "end"] | None = Field(default=None, description='"start" or "end"')
-    day_first: bool | None = Field(default=None, description="true or false")
-    unit: str | None = Field(default=None, description="a unit such as EUR/MWh, ct/kWh, W or kWh")
-    per: Literal["Wh", "kWh", "MWh"] = Field(default="kWh", description='"Wh", "kWh" or "MWh"')
-    scale: float = Field(default=1.0, description="a finite number")
-    add: float = Field(default=0.0, description="a finite number")
+    start: Any = Field(
+        default=None, title="the time of the first of `values`", description=EXPECTED_TIME_FORMATS
+    )
+    every: float | None = Field(
+        default=None,
+        ge=0.001,
+        le=1e9,
+        title="the time between two of `values`",
+        description="a number of seconds from 0.001 to 1e9",
+    )
+    repeat: bool = Field(
+        default=False, title="whether the series repeats, by the local clock", description="true or false"
+    )
+    timezone: str | None = Field(
+        default=None,
+        title="the zone of this series' times; by default that of the data, or `environment.timezone`",
+        description=EXPECTED_ZONE,
+    )
+    column: str | None = Field(
+        default=None,
+        title="a unique part of the name is enough; by default the only column of numbers, or the agent's",
+        description="the name of the column of values",
+    )
+    where: dict[str, str | int] = Field(
+        default={}, title="the rows to read", description="a table of column = value"
+    )
+    stamps: Literal["start", "end"] | None = Field(
+        default=None,
+        title="whether a row's time is its start, the default, or its end, as with many meters",
+        description='"start" or "end"',
+    )
+    day_first: bool | None = Field(
+        default=None, title="whether 1/5/2027 is in May; by default detected", description="true or false"
+    )
+    unit: str | None = Field(
+        default=None,
+        title="the unit of the values; by default that of the heading, or else nothing is converted",
+        description="a unit such as EUR/MWh, ct/kWh, W or kWh",
+    )
+    per: Literal["Wh", "kWh", "MWh"] = Field(
+        default="kWh",
+        title="the scenario's unit of energy, to which `unit` is converted",
+        description='"Wh", "kWh" or "MWh"',
+    )
+    scale: float = Field(
+        default=1.0,
+        title="a factor on the converted values; -1 turns solar output into a load",
+        description="a finite number",
+    )
+    add: float = Field(
+        default=0.0, title="a number that is added after `scale`", description="a finite number"
+    )
     decimal: Literal[".", ","] | None = Field(default=None, description='the decimal mark, "." or ","')
     encoding: str | None = Field(default=None, min_length=1, description='an encoding such as "cp1252"')
     sheet: str | None = Field(default=None, description="the name of a worksheet")

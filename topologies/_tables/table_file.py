@@ -37,13 +37,32 @@ Records = list[tuple[str, dict[str, Any]]]
 class TableFile(Section):
     """A table with one row per agent, and how to read it (docs/guides/tables.md)."""
 
-    file: str = Field(min_length=1, description="the path of a CSV file or an .xlsx workbook")
-    agent: str | None = Field(default=None, description="the name of the column that names the agents")
-    columns: Annotated[tuple[str, ...], Field(strict=False)] | dict[str, str] | None = Field(
-        default=None, description="a list of the columns to read, or a table: parameter = its column"
+    file: str = Field(
+        min_length=1,
+        title="a table of agents, relative to the scenario file",
+        description="the path of a CSV file or an .xlsx workbook",
     )
-    decimal: Literal[".", ","] | None = Field(default=None, description='the decimal mark, "." or ","')
-    encoding: str | None = Field(default=None, min_length=1, description='an encoding such as "cp1252"')
+    agent: str | None = Field(
+        default=None,
+        title="the column that names the agents; by default `agent`, or one that holds the graph's nodes",
+        description="the name of the column that names the agents",
+    )
+    columns: Annotated[tuple[str, ...], Field(strict=False)] | dict[str, str] | None = Field(
+        default=None,
+        title="the columns that hold the agents' data",
+        description="a list of the columns to read, or a table: parameter = its column",
+    )
+    decimal: Literal[".", ","] | None = Field(
+        default=None,
+        title="the decimal mark of the numbers in the file",
+        description='the decimal mark, "." or ","',
+    )
+    encoding: str | None = Field(
+        default=None,
+        min_length=1,
+        title="the character encoding of the file",
+        description='an encoding such as "cp1252"',
+    )
     sheet: str | None = Field(default=None, description="the name of a worksheet; by default the first")
 
 

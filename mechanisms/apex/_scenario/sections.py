@@ -84,6 +84,7 @@ class ScoresSection(Section):
 
     scores: Scores = Field(
         default=Uniform(uniform=(0.0, 1.0)),
+        title="the agents' private scores; higher is better",
         description="{ uniform = [lo, hi] }, or for every agent id a list of numbers, "
         "one per alternative or item",
     )
@@ -94,13 +95,19 @@ class ScoresSection(Section):
     )
     ranks: Annotated[str | tuple[float, ...], PlainValidator(_validate_ranks)] = Field(
         default="linear",
+        title="the score of each rank in a file of rankings",
         description='"linear", "harmonic" or a list of numbers, one per rank, best first',
     )
     columns: Annotated[tuple[str, ...], Field(strict=False, min_length=2)] | None = Field(
         default=None, description="a list of at least 2 headers: the columns of a .csv file that hold scores"
     )
     decimal: Literal[".", ","] | None = Field(default=None, description='the decimal mark, "." or ","')
-    encoding: str | None = Field(default=None, min_length=1, description='an encoding such as "cp1252"')
+    encoding: str | None = Field(
+        default=None,
+        min_length=1,
+        title="the character encoding of the file; by default detected",
+        description='an encoding such as "cp1252"',
+    )
     sheet: str | None = Field(default=None, description="the name of a worksheet; by default the first")
     sample: bool | None = Field(
         default=None,
@@ -158,7 +165,11 @@ class ItemsEnvironment(ScoresSection):
     forbidden: dict[str, list[str]] | None = Field(
         default=None, description="a table: agent = a list of the items that it must not get"
     )
-    stated_ranks: dict[AgentId, list[int]] | None = Field(default=None, description=_STATED_RANKS_TEXT)
+    stated_ranks: dict[AgentId, list[int]] | None = Field(
+        default=None,
+        title="the ranks that the agents stated, as the report shows them",
+        description=_STATED_RANKS_TEXT,
+    )
     common: float = Field(
         default=0.0,
         ge=0,
@@ -177,6 +188,7 @@ class PartnersEnvironment(Section):
     )
     scores: Scores = Field(
         default=Uniform(uniform=(0.0, 1.0)),
+        title="the agents' private scores; higher is better",
         description="{ uniform = [lo, hi] }, or for every agent id a list of numbers, one for each agent of "
         "the other side, ids ascending",
     )
@@ -188,7 +200,11 @@ class PartnersEnvironment(Section):
         default=None, description="a table: agent = a list of the partners that it must not get"
     )
     complete: bool | None = Field(default=None, description="true to form as many pairs as possible")
-    stated_ranks: dict[AgentId, list[int]] | None = Field(default=None, description=_STATED_RANKS_TEXT)
+    stated_ranks: dict[AgentId, list[int]] | None = Field(
+        default=None,
+        title="the ranks that the agents stated, as the report shows them",
+        description=_STATED_RANKS_TEXT,
+    )
     common: float = Field(
         default=0.0,
         ge=0,
@@ -208,9 +224,18 @@ class ApexSection(Section):
     """The settings shared by all APEX mechanisms: rounds, budget and bidding rule."""
 
     rounds: int = Field(
-        default=1000, ge=1, le=1_000_000, description="a whole number of rounds, 1 to 1000000"
+        default=1000,
+        ge=1,
+        le=1_000_000,
+        title="the number of decisions",
+        description="a whole number of rounds, 1 to 1000000",
     )
-    budget: float = Field(default=1.0, gt=0, description="a number of tokens per round, > 0")
+    budget: float = Field(
+        default=1.0,
+        gt=0,
+        title="each agent's tokens; the defaults scale with it, so it does not affect the outcome",
+        description="a number of tokens per round, > 0",
+    )
     cap: float | None = Field(
         default=None, gt=0, description="the highest bid, a number > 0; by default derived from the budget"
     )
@@ -222,6 +247,7 @@ class ApexSection(Section):
     )
     rule: str = Field(
         pattern=BIDDER_NAME_PATTERN,
+        title='the bidding rule, or "total" for the highest total score',
         description=BIDDER_CHOICES_TEXT,
     )
     eta: float | None = Field(
@@ -260,6 +286,7 @@ class VotingSection(ApexSection):
     rule: str = Field(
         default="root",
         pattern=BIDDER_NAME_PATTERN,
+        title='the bidding rule, or "total" for the highest total score',
         description=BIDDER_CHOICES_TEXT,
     )
     beta: float | None = Field(
@@ -284,7 +311,9 @@ class AssignmentSection(ApexSection):
     _dump_cap = dump_former_defaults("cap")
 
     regulariser: Literal["entropy", "log", "inv"] | None = Field(
-        default=None, description='"entropy", "log" or "inv"; by default every round has one assignment'
+        default=None,
+        title="the concave term that turns each round's assignment into a lottery",
+        description='"entropy", "log" or "inv"; by default every round has one assignment',
     )
     beta: float | None = Field(default=None, gt=0, description="a number > 0, the weight of the regulariser")
 
@@ -306,6 +335,7 @@ class ItemAllocationSection(AssignmentSection):
     rule: str = Field(
         default="pace",
         pattern=BIDDER_NAME_PATTERN,
+        title='the bidding rule, or "total" for the highest total score',
         description=BIDDER_CHOICES_TEXT,
     )
 
@@ -317,5 +347,6 @@ class MatchingSection(AssignmentSection):
     rule: str = Field(
         default="rem",
         pattern=BIDDER_NAME_PATTERN,
+        title='the bidding rule, or "total" for the highest total score',
         description=BIDDER_CHOICES_TEXT,
     )

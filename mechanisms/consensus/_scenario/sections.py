@@ -61,13 +61,19 @@ class ConsensusEnvironment(Section):
         Discriminator(_values_tag),
     ] = Field(
         default=Uniform(uniform=(0.0, 1.0)),
+        title="the agents' private inputs",
         description="{ uniform = [lo, hi] }, or a finite number or rectangular array for every agent id",
     )
     shape: list[Annotated[int, Field(ge=1)]] | None = Field(
-        default=None, min_length=1, description="a list of whole numbers >= 1, such as [100] or [3, 3]"
+        default=None,
+        min_length=1,
+        title="the shape of each agent's input",
+        description="a list of whole numbers >= 1, such as [100] or [3, 3]",
     )
     weights: dict[AgentId, Annotated[float, Field(ge=0, le=1e300)]] | None = Field(
-        default=None, description="a finite number >= 0 for every agent id"
+        default=None,
+        title="each agent's weight in the mean",
+        description="a finite number >= 0 for every agent id",
     )
     seed: Seed = None
 
@@ -87,24 +93,50 @@ class ConsensusSection(Section):
     primitive: Literal[
         "minimum", "maximum", "set", "tree", "diameter", "ratio", "metropolis", "flow", "trimmed"
     ] = Field(
+        title="the consensus algorithm",
         description='"minimum", "maximum", "set", "tree", "diameter", "ratio", "metropolis", "flow" or '
-        '"trimmed"'
+        '"trimmed"',
     )
     rho: float | None = Field(
-        default=None, ge=0, lt=1, description='a number in [0, 1), with primitive = "metropolis"'
+        default=None,
+        ge=0,
+        lt=1,
+        title="a bound on the second largest absolute eigenvalue, used for acceleration",
+        description='a number in [0, 1), with primitive = "metropolis"',
     )
-    accelerate: bool | None = Field(default=None, description='true or false, with primitive = "metropolis"')
+    accelerate: bool | None = Field(
+        default=None,
+        title="whether agents accelerate with their own estimate of the second eigenvalue",
+        description='true or false, with primitive = "metropolis"',
+    )
     graphs: list[_Edges] | None = Field(
-        default=None, min_length=1, description="a list of graphs, each a list of edges [id, id]"
+        default=None,
+        min_length=1,
+        title="the graphs over which agents mix, one per round and repeated",
+        description="a list of graphs, each a list of edges [id, id]",
     )
-    edge_probability: float | None = Field(default=None, gt=0, le=1, description="a number in (0, 1]")
-    pairwise: bool | None = Field(default=None, description="true or false")
+    edge_probability: float | None = Field(
+        default=None,
+        gt=0,
+        le=1,
+        title="the probability that an edge mixes in a round",
+        description="a number in (0, 1]",
+    )
+    pairwise: bool | None = Field(
+        default=None,
+        title="whether each agent picks one random neighbour per round",
+        description="true or false",
+    )
     f: int | None = Field(
-        default=None, ge=0, description='a whole number >= 0 of Byzantine agents, with primitive = "trimmed"'
+        default=None,
+        ge=0,
+        title="the number of Byzantine agents to tolerate; needs `stopping.max_rounds`",
+        description='a whole number >= 0 of Byzantine agents, with primitive = "trimmed"',
     )
     diameter: int | None = Field(
         default=None,
         ge=1,
+        title="a known bound on the diameter, which replaces discovery",
         description="a whole number >= 1: an upper bound on the diameter; by default agents compute it",
     )
     unguaranteed: bool = Field(

@@ -51,55 +51,99 @@ class ConvexDevice(Section):
     price_keys: ClassVar[tuple[str, ...]] = ("linear", "wear")
 
     device: Literal["load", "vehicle", "battery", "heat-pump", "generator", "program", "model"] = Field(
-        description='"load", "vehicle", "battery", "heat-pump", "generator", "program" or "model"'
+        title="the kind of device",
+        description='"load", "vehicle", "battery", "heat-pump", "generator", "program" or "model"',
     )
-    power: _Profile | None = _optional_field("a finite number; for a load also a list with one per period")
-    energy: float | None = _optional_field(_AMOUNT, ge=0)
-    min_power: float | None = _optional_field("a finite number from 0 to power", ge=0)
+    power: _Profile | None = _optional_field(
+        "a finite number; for a load also a list with one per period",
+        title="a load's use, or another device's largest power",
+    )
+    energy: float | None = _optional_field(_AMOUNT, title="the energy that a vehicle needs", ge=0)
+    min_power: float | None = _optional_field(
+        "a finite number from 0 to power",
+        title="the power below which a vehicle's charger pauses; only in standing networks with `price_cap`",
+        ge=0,
+    )
     _dump_min_power = omit_absent_from_dumps("min_power")
-    arrive: _WholeNumber | None = _optional_field("a period, counted from 0", ge=0)
-    depart: _WholeNumber | None = _optional_field("a period, counted from 0", ge=0)
-    efficiency: float | None = _optional_field("a number in (0, 1]", gt=0, le=1)
-    quadratic: float | None = _optional_field(_CONVEX, ge=0)
-    capacity: float | None = _optional_field(_AMOUNT, ge=0)
-    start: float | None = _optional_field("a finite number")
-    end: float | None = _optional_field(_AMOUNT, ge=0)
-    wear: float | None = _optional_field(_CONVEX, ge=0)
-    cop: float | None = _optional_field(_POSITIVE, gt=0)
-    resistance: float | None = _optional_field(_POSITIVE, gt=0)
-    capacitance: float | None = _optional_field(_POSITIVE, gt=0)
-    outside: _Profile | None = _optional_field(_PROFILE)
-    low: _Profile | None = _optional_field(_PROFILE)
-    high: _Profile | None = _optional_field(_PROFILE)
-    discomfort: float | None = _optional_field(_CONVEX, ge=0)
-    linear: _Profile | None = _optional_field(_PROFILE)
-    points: list[list[float]] | None = _optional_field("at least two pairs [output, cost]", min_length=2)
-    ramp: float | None = _optional_field(_AMOUNT, ge=0)
-    q: list[float] | None = _optional_field("a list with one number per variable", min_length=1)
-    U: list[list[float]] | None = _optional_field(_MATRIX)
-    u: _Profile | None = _optional_field(_PROFILE)
-    P: list[list[float]] | None = _optional_field(_MATRIX)
-    r: float | None = _optional_field("a finite number")
-    A: list[list[float]] | None = _optional_field(_MATRIX)
-    b: list[float] | None = _optional_field(_VECTOR)
-    G: list[list[float]] | None = _optional_field(_MATRIX)
-    h: list[float] | None = _optional_field(_VECTOR)
-    second_order: list[Annotated[int, Field(ge=1)]] | None = _optional_field("a list of whole numbers >= 1")
-    exponential: _WholeNumber | None = _optional_field("a whole number >= 0", ge=0)
-    function: str | None = _optional_field("module:function", pattern=r"^[\w.]+:\w+$")
-    parameters: dict[str, Any] | None = _optional_field("a table of keyword arguments")
+    arrive: _WholeNumber | None = _optional_field(
+        "a period, counted from 0", title="a vehicle's first period", ge=0
+    )
+    depart: _WholeNumber | None = _optional_field(
+        "a period, counted from 0", title="the first period in which a vehicle is gone", ge=0
+    )
+    efficiency: float | None = _optional_field(
+        "a number in (0, 1]", title="the fraction of energy that charging or discharging keeps", gt=0, le=1
+    )
+    quadratic: float | None = _optional_field(_CONVEX, title="the hourly cost per squared power", ge=0)
+    capacity: float | None = _optional_field(_AMOUNT, title="the energy that a battery holds", ge=0)
+    start: float | None = _optional_field(
+        "a finite number", title="the initial stored energy or room temperature"
+    )
+    end: float | None = _optional_field(_AMOUNT, title="a battery's least final energy", ge=0)
+    wear: float | None = _optional_field(
+        _CONVEX, title="the cost per unit of energy charged or discharged", ge=0
+    )
+    cop: float | None = _optional_field(
+        _POSITIVE, title="the heat delivered per unit of electric energy", gt=0
+    )
+    resistance: float | None = _optional_field(_POSITIVE, title="the building's thermal resistance", gt=0)
+    capacitance: float | None = _optional_field(_POSITIVE, title="the building's heat capacity", gt=0)
+    outside: _Profile | None = _optional_field(_PROFILE, title="the outside temperature")
+    low: _Profile | None = _optional_field(_PROFILE, title="the lowest temperature or output")
+    high: _Profile | None = _optional_field(_PROFILE, title="the highest temperature or output")
+    discomfort: float | None = _optional_field(
+        _CONVEX, title="the hourly cost per squared degree from the middle of the range", ge=0
+    )
+    linear: _Profile | None = _optional_field(_PROFILE, title="the cost per unit of energy generated")
+    points: list[list[float]] | None = _optional_field(
+        "at least two pairs [output, cost]", title="a piecewise linear hourly cost", min_length=2
+    )
+    ramp: float | None = _optional_field(_AMOUNT, title="the largest change of output per hour", ge=0)
+    q: list[float] | None = _optional_field(
+        "a list with one number per variable", title="a program's linear cost", min_length=1
+    )
+    U: list[list[float]] | None = _optional_field(
+        _MATRIX, title="the map from a program's variables to its use"
+    )
+    u: _Profile | None = _optional_field(_PROFILE, title="the constant part of the use")
+    P: list[list[float]] | None = _optional_field(_MATRIX, title="the matrix of the quadratic cost z'Pz/2")
+    r: float | None = _optional_field("a finite number", title="the constant cost")
+    A: list[list[float]] | None = _optional_field(_MATRIX, title="the matrix of the equations")
+    b: list[float] | None = _optional_field(_VECTOR, title="the right-hand side of the equations")
+    G: list[list[float]] | None = _optional_field(_MATRIX, title="the matrix of the inequalities and cones")
+    h: list[float] | None = _optional_field(
+        _VECTOR, title="the right-hand side of the inequalities and cones"
+    )
+    second_order: list[Annotated[int, Field(ge=1)]] | None = _optional_field(
+        "a list of whole numbers >= 1",
+        title="the sizes of the second-order cones that follow the inequalities",
+    )
+    exponential: _WholeNumber | None = _optional_field(
+        "a whole number >= 0", title="the number of exponential cones in the last rows", ge=0
+    )
+    function: str | None = _optional_field(
+        "module:function", title="the function that builds a cvxpy model", pattern=r"^[\w.]+:\w+$"
+    )
+    parameters: dict[str, Any] | None = _optional_field(
+        "a table of keyword arguments", title="further arguments of that function"
+    )
 
 
 class ConvexLimit(Section):
     """A shared limit, which bounds a weighted sum of the agents' resource use in every period."""
 
-    upper: _Profile | None = _optional_field(_PROFILE)
-    lower: _Profile | None = _optional_field(_PROFILE)
-    equal: _Profile | None = _optional_field(_PROFILE)
-    agents: list[_Agent] | None = _optional_field("a list of agents; without it all agents")
-    coefficients: dict[_Agent, float] | None = _optional_field("a table of agent = finite number")
+    upper: _Profile | None = _optional_field(_PROFILE, title="the largest load")
+    lower: _Profile | None = _optional_field(_PROFILE, title="the smallest load")
+    equal: _Profile | None = _optional_field(_PROFILE, title="the required load")
+    agents: list[_Agent] | None = _optional_field(
+        "a list of agents; without it all agents", title="the members, each with the coefficient 1"
+    )
+    coefficients: dict[_Agent, float] | None = _optional_field(
+        "a table of agent = finite number", title="the weight of each member's use in the load"
+    )
     endowments: dict[_Agent, Annotated[float, Field(ge=0)]] | None = _optional_field(
-        "a table of agent = number of parts >= 0; a member that is not named has 1"
+        "a table of agent = number of parts >= 0; a member that is not named has 1",
+        title="each member's number of parts of the rights to the limit",
     )
 
 
@@ -117,18 +161,41 @@ class ConvexEnvironment(Section):
         default=1,
         ge=1,
         le=MAX_PERIODS,
+        title="the number of periods",
         description="a whole number from 1 to 750; split a longer horizon into several runs",
     )
-    hours: float = Field(default=1.0, gt=0, description=_POSITIVE)
-    start: str | None = _optional_field("a date, or a date and time such as 2027-01-05T18:00:00+01:00")
-    end: str | None = _optional_field("a clock time, or a date and time")
-    timezone: str | None = _optional_field("a time zone such as Europe/Berlin, UTC or +01:00")
-    tariff: _Profile = Field(default=0.0, description=_PROFILE)
-    export_price: _Profile | None = _optional_field(_PROFILE)
-    price_cap: float | None = _optional_field(f"{_POSITIVE}: the highest price of a unit of energy", gt=0)
+    hours: float = Field(default=1.0, gt=0, title="the length of a period, in hours", description=_POSITIVE)
+    start: str | None = _optional_field(
+        "a date, or a date and time such as 2027-01-05T18:00:00+01:00",
+        title="the time at which the first period begins",
+    )
+    end: str | None = _optional_field(
+        "a clock time, or a date and time",
+        title="the time at which the last period ends, instead of `periods`",
+    )
+    timezone: str | None = _optional_field(
+        "a time zone such as Europe/Berlin, UTC or +01:00",
+        title="the zone of times without an offset, and of the results",
+    )
+    tariff: _Profile = Field(
+        default=0.0, title="the price of a unit of energy, paid to the outside", description=_PROFILE
+    )
+    export_price: _Profile | None = _optional_field(
+        _PROFILE, title="the price of a unit of energy that an agent sells; by default the tariff"
+    )
+    price_cap: float | None = _optional_field(
+        f"{_POSITIVE}: the highest price of a unit of energy",
+        title="the highest price of a limit, in the tariff's unit; cars may then get less than their energy",
+        gt=0,
+    )
     _dump_price_cap = omit_absent_from_dumps("price_cap")
-    limits: dict[str, ConvexLimit] = Field(min_length=1, description="a table with at least one limit")
-    agents: dict[str, _Household] = Field(description="a table with a device or a list of devices per agent")
+    limits: dict[str, ConvexLimit] = Field(
+        min_length=1, title="the shared limits, by name", description="a table with at least one limit"
+    )
+    agents: dict[str, _Household] = Field(
+        title="each agent's device, or a list of devices",
+        description="a table with a device or a list of devices per agent",
+    )
 
 
 class ClearingSection(Section):
@@ -136,7 +203,11 @@ class ClearingSection(Section):
 
     name: Literal["clearing"] = Field(description='"clearing"')
     prices: Literal["newton", "admm"] | None = _optional_field(
-        '"newton" or "admm"; without it chosen by the problem'
+        '"newton" or "admm"; without it chosen by the problem', title="the rule that searches for prices"
     )
-    payments: PaymentRule | None = Field(default=None, description=PAYMENTS_DESCRIPTION)
+    payments: PaymentRule | None = Field(
+        default=None,
+        title="the tax: the market's, or VCG payments, with which no false input pays",
+        description=PAYMENTS_DESCRIPTION,
+    )
     _dump_payments = omit_absent_from_dumps("payments")

@@ -69,7 +69,9 @@ class ContributionSection(HorizonSection):
         default=(1.2, 0.2),
         description="a decreasing list of 2 to 4 numbers: the possible costs of contributing",
     )
-    prior: Pmf | None = Field(default=None, description=f"{PMF_DESCRIPTION}; by default uniform")
+    prior: Pmf | None = Field(
+        default=None, title="the distribution of costs", description=f"{PMF_DESCRIPTION}; by default uniform"
+    )
     priors: dict[AgentId, Pmf] = Field(
         default_factory=dict, description=f"a table of priors for individual agents, each {PMF_DESCRIPTION}"
     )
@@ -95,7 +97,7 @@ class TypedPlayerSection(Section):
 
     types: UniqueNames = Field(description="a list of names, at least one: the possible types")
     actions: UniqueNames = Field(description="a list of names, at least one: the possible actions")
-    prior: Pmf = Field(description=PMF_DESCRIPTION)
+    prior: Pmf = Field(title="the distribution of the player's first type", description=PMF_DESCRIPTION)
     rewards: NestedNumbers = Field(
         description="nested lists of finite numbers: by the types of all players, ids ascending, then by "
         "their actions"

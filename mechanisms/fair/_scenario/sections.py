@@ -29,8 +29,11 @@ Numbers = Annotated[tuple[Number, ...], Field(strict=False)]
 class CommonStateSection(Section):
     """One hidden state common to all agents, with its probability and its distribution of types."""
 
-    likely: float = Field(gt=0, le=1, description="a probability > 0")
-    prior: Numbers = Field(description="a probability > 0 for each type, summing to 1")
+    likely: float = Field(gt=0, le=1, title="the probability of this state", description="a probability > 0")
+    prior: Numbers = Field(
+        title="the distribution of types in this state",
+        description="a probability > 0 for each type, summing to 1",
+    )
 
     @field_validator("prior")
     @classmethod
@@ -42,14 +45,21 @@ class TypesSection(Section):
     """One divisible good, and agents whose private types come from a small public set."""
 
     kind: Literal["types"] = Field(description="the name of an environment")
-    valuation: Literal["grid", "linear", "corn"] = Field(description='"grid", "linear" or "corn"')
-    types: Numbers = Field(description="a list of at least two numbers > 0, each larger than the one before")
+    valuation: Literal["grid", "linear", "corn"] = Field(
+        title="the form of the agents' valuations", description='"grid", "linear" or "corn"'
+    )
+    types: Numbers = Field(
+        title="the possible types of an agent",
+        description="a list of at least two numbers > 0, each larger than the one before",
+    )
     prior: Numbers | None = Field(
         default=None,
+        title="the distribution of types",
         description="a probability > 0 for each type, summing to 1; by default all types are equally likely",
     )
     weather: Annotated[tuple[CommonStateSection, ...], Field(strict=False)] | None = Field(
         default=None,
+        title="common states, each with its probability and the prior that holds in it",
         description="a list of tables { likely = P, prior = [...] } in place of environment.prior, each "
         "P > 0, summing to 1",
     )
@@ -59,12 +69,27 @@ class TypesSection(Section):
         "by default types are sampled from the prior",
     )
     values: dict[AgentId, Number] | None = Field(
-        default=None, description="for every agent id one of environment.types; by default they are sampled"
+        default=None,
+        title="the agents' true types",
+        description="for every agent id one of environment.types; by default they are sampled",
     )
-    cost: float = Field(default=0.0, ge=0, description='a finite number >= 0, with valuation = "grid"')
-    minimum: float = Field(default=0.0, ge=0, description='a finite number >= 0, with valuation = "grid"')
+    cost: float = Field(
+        default=0.0,
+        ge=0,
+        title="the cost of supply",
+        description='a finite number >= 0, with valuation = "grid"',
+    )
+    minimum: float = Field(
+        default=0.0,
+        ge=0,
+        title="the smallest share of an agent",
+        description='a finite number >= 0, with valuation = "grid"',
+    )
     capacity: float = Field(
-        default=1.0, gt=0, description='a finite number > 0, with valuation = "linear" or "corn"'
+        default=1.0,
+        gt=0,
+        title="the amount to share",
+        description='a finite number > 0, with valuation = "linear" or "corn"',
     )
     seed: int | None = Field(
         default=None, ge=0, description="a whole number >= 0; by default the scenario's seed"
@@ -132,18 +157,28 @@ class FairMechanismSection(Section):
 
     name: Literal["fair"] = Field(description="the name of a mechanism")
     eps: float = Field(
-        default=0.0, ge=0, description="a finite number >= 0 and at most eps_max, which `vicinal show` prints"
+        default=0.0,
+        ge=0,
+        title="the weight of fairness against welfare",
+        description="a finite number >= 0 and at most eps_max, which `vicinal show` prints",
     )
-    taxes: Literal["highest", "strict"] = Field(default="highest", description='"highest" or "strict"')
+    taxes: Literal["highest", "strict"] = Field(
+        default="highest",
+        title="the choice among the taxes that make truth a dominant strategy",
+        description='"highest" or "strict"',
+    )
 
 
 class BayesianMechanismSection(Section):
     """The settings of ``fair-bayesian``: fair shares, with taxes that make truth optimal in expectation."""
 
     name: Literal["fair-bayesian"] = Field(description="the name of a mechanism")
-    eps: float = Field(default=0.0, ge=0, description="a finite number >= 0")
+    eps: float = Field(
+        default=0.0, ge=0, title="the weight of fairness against welfare", description="a finite number >= 0"
+    )
     taxes: Literal["balanced", "unique", "least", "most"] = Field(
         default="balanced",
+        title="the choice among the taxes that make truth a Bayesian equilibrium",
         description='"balanced", "unique" (few agents with independent types), or "least" or "most" (two '
         "independent types)",
     )

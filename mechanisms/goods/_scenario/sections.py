@@ -23,30 +23,51 @@ class PrivateGoodsSection(Section):
 
     kind: Literal["private-goods"] = Field(default="private-goods", description="the name of an environment")
     capacities: Annotated[tuple[Number, ...], Field(strict=False, min_length=1)] = Field(
-        description="a list of finite numbers, one per good, at least one"
+        title="the available amount of each good",
+        description="a list of finite numbers, one per good, at least one",
     )
     names: Annotated[tuple[str, ...], Field(strict=False)] | None = Field(
-        default=None, description="a list of different names, one per good"
+        default=None,
+        title="the names of the goods in tables and figures",
+        description="a list of different names, one per good",
     )
-    eta: float | None = Field(default=None, gt=1, description=ETA_DESCRIPTION)
+    eta: float | None = Field(
+        default=None,
+        gt=1,
+        title="a public bound on every utility's curvature; without it, scales are derived from the problem",
+        description=ETA_DESCRIPTION,
+    )
     _dump_eta = dump_former_defaults("eta")
     floor: PerGood | None = Field(
-        default=None, description=f"{EXPECTED_NUMBERS}; without it shares may be negative"
+        default=None,
+        title="the lower bound on every agent's share; without it, shares may be negative",
+        description=f"{EXPECTED_NUMBERS}; without it shares may be negative",
     )
     ceiling: PerGood | None = Field(
-        default=None, description=f"{EXPECTED_NUMBERS}; by default there is no ceiling"
+        default=None,
+        title="the upper bound on every agent's share",
+        description=f"{EXPECTED_NUMBERS}; by default there is no ceiling",
     )
     floors: dict[AgentId, PerGood] | None = Field(
-        default=None, description=f"a table: agent id = its floor, {EXPECTED_NUMBERS}"
+        default=None,
+        title="lower bounds by agent, which override `floor`",
+        description=f"a table: agent id = its floor, {EXPECTED_NUMBERS}",
     )
     ceilings: dict[AgentId, PerGood] | None = Field(
-        default=None, description=f"a table: agent id = its ceiling, {EXPECTED_NUMBERS}"
+        default=None,
+        title="upper bounds by agent, which override `ceiling`",
+        description=f"a table: agent id = its ceiling, {EXPECTED_NUMBERS}",
     )
     at_most: bool | None = Field(
-        default=None, description="true or false; without it the capacities must be used up"
+        default=None,
+        title="whether capacities are upper limits that need not be used up",
+        description="true or false; without it the capacities must be used up",
     )
     price_cap: float | None = Field(
-        default=None, gt=0, description="a finite number > 0: the highest price of a unit"
+        default=None,
+        gt=0,
+        title="the highest price of a unit of a good",
+        description="a finite number > 0: the highest price of a unit",
     )
     _dump_price_cap = omit_absent_from_dumps("price_cap")
     each: ClassVar[str] = "good of environment.capacities"
@@ -67,8 +88,19 @@ class PublicGoodsSection(Section):
     """The ``[environment]`` section for a public good with P features."""
 
     kind: Literal["public-goods"] = Field(description="the name of an environment")
-    features: int = Field(default=1, ge=1, le=100_000, description="a whole number >= 1, at most 100000")
-    eta: float | None = Field(default=None, gt=1, description=ETA_DESCRIPTION)
+    features: int = Field(
+        default=1,
+        ge=1,
+        le=100_000,
+        title="the dimension of the public good",
+        description="a whole number >= 1, at most 100000",
+    )
+    eta: float | None = Field(
+        default=None,
+        gt=1,
+        title="a public bound on every utility's curvature; without it, scales are derived from the problem",
+        description=ETA_DESCRIPTION,
+    )
     _dump_eta = dump_former_defaults("eta")
     each: ClassVar[str] = "feature of environment.features"
 
@@ -87,20 +119,37 @@ class GoodsMechanismSection(Section):
         default="private-goods", description="the name of a mechanism"
     )
     parameters: Literal["tuned", "eta", "proof", "explicit"] = Field(
-        default="tuned", description='"tuned", "eta", "proof" or "explicit"'
+        default="tuned",
+        title="how xi and delta are chosen: from the curvatures, from eta alone, as in the proof, or by you",
+        description='"tuned", "eta", "proof" or "explicit"',
     )
     xi: float | None = Field(
-        default=None, gt=0, lt=1, description='a number in (0, 1), with parameters = "explicit"'
+        default=None,
+        gt=0,
+        lt=1,
+        title="the damping of proxies",
+        description='a number in (0, 1), with parameters = "explicit"',
     )
     delta: float | None = Field(
-        default=None, gt=0, description='a finite number > 0, with parameters = "explicit"'
+        default=None,
+        gt=0,
+        title="the price scale",
+        description='a finite number > 0, with parameters = "explicit"',
     )
-    solver: SolverName | None = Field(default=None, description=SOLVER_DESCRIPTION)
+    solver: SolverName | None = Field(
+        default=None,
+        title="the method for reaching the equilibrium: best responses or a price search",
+        description=SOLVER_DESCRIPTION,
+    )
     unguaranteed: bool = Field(
         default=False,
         description="true or false: whether to run even if convergence is not proved",
     )
-    payments: PaymentRule | None = Field(default=None, description=PAYMENTS_DESCRIPTION)
+    payments: PaymentRule | None = Field(
+        default=None,
+        title="the tax: the market's, or VCG payments, with which no false input pays",
+        description=PAYMENTS_DESCRIPTION,
+    )
     _dump_payments = omit_absent_from_dumps("payments")
 
     @model_validator(mode="after")

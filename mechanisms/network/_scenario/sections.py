@@ -46,15 +46,19 @@ class LinkSection(Section):
     allocated; ``agents`` is a shorthand for coefficients of 1.
     """
 
-    capacity: Number = Field(description="a finite number > 0")
+    capacity: Number = Field(title="the capacity of the link", description="a finite number > 0")
     agents: Annotated[tuple[Id, ...], Field(strict=False)] = Field(
-        default=(), description="a list of agent ids, each with coefficient 1"
+        default=(), title="the users of the link", description="a list of agent ids, each with coefficient 1"
     )
     coefficients: dict[Id, Number] = Field(
-        default_factory=dict, description="a table: agent id = its coefficient, a finite number"
+        default_factory=dict,
+        title="the capacity that each user needs per unit of its allocation",
+        description="a table: agent id = its coefficient, a finite number",
     )
     relays: Annotated[tuple[Id, ...], Field(strict=False)] = Field(
-        default=(), description="a list of agent ids that forward for this link without using it"
+        default=(),
+        title="agents that forward the link's messages without using it",
+        description="a list of agent ids that forward for this link without using it",
     )
 
 
@@ -62,18 +66,29 @@ class BackboneSection(GraphFileSection):
     """A physical network: edges with capacities, or a graph file whose edges may have a ``capacity``."""
 
     edges: Annotated[tuple[Annotated[Any, PlainValidator(_parse_edge)], ...], Field(strict=False)] = Field(
-        default=(), description="a list of [node, node, capacity]; the capacity may be left out"
+        default=(),
+        title="the physical links",
+        description="a list of [node, node, capacity]; the capacity may be left out",
     )
     capacity: Number | None = Field(
-        default=None, description="a finite number > 0: the default capacity of an edge"
+        default=None,
+        title="the capacity of edges that specify none",
+        description="a finite number > 0: the default capacity of an edge",
     )
     directed: bool = Field(
-        default=False, description="true or false: whether an edge carries one direction only"
+        default=False,
+        title="whether an edge carries traffic in one direction only",
+        description="true or false: whether an edge carries one direction only",
     )
-    decimal: Literal[".", ","] | None = Field(default=None, description='the decimal mark, "." or ","')
+    decimal: Literal[".", ","] | None = Field(
+        default=None,
+        title="the decimal mark of the capacities in the file",
+        description='the decimal mark, "." or ","',
+    )
     demands: int = Field(
         default=0,
         ge=0,
+        title="the selection of the file's traffic demands that become flows",
         description="a whole number >= 0: the number of demands in the file that become flows, largest first",
     )
 
@@ -83,14 +98,33 @@ class FlowSection(Section):
     shortest, and so on.
     """
 
-    source: str = Field(alias="from", min_length=1, description="a node of environment.backbone")
-    target: str = Field(alias="to", min_length=1, description="a node of environment.backbone")
-    path: int = Field(
-        default=1, ge=1, le=100, description="a whole number from 1 to 100: 1 takes the shortest path"
+    source: str = Field(
+        alias="from",
+        min_length=1,
+        title="the node where the flow starts",
+        description="a node of environment.backbone",
     )
-    coefficient: Number = Field(default=1.0, description="a finite number > 0, on every link of the path")
+    target: str = Field(
+        alias="to",
+        min_length=1,
+        title="the node where the flow ends",
+        description="a node of environment.backbone",
+    )
+    path: int = Field(
+        default=1,
+        ge=1,
+        le=100,
+        title="the rank of the flow's path among all paths, ordered by length",
+        description="a whole number from 1 to 100: 1 takes the shortest path",
+    )
+    coefficient: Number = Field(
+        default=1.0,
+        title="the link capacity that one unit of the flow needs",
+        description="a finite number > 0, on every link of the path",
+    )
     group: Id | None = Field(
         default=None,
+        title="the multicast group that the flow belongs to",
         description="this receiver's multicast group; all flows of a group must have the same source",
     )
 
@@ -99,13 +133,34 @@ class ValuationSection(Section):
     """The family and parameters of one agent's utility function."""
 
     family: Literal["log", "exponential", "square-root", "alpha-fair", "quadratic"] = Field(
-        description="one of " + ", ".join(VALUATION_FAMILY_NAMES)
+        title="the functional form of the utilities",
+        description="one of " + ", ".join(VALUATION_FAMILY_NAMES),
     )
-    w: Number | None = Field(default=None, description="a finite number >= 0; not for quadratic")
-    s: Number | None = Field(default=None, description="a finite number >= 0; not for quadratic")
-    alpha: Number | None = Field(default=None, description="a finite number > 0, for alpha-fair")
-    theta: Number | None = Field(default=None, description="a finite number < 0, for quadratic")
-    sigma: Number | None = Field(default=None, description="a finite number, for quadratic")
+    w: Number | None = Field(
+        default=None,
+        title="the weight that multiplies the utility",
+        description="a finite number >= 0; not for quadratic",
+    )
+    s: Number | None = Field(
+        default=None,
+        title="the amount beyond which the marginal utility falls markedly",
+        description="a finite number >= 0; not for quadratic",
+    )
+    alpha: Number | None = Field(
+        default=None,
+        title="the exponent of an alpha-fair utility: the larger, the faster marginal utility falls",
+        description="a finite number > 0, for alpha-fair",
+    )
+    theta: Number | None = Field(
+        default=None,
+        title="the coefficient of x^2 in a quadratic utility",
+        description="a finite number < 0, for quadratic",
+    )
+    sigma: Number | None = Field(
+        default=None,
+        title="the slope at 0 of a quadratic utility",
+        description="a finite number, for quadratic",
+    )
 
     @model_validator(mode="before")
     @classmethod
@@ -120,18 +175,40 @@ class ValuationsSection(Section):
     """
 
     families: Annotated[tuple[str, ...], Field(strict=False, min_length=1)] = Field(
-        default=("log",), description="a list of any of " + ", ".join(VALUATION_FAMILY_NAMES)
+        default=("log",),
+        title="the utility families, assigned to the agents in rotation",
+        description="a list of any of " + ", ".join(VALUATION_FAMILY_NAMES),
     )
     w: FixedOrRandom = Field(
-        default=Uniform(uniform=(1.0, 5.0)), description="{ uniform = [lo, hi] } or a number >= 0"
+        default=Uniform(uniform=(1.0, 5.0)),
+        title="the weight that multiplies the utility",
+        description="{ uniform = [lo, hi] } or a number >= 0",
     )
-    s: FixedOrRandom = Field(default=1.0, description="{ uniform = [lo, hi] } or a number >= 0")
-    alpha: FixedOrRandom = Field(default=2.0, description="{ uniform = [lo, hi] } or a number > 0")
-    theta: FixedOrRandom = Field(default=-1.0, description="{ uniform = [lo, hi] } or a number < 0")
-    sigma: FixedOrRandom = Field(default=4.0, description="{ uniform = [lo, hi] } or a finite number")
+    s: FixedOrRandom = Field(
+        default=1.0,
+        title="the amount beyond which the marginal utility falls markedly",
+        description="{ uniform = [lo, hi] } or a number >= 0",
+    )
+    alpha: FixedOrRandom = Field(
+        default=2.0,
+        title="the exponent of an alpha-fair utility: the larger, the faster marginal utility falls",
+        description="{ uniform = [lo, hi] } or a number > 0",
+    )
+    theta: FixedOrRandom = Field(
+        default=-1.0,
+        title="the coefficient of x^2 in a quadratic utility",
+        description="{ uniform = [lo, hi] } or a number < 0",
+    )
+    sigma: FixedOrRandom = Field(
+        default=4.0,
+        title="the slope at 0 of a quadratic utility",
+        description="{ uniform = [lo, hi] } or a finite number",
+    )
     seed: Seed = None
     agents: dict[Id, ValuationSection] = Field(
-        default_factory=dict, description="a table: agent id = its utility family and fixed parameters"
+        default_factory=dict,
+        title="explicit utilities by agent",
+        description="a table: agent id = its utility family and fixed parameters",
     )
 
 
@@ -141,24 +218,37 @@ class LinkEnvironmentSection(Section):
     kind: Literal["network"] = Field(description="the name of an environment")
     links: dict[Id, LinkSection] = Field(
         default_factory=dict,
+        title="explicit links, or the rows of linear constraints",
         description=f"a table of links, named by {ID_RULE}, each with a capacity and its agents",
     )
-    backbone: BackboneSection | None = Field(default=None, description="a table with edges or a file")
+    backbone: BackboneSection | None = Field(
+        default=None,
+        title="a physical network whose edges become links",
+        description="a table with edges or a file",
+    )
     flows: dict[Id, FlowSection] = Field(
-        default_factory=dict, description="a table: agent id = { from = node, to = node }"
+        default_factory=dict,
+        title="the flows through the backbone; each flow is an agent",
+        description="a table: agent id = { from = node, to = node }",
     )
     groups: dict[Id, Annotated[tuple[Id, ...], Field(strict=False)]] = Field(
         default_factory=dict,
+        title="agents that receive the same stream or share a public good",
         description="a table: group = its agents; a multicast group, or the users of a public good",
     )
     floor: Number | None = Field(
         default=None,
+        title="the lower bound on demands, 0 by default; linear constraints only",
         description="a finite number >= 0: the minimum demand, which must not exceed any optimal amount",
     )
     ceilings: dict[Id, Number] = Field(
-        default_factory=dict, description="a table: agent id = its largest demand, a finite number > 0"
+        default_factory=dict,
+        title="the upper bound on the demand of an agent that no row limits; linear constraints only",
+        description="a table: agent id = its largest demand, a finite number > 0",
     )
-    valuations: ValuationsSection = Field(default_factory=ValuationsSection, description="a table")
+    valuations: ValuationsSection = Field(
+        default_factory=ValuationsSection, title="the agents' utilities", description="a table"
+    )
 
     @classmethod
     def located(cls, rest: tuple[str | int, ...]) -> tuple[tuple[str | int, ...], type[BaseModel]]:
@@ -176,27 +266,69 @@ class LinkMechanismSection(Section):
     name: Literal["unicast", "multicast", "linear"] = Field(description="the name of a mechanism")
     balance: Literal["weak", "strong", "equilibrium", "everywhere"] | None = Field(
         default=None,
+        title="the kind of budget balance",
         description='"weak" or "strong"; for linear "weak", "equilibrium" or "everywhere"',
     )
-    eta: float | None = Field(default=None, gt=0, description="a finite number > 0")
-    xi: float | None = Field(default=None, gt=0, description="a finite number > 0, for multicast")
-    zeta: float | None = Field(default=None, gt=0, description="a finite number > 0")
+    eta: float | None = Field(
+        default=None,
+        gt=0,
+        title="the weight of the tax term on unused capacity; derived from the problem by default",
+        description="a finite number > 0",
+    )
+    xi: float | None = Field(
+        default=None,
+        gt=0,
+        title="the weight of multicast's second such term; derived by default",
+        description="a finite number > 0, for multicast",
+    )
+    zeta: float | None = Field(
+        default=None,
+        gt=0,
+        title="the weight of the tax term on guesses of the scaling factor; derived by default",
+        description="a finite number > 0",
+    )
     prices: Literal["fast", "newton", "padr", "proved", "constant", "strategic"] = Field(
-        default="fast", description='"fast", "newton", "padr", "proved", "constant" or "strategic"'
+        default="fast",
+        title="the price update rule",
+        description='"fast", "newton", "padr", "proved", "constant" or "strategic"',
     )
-    kappa: float = Field(default=1.0, gt=0, lt=2, description="a number in (0, 2)")
+    kappa: float = Field(
+        default=1.0,
+        gt=0,
+        lt=2,
+        title="a factor on the step size of price updates",
+        description="a number in (0, 2)",
+    )
     gamma: float | None = Field(
-        default=None, gt=0, description='a finite number > 0, with prices = "constant"'
+        default=None,
+        gt=0,
+        title="the constant step size of price updates",
+        description='a finite number > 0, with prices = "constant"',
     )
-    start: float | None = Field(default=None, ge=0, description="a finite number >= 0")
+    start: float | None = Field(
+        default=None,
+        ge=0,
+        title="the initial price of every link; 0 by default",
+        description="a finite number >= 0",
+    )
     exchange: Literal["flood", "convergecast"] | None = Field(
-        default=None, description='"flood" or "convergecast"'
+        default=None,
+        title="the method by which the users of a link share their messages",
+        description='"flood" or "convergecast"',
     )
     moves: int | None = Field(
-        default=None, ge=1, le=1000, description="a whole number from 1 to 1000: price moves per step"
+        default=None,
+        ge=1,
+        le=1000,
+        title="the number of price updates per allocation; by default as many as fit into twice the diameter",
+        description="a whole number from 1 to 1000: price moves per step",
     )
     _dump_derived = dump_former_defaults("xi", "zeta", "start", "exchange")
-    payments: PaymentRule | None = Field(default=None, description=PAYMENTS_DESCRIPTION)
+    payments: PaymentRule | None = Field(
+        default=None,
+        title="the tax: the market's, or VCG payments, with which no false input pays",
+        description=PAYMENTS_DESCRIPTION,
+    )
     _dump_payments = omit_absent_from_dumps("payments")
 
 

@@ -29,16 +29,33 @@ class CurveSection(Section):
     """A valuation or cost: a built-in form with parameters, or a custom class with arguments."""
 
     form: str = Field(
+        title="the shape of the curve",
         description='"log" or "linear" for a valuation, "quadratic", "power" or "linear" for a cost, or '
-        '"module:Class"'
+        '"module:Class"',
     )
     slope: FixedOrUniform | None = Field(
-        default=None, description=f"{NUMBER_DESCRIPTION}; used by linear and quadratic"
+        default=None,
+        title="the coefficient of a linear or quadratic curve",
+        description=f"{NUMBER_DESCRIPTION}; used by linear and quadratic",
     )
-    weight: FixedOrUniform | None = Field(default=None, description=f"{NUMBER_DESCRIPTION}; used by log")
-    scale: FixedOrUniform | None = Field(default=None, description=f"{NUMBER_DESCRIPTION}; used by log")
-    factor: FixedOrUniform | None = Field(default=None, description=f"{NUMBER_DESCRIPTION}; used by power")
-    exponent: FixedOrUniform | None = Field(default=None, description=f"{NUMBER_DESCRIPTION}; used by power")
+    weight: FixedOrUniform | None = Field(
+        default=None,
+        title="the factor of a logarithmic valuation",
+        description=f"{NUMBER_DESCRIPTION}; used by log",
+    )
+    scale: FixedOrUniform | None = Field(
+        default=None,
+        title="the amount beyond which a logarithmic valuation flattens",
+        description=f"{NUMBER_DESCRIPTION}; used by log",
+    )
+    factor: FixedOrUniform | None = Field(
+        default=None,
+        title="the coefficient of a power cost",
+        description=f"{NUMBER_DESCRIPTION}; used by power",
+    )
+    exponent: FixedOrUniform | None = Field(
+        default=None, title="the exponent of a power cost", description=f"{NUMBER_DESCRIPTION}; used by power"
+    )
     arguments: dict[str, Parameter] | None = Field(
         default=None, description="a table of constructor arguments, if form is module:Class"
     )
@@ -47,8 +64,16 @@ class CurveSection(Section):
 class PlayerSection(Section):
     """One player: a consumer if it has a valuation, or a supplier if it has a cost."""
 
-    valuation: CurveSection | None = Field(default=None, description="a table with form, for a consumer")
-    cost: CurveSection | None = Field(default=None, description="a table with form, for a supplier")
+    valuation: CurveSection | None = Field(
+        default=None,
+        title="the value of the amount that a consumer receives",
+        description="a table with form, for a consumer",
+    )
+    cost: CurveSection | None = Field(
+        default=None,
+        title="the cost of the amount that a supplier supplies",
+        description="a table with form, for a supplier",
+    )
     capacity: float | None = Field(
         default=None,
         ge=1e-18,
@@ -57,7 +82,12 @@ class PlayerSection(Section):
     )
     # These keys let a scenario write a consumer's utility function in the same format as in other
     # environments. They are converted to ``valuation``.
-    family: str | None = Field(default=None, exclude=True, description='"log" or "quadratic", for a consumer')
+    family: str | None = Field(
+        default=None,
+        exclude=True,
+        title="the form of a valuation, written as in a network scenario",
+        description='"log" or "quadratic", for a consumer',
+    )
     w: Number | None = Field(default=None, exclude=True, description="the weight of w log(1 + x/s)")
     s: Number | None = Field(default=None, exclude=True, description="the scale of w log(1 + x/s); default 1")
     theta: Number | None = Field(default=None, exclude=True, description="0: valuations must not decrease")
@@ -96,10 +126,18 @@ class MarketSection(Section):
         default="market", description=f"the id of the agent that clears the market: {ID_RULE}"
     )
     consumers: int | None = Field(
-        default=None, ge=1, le=100_000, description="a whole number >= 1, at most 100000"
+        default=None,
+        ge=1,
+        le=100_000,
+        title="the number of random consumers",
+        description="a whole number >= 1, at most 100000",
     )
     suppliers: int | None = Field(
-        default=None, ge=2, le=100_000, description="a whole number >= 2, at most 100000"
+        default=None,
+        ge=2,
+        le=100_000,
+        title="the number of random suppliers",
+        description="a whole number >= 2, at most 100000",
     )
     valuations: Annotated[tuple[CurveSection, ...], Field(strict=False)] = Field(
         default=(), description="a list of tables with form, from which every consumer draws one"
@@ -118,10 +156,15 @@ class MarketMechanismSection(Section):
 
     name: Literal["proportional", "proportional-gossip"] = Field(description="the name of a mechanism")
     dynamics: Literal["posting", "sequential", "damped"] = Field(
-        default="posting", description='"posting", "sequential" or "damped"'
+        default="posting",
+        title="how players reach the equilibrium: by answering a posted price, by best responses in "
+        "turn, or by damped ones",
+        description='"posting", "sequential" or "damped"',
     )
     answers: Literal["strategic", "price-taking"] = Field(
-        default="strategic", description='"strategic" or "price-taking"'
+        default="strategic",
+        title="whether players anticipate their effect on the price; price takers reach the optimum",
+        description='"strategic" or "price-taking"',
     )
     power: float = Field(
         default=1.0,
@@ -139,7 +182,11 @@ class MarketMechanismSection(Section):
 class GossipSection(MarketMechanismSection):
     """The [mechanism] section of a market whose players sum their bids among themselves."""
 
-    sums: Literal["gossip", "tree"] = Field(default="gossip", description='"gossip" or "tree"')
+    sums: Literal["gossip", "tree"] = Field(
+        default="gossip",
+        title="how totals are computed: by ratio consensus, to the tolerance, or exactly on a tree",
+        description='"gossip" or "tree"',
+    )
 
 
 class NetworkPlayerSection(PlayerSection):

@@ -60,7 +60,9 @@ class RandomNeedsSection(Section):
         description="[lo, hi], whole numbers with 1 <= lo <= hi: how many links an agent needs",
     )
     supply: Annotated[tuple[Number, Number], Field(strict=False)] = Field(
-        default=(0.5, 2.0), description="[lo, hi], two finite numbers with 0 < lo <= hi"
+        default=(0.5, 2.0),
+        title="the range of the links' supplies",
+        description="[lo, hi], two finite numbers with 0 < lo <= hi",
     )
 
     @model_validator(mode="after")
@@ -92,7 +94,9 @@ class BandwidthSection(Section):
         "or a table of how much of each one job needs",
     )
     draw: RandomNeedsSection | None = Field(
-        default=None, description="a table with the numbers of `agents` and `links`"
+        default=None,
+        title="random links and needs, instead of given ones",
+        description="a table with the numbers of `agents` and `links`",
     )
     hosted: bool = Field(
         default=False,

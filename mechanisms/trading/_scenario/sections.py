@@ -20,10 +20,16 @@ class TradingPostSection(Section):
         description="a finite number < 1, the exponent of the power mean of utilities that is maximised",
     )
     response: Literal["auto", "price", "curvature", "momentum", "best"] = Field(
-        default="auto", description='"auto", "price", "curvature", "momentum" or "best"'
+        default="auto",
+        title="the price dynamics",
+        description='"auto", "price", "curvature", "momentum" or "best"',
     )
     relaxation: float = Field(
-        default=1.0, ge=1, lt=2, description='a number from 1 to less than 2, with response = "price"'
+        default=1.0,
+        ge=1,
+        lt=2,
+        title='a factor that lengthens the price steps; it selects "price" if `response` is not set',
+        description='a number from 1 to less than 2, with response = "price"',
     )
 
     @model_validator(mode="after")

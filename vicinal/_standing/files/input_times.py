@@ -52,12 +52,34 @@ class TimeOptions(BaseModel):
 
     model_config = TableFile.model_config
 
-    time: str | None = Field(default=None, description="the name of the column of times")
-    date: str | None = Field(default=None, description="a date such as 2027-01-05")
-    day_start: str | None = Field(default=None, description="a clock time such as 12:00")
-    day_first: bool | None = Field(default=None, description="true or false")
-    timezone: str | None = Field(default=None, description="a time zone such as Europe/Berlin, UTC or +01:00")
-    until: str | None = Field(default=None, description=EXPECTED_TIME_FORMATS)
+    time: str | None = Field(
+        default=None,
+        title="the column of times; by default `time`, `timestamp` or `hour`",
+        description="the name of the column of times",
+    )
+    date: str | None = Field(
+        default=None,
+        title="the date of a table of clock times; by default today",
+        description="a date such as 2027-01-05",
+    )
+    day_start: str | None = Field(
+        default=None,
+        title="the time at which the table's day begins; earlier times belong to the next day",
+        description="a clock time such as 12:00",
+    )
+    day_first: bool | None = Field(
+        default=None, title="whether 1/5/2027 is in May; by default detected", description="true or false"
+    )
+    timezone: str | None = Field(
+        default=None,
+        title="the zone of times without an offset, and of the output",
+        description="a time zone such as Europe/Berlin, UTC or +01:00",
+    )
+    until: str | None = Field(
+        default=None,
+        title="the end of the study; by default once the last row and the last departure have taken effect",
+        description=EXPECTED_TIME_FORMATS,
+    )
 
 
 def read_time_options(path: str | Path, options: Mapping[str, object]) -> tuple[TableFile, TimeOptions]:

@@ -68,10 +68,32 @@ class _DecisionsSection(BaseModel):
     model_config = Section.model_config
 
     interval: float = Field(gt=0, description="the seconds between two decisions, a number > 0")
-    guard: float | None = Field(default=None, gt=0, description="a number of seconds > 0")
-    grace: float | None = Field(default=None, gt=0, description="a number of seconds > 0")
-    step: float | None = Field(default=None, gt=0, description="a number > 0, in the unit of the capacity")
-    first_decision: int = Field(default=0, ge=0, description="the number of a decision, a whole number >= 0")
+    guard: float | None = Field(
+        default=None,
+        gt=0,
+        title="the delay of a rise of a limit, which must cover clock errors and devices' reaction; by "
+        "default interval / 6",
+        description="a number of seconds > 0",
+    )
+    grace: float | None = Field(
+        default=None,
+        gt=0,
+        title="the time to wait for a silent neighbour; by default interval / 10",
+        description="a number of seconds > 0",
+    )
+    step: float | None = Field(
+        default=None,
+        gt=0,
+        title="shares are rounded down to multiples of it; by default the fifth digit of the smallest "
+        "capacity",
+        description="a number > 0, in the unit of the capacity",
+    )
+    first_decision: int = Field(
+        default=0,
+        ge=0,
+        title="the first decision to which this file applies",
+        description="the number of a decision, a whole number >= 0",
+    )
 
 
 @dataclass(frozen=True)

@@ -37,10 +37,28 @@ class AsyncAgentsSection(BareProtocolSection):
     """The scenario settings that name a user's async agent and the conditions that its runs must meet."""
 
     name: str = Field(description='"async"')
-    duration: float = Field(default=60.0, gt=0, description="a number of seconds > 0")
-    always: _Conditions = Field(default_factory=list, description='a list of "module:function"')
-    eventually: _Conditions = Field(default_factory=list, description='a list of "module:function"')
-    seed: int | None = Field(default=None, ge=0, description="a whole number >= 0; without it the scenario's")
+    duration: float = Field(
+        default=60.0,
+        gt=0,
+        title="the seconds after which the run ends",
+        description="a number of seconds > 0",
+    )
+    always: _Conditions = Field(
+        default_factory=list,
+        title="conditions that must hold throughout the run; each becomes a check",
+        description='a list of "module:function"',
+    )
+    eventually: _Conditions = Field(
+        default_factory=list,
+        title="conditions that must hold at the end of the run; each becomes a check",
+        description='a list of "module:function"',
+    )
+    seed: int | None = Field(
+        default=None,
+        ge=0,
+        title="the seed of `node.random` and of the simulation; it leaves a random graph unchanged",
+        description="a whole number >= 0; without it the scenario's",
+    )
 
 
 class AsyncAgents(BareProtocol):

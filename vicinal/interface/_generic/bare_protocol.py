@@ -34,8 +34,14 @@ class BareProtocolSection(Section):
     """The scenario settings that name a user's protocol function and its public parameters."""
 
     name: str = Field(description='"protocol"')
-    function: str = Field(pattern=r"^[\w.]+:\w+$", description='"module:function"')
-    rules: dict[str, JsonValue] = Field(default_factory=dict, description="a table of public parameters")
+    function: str = Field(
+        pattern=r"^[\w.]+:\w+$", title="the function that every agent runs", description='"module:function"'
+    )
+    rules: dict[str, JsonValue] = Field(
+        default_factory=dict,
+        title="the public parameters: `config.rules` in a protocol, `node.rules` in an async agent",
+        description="a table of public parameters",
+    )
 
 
 class BareProtocol(Mechanism):

@@ -35,7 +35,8 @@ class PrivateInputsSection(Section):
 
     kind: str = Field(description=f'"{PRIVATE_INPUTS}"')
     values: dict[str, Any] = Field(
-        description="a table: agent id = the agent's private input, or a draw such as { uniform = [lo, hi] }"
+        title="the private inputs: `config.private` in a protocol, `node.private` in an async agent",
+        description="a table: agent id = the agent's private input, or a draw such as { uniform = [lo, hi] }",
     )
 
 
