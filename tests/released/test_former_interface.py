@@ -3,6 +3,7 @@
 import importlib
 import json
 import pickle
+import pkgutil
 import shutil
 from dataclasses import replace
 from pathlib import Path
@@ -17,15 +18,32 @@ from vicinal.interface.section import explicit_setting
 RELEASE = Path(__file__).parent / "1993e9b"
 
 
-@pytest.mark.parametrize("release", ["1993e9b", "d8d0b335"])
+@pytest.mark.parametrize("release", ["1993e9b", "d8d0b335", "134be277"])
 def test_every_released_definition_is_still_importable(release):
-    """The members of documented classes are covered by the released signatures."""
+    """The records list the definitions whose path has no leading underscore. The released signatures cover
+    the members of documented classes.
+    """
     missing = []
     for line in (RELEASE.with_name(release) / "definitions.txt").read_text().splitlines():
         module, *names = line.split()
         imported = importlib.import_module(module)
         missing += [f"{module}:{name}" for name in names if not hasattr(imported, name)]
     assert missing == []
+
+
+@pytest.mark.parametrize(
+    "path",
+    [
+        "vicinal.interface._bare_agent:run_agent",
+        "vicinal.interface.direct:_run_agent",
+        "vicinal.mechanisms.apex._outcome:list_columns",
+        "vicinal.mechanisms.apex.generic.mechanism:_lay_out_columns",
+        "vicinal.mechanisms.dynamic._outcome:list_columns",
+        "vicinal.runner.commands.compose._entrypoints",
+    ],
+)
+def test_private_paths_in_stored_files_still_resolve(path):
+    assert pkgutil.resolve_name(path)
 
 
 def test_a_mechanism_that_overrides_the_former_methods_works_with_every_command(tmp_path):

@@ -5,6 +5,7 @@
 - ``unprefixed`` serves the first release's packages, which had no ``vicinal.`` prefix.
 - ``functions`` and ``results`` hold released functions and classes that the main code does not use.
 
-To move or rename something, add a row to ``former_names.txt``. The tests in ``tests/released`` report missing
-rows.
+To move or rename a released name, add a row to ``former_names.txt``. The tests in ``tests/released`` report
+missing rows. A name with a leading underscore anywhere in its released path needs no row, unless a release's
+manual, examples or stored files use it.
 """
