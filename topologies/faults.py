@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import math
 import random
-from typing import TYPE_CHECKING, Annotated, Literal
+from typing import TYPE_CHECKING, Annotated, Literal, assert_never, get_args
 
 from pydantic import AfterValidator, BeforeValidator, Field, field_validator, model_validator
 from pydantic_core import PydanticCustomError
@@ -50,7 +50,6 @@ Seconds = Annotated[
 ]
 Count = Annotated[int, Field(ge=0, le=10_000, description="a whole number from 0 to 10000")]
 
-_KINDS = "crash, amnesia, pause, cut, partition, broker-kill, leave or join"
 _AGENTS = "a list of agent ids, at least one"
 _LINKS = "a list of pairs [i, j] of neighbours, at least one; each is the link from i to j"
 
@@ -58,7 +57,7 @@ _LINKS = "a list of pairs [i, j] of neighbours, at least one; each is the link f
 class CrashEvent(Section):
     """A crash: agents are killed, and restart from their saved state unless ``down`` is "forever"."""
 
-    kind: Literal["crash"] = Field(description=_KINDS)
+    kind: Literal["crash"] = Field(description="the kind of event")
     at: At
     agents: Agents = Field(title="the agents to kill", description=_AGENTS)
     down: Annotated[
@@ -75,7 +74,7 @@ class CrashEvent(Section):
 class StateLossEvent(Section):
     """A crash with state loss: agents are killed, and restart without their saved state."""
 
-    kind: Literal["amnesia"] = Field(description=_KINDS)
+    kind: Literal["amnesia"] = Field(description="the kind of event")
     at: At
     agents: Agents = Field(title="the agents to kill and whose stores to delete", description=_AGENTS)
     down: Lasting = Field(default=1.0, title="the time until the restart")
@@ -84,7 +83,7 @@ class StateLossEvent(Section):
 class PauseEvent(Section):
     """A pause: agents are suspended, and their incoming messages are queued."""
 
-    kind: Literal["pause"] = Field(description=_KINDS)
+    kind: Literal["pause"] = Field(description="the kind of event")
     at: At
     agents: Agents = Field(title="the agents to pause", description=_AGENTS)
     lasts: Lasting = Field(title="the duration")
@@ -93,7 +92,7 @@ class PauseEvent(Section):
 class LinkCutEvent(Section):
     """A link failure: the listed links drop all messages in the given direction."""
 
-    kind: Literal["cut"] = Field(description=_KINDS)
+    kind: Literal["cut"] = Field(description="the kind of event")
     at: At
     links: Links = Field(title="the links to cut", description=_LINKS)
     lasts: Lasting = Field(title="the duration")
@@ -102,7 +101,7 @@ class LinkCutEvent(Section):
 class PartitionEvent(Section):
     """A partition: no messages pass between groups. Unlisted agents form one more group."""
 
-    kind: Literal["partition"] = Field(description=_KINDS)
+    kind: Literal["partition"] = Field(description="the kind of event")
     at: At
     groups: Annotated[tuple[Agents, ...], Field(strict=False), AfterValidator(_require_nonempty)] = Field(
         title="the groups of agents to separate",
@@ -114,7 +113,7 @@ class PartitionEvent(Section):
 class BrokerRestartEvent(Section):
     """A broker restart, which breaks all connections. With ``forget``, retained messages are lost."""
 
-    kind: Literal["broker-kill"] = Field(description=_KINDS)
+    kind: Literal["broker-kill"] = Field(description="the kind of event")
     at: At
     down: Lasting = Field(default=1.0, title="the time until the restart")
     forget: bool = Field(
@@ -125,7 +124,7 @@ class BrokerRestartEvent(Section):
 class LeaveEvent(Section):
     """A departure: agents announce that they are leaving permanently."""
 
-    kind: Literal["leave"] = Field(description=_KINDS)
+    kind: Literal["leave"] = Field(description="the kind of event")
     at: At
     agents: Agents = Field(title="the agents that leave permanently", description=_AGENTS)
 
@@ -133,7 +132,7 @@ class LeaveEvent(Section):
 class JoinEvent(Section):
     """A late start: agents join the run at the given time."""
 
-    kind: Literal["join"] = Field(description=_KINDS)
+    kind: Literal["join"] = Field(description="the kind of event")
     at: At
     agents: Agents = Field(title="the agents that start late", description=_AGENTS)
 
@@ -149,14 +148,7 @@ AnyEvent = (
     | JoinEvent
 )
 EVENTS: dict[str, type[Section]] = {
-    "crash": CrashEvent,
-    "amnesia": StateLossEvent,
-    "pause": PauseEvent,
-    "cut": LinkCutEvent,
-    "partition": PartitionEvent,
-    "broker-kill": BrokerRestartEvent,
-    "leave": LeaveEvent,
-    "join": JoinEvent,
+    get_args(event.model_fields["kind"].annotation)[0]: event for event in get_args(AnyEvent)
 }
 
 
@@ -316,6 +308,10 @@ def _find_target_problems(faults: FaultsSection, known: set[str], linked: set[Ed
                                 "each agent in one group",
                             )
                         seen.add(agent)
+            case BrokerRestartEvent():
+                pass
+            case _:
+                assert_never(event)
 
 
 def _find_unknown_links(

@@ -1,4 +1,4 @@
-"""Delivery models that inject link faults into the virtual network.
+"""Fault rates and outages of links, and the delivery model that applies them to the virtual network.
 
 ``FaultyLinks`` drops, duplicates, delays, reorders and blocks messages. It is stateless and depends only on
 its arguments (random generator, src, dst, topic, now), so a seed reproduces a run.
@@ -21,6 +21,8 @@ if TYPE_CHECKING:
 # The longest extra delay of a reordered message, in seconds. This is long enough for retransmissions and
 # later messages to overtake it.
 REORDER_DELAY = 0.5
+# The range of that delay over a real broker, where it spans several rounds.
+REORDER_DELAY_RANGE = (0.001, 0.02)
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,14 +32,14 @@ class LinkFaultRates:
     Attributes:
         loss: the probability that the message is dropped.
         duplicate: the probability that it arrives twice, with independent delays.
-        reorder: the probability that it is held back by up to ``REORDER_DELAY`` seconds.
-        delay: the (low, high) range of extra delay, in seconds.
+        reorder: the probability that it is held back while others overtake it.
+        delay: the (low, high) range of extra delay in seconds, or None for no delay.
     """
 
     loss: float = 0.0
     duplicate: float = 0.0
     reorder: float = 0.0
-    delay: tuple[float, float] = (0.0, 0.0)
+    delay: tuple[float, float] | None = None
 
     def with_overrides(self, **others: float | tuple[float, float] | None) -> LinkFaultRates:
         """Return a copy with the given fault rates replaced. A rate passed as None keeps its
@@ -45,13 +47,35 @@ class LinkFaultRates:
         """
         return replace(self, **{key: value for key, value in others.items() if value is not None})  # type: ignore[arg-type]
 
+    def sample_delays(
+        self,
+        rng: random.Random,
+        base: tuple[float, float] | None = None,
+        held_back: tuple[float, float] = REORDER_DELAY_RANGE,
+    ) -> list[float]:
+        """Return the delay of each delivered copy of a message. A lost message has none.
+
+        ``base`` is the range of the healthy network's delay, and ``held_back`` that of a reordered message.
+        """
+        if self.loss and rng.random() < self.loss:
+            return []
+        delays = []
+        for _ in range(2 if self.duplicate and rng.random() < self.duplicate else 1):
+            delay = rng.uniform(*base) if base else 0.0
+            if self.delay and self.delay[1]:
+                delay += rng.uniform(*self.delay)
+            if self.reorder and rng.random() < self.reorder:
+                delay += rng.uniform(*held_back)
+            delays.append(delay)
+        return delays
+
 
 @dataclass(frozen=True, slots=True)
 class LinkOutage:
     """A link cut or network partition that lasts for a time interval.
 
     Attributes:
-        start, end: the barrier applies while start <= now < end, in virtual seconds.
+        start, end: the outage lasts while start <= now < end, in seconds.
         links: the directed (src, dst) links that are cut.
         side: client -> group number; messages between groups are blocked. Unlisted clients form group -1.
             Empty if there is no partition.
@@ -105,7 +129,6 @@ class FaultyLinks:
 
     def __call__(self, rng: random.Random, src: str, dst: str, topic: str, now: float) -> Sequence[float]:
         """Return the delay of each delivered copy. An empty result means that the message is lost."""
-        low, high = self._base
         if (
             self._standing[0] <= now < self._standing[1]
             and src != dst  # the echo of an agent's own message crosses no link
@@ -114,17 +137,7 @@ class FaultyLinks:
             return ()
         slower = self._slow.get(src, 1.0)
         if now >= self._until:
-            return (slower * rng.uniform(low, high),)
+            return (slower * rng.uniform(*self._base),)
         rates = self._by_link.get((src, dst), self._rates) if self._by_link else self._rates
-        if rates.loss and rng.random() < rates.loss:
-            return ()
-        copies = 2 if rates.duplicate and rng.random() < rates.duplicate else 1
-        delays = []
-        for _ in range(copies):
-            delay = rng.uniform(low, high)
-            if rates.delay[1]:
-                delay += rng.uniform(*rates.delay)
-            if rates.reorder and rng.random() < rates.reorder:
-                delay += rng.uniform(0.0, REORDER_DELAY)
-            delays.append(slower * delay)
-        return delays
+        delays = rates.sample_delays(rng, self._base, (0.0, REORDER_DELAY))
+        return delays if slower == 1.0 else [slower * delay for delay in delays]

@@ -8,7 +8,7 @@ import json
 import math
 import random
 from dataclasses import replace
-from typing import TYPE_CHECKING, NoReturn
+from typing import TYPE_CHECKING, NoReturn, assert_never
 
 from vicinal.broker import codec
 from vicinal.node._async.agent_function import (
@@ -300,8 +300,12 @@ class World:
                     self.pause(name, event.lasts)
                 elif event.kind == "leave":
                     self.kill(name, math.inf, "leave")
+                elif event.kind == "crash":
+                    self.kill(name, event.downtime, "crash")
+                elif event.kind == "amnesia":
+                    self.kill(name, event.down, "amnesia")
                 else:
-                    self.kill(name, event.downtime if event.kind == "crash" else event.down, event.kind)
+                    assert_never(event)
 
     def note(self, kind: str, agent: AgentId | None, text: str = "") -> None:
         """Trace an event that is not a message."""

@@ -16,10 +16,11 @@ import os
 import shutil
 import signal
 import time
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import TYPE_CHECKING, Any, Protocol, assert_never
 
 from vicinal.broker._faults.proxy import FaultInjectingProxy
 from vicinal.runner._launch.link_faults import LinkFaultModel, has_message_faults
+from vicinal.runner._virtual.link_faults import build_outage
 from vicinal.runner.errors import UserError
 from vicinal.topologies._membership_checks import late_join_times
 from vicinal.topologies.faults import (
@@ -267,15 +268,12 @@ class FaultInjector:
             case PauseEvent():
                 for host in {self._host_of[agent] for agent in event.agents}:
                     self._spawn(self._pause(host, event.lasts), f"pause-{host}")
-            case LinkCutEvent():
-                links = frozenset(event.links)
-                self.weather.cut(self.elapsed_seconds() + event.lasts, lambda i, j: (i, j) in links)
-            case PartitionEvent():
-                group = {agent: k for k, members in enumerate(event.groups) for agent in members}
-                until = self.elapsed_seconds() + event.lasts
-                self.weather.cut(until, lambda i, j: group.get(i) != group.get(j))
+            case LinkCutEvent() | PartitionEvent():
+                self.weather.outages.append(build_outage(event, self.elapsed_seconds()))
             case BrokerRestartEvent():
                 self._kill_broker(event)
+            case _:
+                assert_never(event)
 
     def _kill(self, agent: str, down: float, *, forget: bool) -> None:
         host = self._host_of[agent]

@@ -1,9 +1,9 @@
-"""Translate a scenario's ``[faults]`` table into a delivery model for the virtual network."""
+"""Translate a scenario's ``[faults]`` table into fault rates, outages and the virtual network's model."""
 
 from __future__ import annotations
 
 import math
-from dataclasses import replace
+from dataclasses import fields, replace
 from typing import TYPE_CHECKING
 
 from vicinal.broker._faults.virtual_links import FaultyLinks, LinkFaultRates, LinkOutage
@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
 
     from vicinal.node.protocol.agent_config import AgentConfig, AgentId
-    from vicinal.topologies.faults import AnyEvent, FaultsSection
+    from vicinal.topologies.faults import AnyEvent, FaultsSection, LinkFaults
 
 
 def build_delivery_model(
@@ -34,25 +34,28 @@ def build_delivery_model(
             and its messages get no extra delay.
         base: the (low, high) delay of the healthy network, in seconds.
     """
-    rates = LinkFaultRates().with_overrides(
-        loss=faults.loss, duplicate=faults.duplicate, reorder=faults.reorder, delay=faults.delay
-    )
-    by_link = {
-        link: rates.with_overrides(
-            loss=other.loss, duplicate=other.duplicate, reorder=other.reorder, delay=other.delay
-        )
-        for other in faults.link
-        for link in other.links
-    }
-    barriers = []
-    for event in events:
-        if isinstance(event, LinkCutEvent):
-            barriers.append(LinkOutage(event.at, event.at + event.lasts, frozenset(event.links)))
-        elif isinstance(event, PartitionEvent):
-            side = {agent: k for k, group in enumerate(event.groups) for agent in group}
-            barriers.append(LinkOutage(event.at, event.at + event.lasts, side=side))
+    rates, by_link = read_link_rates(faults)
+    outages = [build_outage(e, e.at) for e in events if isinstance(e, LinkCutEvent | PartitionEvent)]
     until = faults.until if faults.until is not None else math.inf
-    return FaultyLinks(rates, by_link, {} if free else faults.slow, barriers, until, base)
+    return FaultyLinks(rates, by_link, {} if free else faults.slow, outages, until, base)
+
+
+def read_link_rates(faults: FaultsSection) -> tuple[LinkFaultRates, dict[tuple[str, str], LinkFaultRates]]:
+    """Return the fault rates of all links, and those of the links that have their own."""
+
+    def override(rates: LinkFaultRates, table: FaultsSection | LinkFaults) -> LinkFaultRates:
+        return rates.with_overrides(**{rate.name: getattr(table, rate.name) for rate in fields(rates)})
+
+    common = override(LinkFaultRates(), faults)
+    return common, {link: override(common, table) for table in faults.link for link in table.links}
+
+
+def build_outage(event: LinkCutEvent | PartitionEvent, start: float) -> LinkOutage:
+    """Return the outage of a cut or partition that begins at ``start``."""
+    if isinstance(event, LinkCutEvent):
+        return LinkOutage(start, start + event.lasts, frozenset(event.links))
+    side = {agent: k for k, group in enumerate(event.groups) for agent in group}
+    return LinkOutage(start, start + event.lasts, side=side)
 
 
 def apply_slowdowns(

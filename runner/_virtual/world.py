@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import math
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, assert_never
 
 from vicinal.broker.virtual import Stalled, VirtualNetwork
 from vicinal.node._driver.agent import SNAPSHOT_INTERVAL_ROUNDS, AgentDriver
@@ -301,6 +301,8 @@ class SimulatedWorld:
                 # Only report this fault to the simulation's observer. No action is needed here, because the
                 # virtual network itself drops the messages on cut links.
                 self._notify_observer(f"{event.kind} {event.lasts}")
+            case _:
+                assert_never(event)
 
     def _start_agent(self, name: AgentId, hello_after: float) -> None:
         if name in self.lost:

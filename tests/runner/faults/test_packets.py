@@ -8,7 +8,6 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from vicinal.broker._faults.delivery_models import RandomDelivery
 from vicinal.broker._faults.packets import (
     ClientIdentity,
     MalformedPacketStream,
@@ -17,6 +16,7 @@ from vicinal.broker._faults.packets import (
     read_publish_topic,
 )
 from vicinal.broker._faults.proxy import FaultInjectingProxy
+from vicinal.broker._faults.virtual_links import LinkFaultRates
 from vicinal.broker.transport import PACKET_LIMIT, Address
 
 
@@ -87,12 +87,12 @@ def test_client_is_identified_by_its_connect_packet(will, user):
 
 def test_link_faults_occur_at_their_configured_rates():
     rng = random.Random(1)
-    fates = [RandomDelivery(loss=0.3, duplicate=0.2).sample_delays(rng) for _ in range(20_000)]
+    fates = [LinkFaultRates(loss=0.3, duplicate=0.2).sample_delays(rng) for _ in range(20_000)]
     # The tolerance 0.013 is four standard deviations of a proportion over 20,000 samples.
     assert sum(not fate for fate in fates) / 20_000 == pytest.approx(0.3, abs=0.013)
     assert sum(len(fate) == 2 for fate in fates) / 20_000 == pytest.approx(0.7 * 0.2, abs=0.013)
-    assert all(0.1 <= d <= 0.2 for d in RandomDelivery(delay=(0.1, 0.2)).sample_delays(rng))
-    assert list(RandomDelivery().sample_delays(rng)) == [0.0]
+    assert all(0.1 <= d <= 0.2 for d in LinkFaultRates(delay=(0.1, 0.2)).sample_delays(rng))
+    assert list(LinkFaultRates().sample_delays(rng)) == [0.0]
 
 
 def test_proxy_refuses_unreadable_settings_and_non_loopback_addresses():

@@ -15,8 +15,9 @@ import pytest
 
 from tests.broker.conftest import RUN, WAIT, Client, fake_server
 from vicinal.broker import access
-from vicinal.broker._faults.delivery_models import NO_DELAY, RandomDelivery
+from vicinal.broker._faults.delivery_models import NO_DELAY
 from vicinal.broker._faults.proxy import FaultInjectingProxy
+from vicinal.broker._faults.virtual_links import LinkFaultRates
 from vicinal.broker.embedded import EmbeddedBroker
 from vicinal.broker.mqtt import make_transport
 from vicinal.broker.transport import BrokerUnreachable, Will
@@ -57,7 +58,7 @@ async def net(**how: Any) -> AsyncIterator[Net]:
                 await client.transport.close()
 
 
-def only_down(weather: RandomDelivery) -> Any:
+def only_down(weather: LinkFaultRates) -> Any:
     return lambda rng, client, up, topic: NO_DELAY if up or topic != SAY else weather.sample_delays(rng)
 
 
@@ -83,7 +84,7 @@ async def test_without_faults_everything_passes_in_its_order():
 async def test_lost_messages_are_drawn_from_the_seed():
     heard = []
     for _ in range(2):
-        async with net(fate=only_down(RandomDelivery(loss=0.3)), seed=5) as n:
+        async with net(fate=only_down(LinkFaultRates(loss=0.3)), seed=5) as n:
             heard.append(await publish_through_proxy(n, 400))
     assert heard[0] == heard[1]
     assert 200 < len(heard[0]) < 360
@@ -96,12 +97,12 @@ async def test_messages_to_the_broker_are_lost_too():
 
 
 async def test_a_duplicate_comes_twice():
-    async with net(fate=only_down(RandomDelivery(duplicate=1.0))) as n:
+    async with net(fate=only_down(LinkFaultRates(duplicate=1.0))) as n:
         assert await publish_through_proxy(n, 3) == [b"0", b"0", b"1", b"1", b"2", b"2"]
 
 
 async def test_delayed_messages_overtake_one_another_and_all_arrive():
-    async with net(fate=only_down(RandomDelivery(delay=(0.0, 0.05))), seed=3) as n:
+    async with net(fate=only_down(LinkFaultRates(delay=(0.0, 0.05))), seed=3) as n:
         b = await n.connect(READER, SAY)
         a = await n.connect(SPEAKER)
         for k in range(50):
@@ -142,7 +143,7 @@ async def test_faults_change_while_clients_are_connected():
         a.transport.publish(SAY, b"lost")
         a.transport.publish(STATUS, b"lost as well")
         await lost.wait()
-        n.proxy.fate = only_down(RandomDelivery())
+        n.proxy.fate = only_down(LinkFaultRates())
         a.transport.publish(SAY, b"heard")
         await b.until_received(SAY, b"heard")
         assert (SAY, b"lost") not in b.received
@@ -226,7 +227,7 @@ async def test_non_mqtt_client_is_disconnected():
 
 async def test_buffer_of_delayed_messages_is_bounded(monkeypatch):
     monkeypatch.setattr("vicinal.broker._faults.proxy.MAX_DELAYED_BYTES", 1000)
-    async with net(fate=only_down(RandomDelivery(delay=(30.0, 30.0)))) as n:
+    async with net(fate=only_down(LinkFaultRates(delay=(30.0, 30.0)))) as n:
         assert await publish_through_proxy(n, 500) == []
         assert 0 < n.proxy.counts["delayed"] < 100
         assert n.proxy.counts["overflow"] == 500 - n.proxy.counts["delayed"]

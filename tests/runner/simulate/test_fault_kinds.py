@@ -1,0 +1,102 @@
+"""Test that every kind of fault event is validated, and has an effect under each of the three injectors.
+
+The cases come from ``EVENTS``, so a new kind fails here until all of them handle it.
+"""
+
+import asyncio
+import os
+import random
+from contextlib import AsyncExitStack
+from types import SimpleNamespace
+
+import pytest
+
+import vicinal
+from vicinal.agents import Simulation
+from vicinal.broker import topics
+from vicinal.broker._faults.packets import ClientIdentity
+from vicinal.runner._launch.fault_injector import FaultInjector
+from vicinal.topologies import ScenarioError, load_scenario
+from vicinal.topologies.faults import EVENTS
+
+TARGETS = ("agents", "links", "groups")
+
+
+def build_event(kind, agent="a00"):
+    """Return an event of one second that hits ``agent``, or its link to a01."""
+    values = {"agents": [agent], "links": [[agent, "a01"]], "groups": [[agent]], "lasts": 1.0, "down": 1.0}
+    return {
+        "kind": kind,
+        "at": 0.001,
+        **{key: values[key] for key in EVENTS[kind].model_fields if key in values},
+    }
+
+
+def load_ring(*events):
+    """Return a ring of four agents that share a good without rounds, and so may leave and join."""
+    changes = {
+        "topology.agents": 4,
+        "synchrony.mode": "free",
+        "recovery.restart": True,
+        "faults.event": list(events),
+    }
+    return load_scenario("ring-12", overrides=changes)
+
+
+@pytest.mark.parametrize("kind", [kind for kind in EVENTS if EVENTS[kind].model_fields.keys() & TARGETS])
+def test_an_event_that_names_a_stranger_is_refused(kind):
+    with pytest.raises(ScenarioError, match=r"faults\.event\[0\].*stranger"):
+        load_ring(build_event(kind, "stranger"))
+
+
+@pytest.mark.parametrize("kind", EVENTS)
+def test_an_event_changes_the_course_of_a_virtual_run(kind, tmp_path):
+    def measure(*events):
+        out = tmp_path / str(len(events))
+        result = vicinal.run(load_ring(*events), virtual=True, plot=False, out=out, warn=lambda text: None)
+        return result.rounds, result.to_frame("pyarrow")["allocation"].to_pylist()
+
+    assert measure(build_event(kind)) != measure()
+
+
+@pytest.mark.parametrize("kind", EVENTS)
+def test_an_event_changes_what_async_agents_hear(kind):
+    async def talk(node):
+        while True:
+            await asyncio.sleep(0.1)
+            node.broadcast("hello")
+
+    async def agent(node):
+        async with asyncio.TaskGroup() as tasks:
+            tasks.create_task(talk(node))
+            async for _ in node:
+                node.state.setdefault("heard", []).append(node.time())
+
+    def listen(*events):
+        return Simulation([("a00", "a01")], agent, faults={"event": list(events)}, duration=2).run().states
+
+    assert listen(build_event(kind)) != listen()
+
+
+@pytest.mark.parametrize("kind", EVENTS)
+async def test_an_event_acts_on_a_process_or_a_link_of_a_real_run(kind, monkeypatch):
+    actions, injected = [], asyncio.Event()
+
+    def act(*arguments):
+        actions.append(arguments)
+
+    monkeypatch.setattr(os, "kill", act)
+    loaded = load_ring(build_event(kind))
+    injector = FaultInjector(
+        loaded, True, [[a] for a in loaded.agents], {}, act, lambda event: injected.set(), act
+    )
+    injector.set_broker(SimpleNamespace(running=True, pid="broker"))
+    hosts = SimpleNamespace(pids=dict(enumerate(loaded.agents)), all_forked=asyncio.Event(), send=act)
+    hosts.all_forked.set()
+    async with AsyncExitStack() as stack:
+        injector.start_injecting(stack, hosts, set(), act, act)
+        await injected.wait()
+        await asyncio.sleep(0)  # lets the tasks start that the injection has created
+        reader = ClientIdentity("agent-a01-0123456789abcdef", None)
+        delays = injector.weather.fate(random.Random(0), reader, False, topics.status("run", "a00"))
+        assert actions or not delays
