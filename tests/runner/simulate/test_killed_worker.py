@@ -1,0 +1,26 @@
+"""Test that a simulation in several processes survives the loss of a worker."""
+
+import multiprocessing
+import os
+
+import pytest
+
+from vicinal.runner._pool_worker import map_in_processes
+from vicinal.runner._simulate.run_cases import simulate_seeds
+from vicinal.runner.errors import RunFailed
+from vicinal.topologies import load_scenario
+
+pytestmark = pytest.mark.processes
+
+
+def test_every_seed_is_simulated_although_a_worker_is_killed():
+    others = set(multiprocessing.active_children())
+    results = simulate_seeds(range(6), 2, [load_scenario("ring-12", ["topology.agents=4"])])
+    seeds = [next(results).seed]
+    (set(multiprocessing.active_children()) - others).pop().kill()
+    assert sorted(seeds + [result.seed for result in results]) == list(range(6))
+
+
+def test_an_item_that_always_kills_its_worker_is_named():
+    with pytest.raises(RunFailed, match="killed twice while it ran 9"):
+        list(map_in_processes(os._exit, [9], 2))
