@@ -7,6 +7,7 @@ import re
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from vicinal.runner._record.run_folder import resolve_newest_run
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
@@ -59,10 +60,10 @@ def parse_seed_range(text: str) -> range:
 
 
 def is_run_directory(source: str | Path) -> bool:
-    """Return whether a SCENARIO argument is the path of a run directory. If the argument is also the name of
-    a scenario shipped with vicinal, that scenario takes precedence and the result is False.
+    """Return whether a SCENARIO argument is the path of a run directory, or of a folder of runs. The name of
+    a bundled scenario takes precedence.
     """
     from vicinal.topologies import bundled
 
-    is_run = os.path.isfile(os.path.join(source, "meta.json"))
+    is_run = os.path.isfile(resolve_newest_run(Path(source)) / "meta.json")
     return is_run and all(str(source) != name for name, _, _ in bundled())

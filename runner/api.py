@@ -82,7 +82,8 @@ class Options:
         lockstep: step all agents in turn in this process, without a network. The outcome is the same.
         plot: save the convergence plot, if the scenario enables it and matplotlib is installed.
         watch: called with (agent, progress) during the run.
-        warn: called with each notice; by default they are logged as warnings of the logger ``vicinal``.
+        warn: called with each notice about the input or the execution; by default they are logged as warnings
+            of the logger ``vicinal``.
         progress: whether to show progress; by default only in a notebook.
     """
 
@@ -349,6 +350,9 @@ def evaluate_and_save_run(
     # Share the list of warnings with the result instead of copying it, so that the result also includes
     # warnings issued after this point.
     result = replace(result, notices=collector.notices)
+    # The printed table has a line for negative shares, so ``warn`` does not get them as well.
+    negative = [check for check in result.list_run_checks() if check.name == "negative share"]
+    collector.notices.extend(f"{check.name} {check.text} {check.statement}" for check in negative)
     if deliveries and not result.has_passed():
         message_diagram.write_diagram(run_dir, deliveries, chosen.warn)
     finished = {"finished": time.strftime("%Y-%m-%dT%H:%M:%S%z")}

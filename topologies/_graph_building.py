@@ -51,16 +51,16 @@ def build_graph(
     Returns:
         The graph and whether it is directed. Agents and edges are sorted, and undirected edges appear in
         both directions. The graph attribute ``labels`` maps agents to display names that differ from their
-        ids, and ``notes`` holds notices from reading a file.
+        ids, and ``notes`` holds notices about what was left out. A repeated edge counts once.
 
     Raises:
-        Invalid: if the graph cannot be built, has fewer than 2 agents, a repeated or malformed id, an edge to
-            an unknown agent, a self-loop or a repeated edge, or is not (strongly) connected.
+        Invalid: if the graph cannot be built, has fewer than 2 agents, a repeated or malformed id or an edge
+            to an unknown agent, or is not (strongly) connected.
     """
     if isinstance(topology, ExplicitTopology):
         nodes, edges, directed = list(topology.nodes), list(topology.edges), topology.directed
         _check_nodes(nodes, "topology.nodes")
-        _check_edges(nodes, edges, directed)
+        _check_edges(nodes, edges)
         _check_labels(topology)
         key = "topology.edges"
     elif isinstance(topology, FileTopology):
@@ -75,8 +75,11 @@ def build_graph(
         edges = [(nodes[a], nodes[b]) for a, b in drawn.edges]
         _check_nodes(nodes, "topology")
         key = "topology"
-    both = edges if directed else edges + [(b, a) for a, b in edges]
     graph = nx.DiGraph()
+    if loops := sum(a == b for a, b in edges):
+        graph.graph["notes"] = (f"{key}: {format_count(loops, 'self-loop')} dropped",)
+        edges = [(a, b) for a, b in edges if a != b]
+    both = edges if directed else edges + [(b, a) for a, b in edges]
     if isinstance(topology, ExplicitTopology) and topology.labels:
         graph.graph["labels"] = {
             agent: replace_control_characters(label) for agent, label in topology.labels.items()
@@ -104,26 +107,15 @@ def _check_nodes(nodes: list[str], key: str) -> None:
         raise Invalid(*problems)
 
 
-def _check_edges(nodes: list[str], edges: Edges, directed: bool) -> None:
-    known, seen, problems = set(nodes), dict[tuple[str, str], int](), list[Problem]()
+def _check_edges(nodes: list[str], edges: Edges) -> None:
+    known, problems = set(nodes), list[Problem]()
     for k, (a, b) in enumerate(edges):
-        same = (a, b) if directed or a < b else (b, a)
-        if seen.setdefault(same, k) == k and a != b and a in known and b in known:
-            continue
-        key, got = f"topology.edges[{k}]", f"got {format_for_error([a, b])}"
-        if strangers := sorted({a, b} - known):
+        if a not in known or b not in known:
+            strangers = sorted({a, b} - known)
             names = " and ".join(map(format_for_error, strangers))
-            meant = did_you_mean(strangers[0], known)
-            problems.append(
-                Problem(key, f"{got}, but {names} is not in topology.nodes", f"a pair of known ids{meant}")
-            )
-        elif a == b:
-            problems.append(Problem(key, f"{got}, a self-loop", "two different agents"))
-        else:
-            hint = "" if directed else " (with directed = false an edge already goes both ways)"
-            problems.append(
-                Problem(key, f"{got}, the same edge as edges[{seen[same]}]", f"each edge once{hint}")
-            )
+            got = f"got {format_for_error([a, b])}, but {names} is not in topology.nodes"
+            expected = f"a pair of known ids{did_you_mean(strangers[0], known)}"
+            problems.append(Problem(f"topology.edges[{k}]", got, expected))
     if problems:
         raise Invalid(*problems)
 

@@ -16,6 +16,7 @@ from pydantic import (
     PlainValidator,
     SerializeAsAny,
     Tag,
+    WithJsonSchema,
     field_validator,
     model_validator,
 )
@@ -27,6 +28,7 @@ from vicinal.interface.section import Section
 from vicinal.node._privacy.keyring import MASKED_SUMS
 from vicinal.node.protocol._async_rules import ASYNC_AGENT_SETTINGS
 from vicinal.topologies._files.section import GraphFileSection
+from vicinal.topologies._graphs.edge_data import normalise_listed_graph
 from vicinal.topologies._graphs.generators import AnyGenerator
 from vicinal.topologies._sections.derived_settings import omit_absent_from_dumps, remove_derived_settings
 from vicinal.topologies._sections.utility_families import AnyUtilities, Plain, QuadraticFamily
@@ -38,17 +40,20 @@ if TYPE_CHECKING:
 
 _UNIT = r"^[^\x00-\x1f\x7f-\x9f]{1,24}$"
 _UNIT_RULE = "1 to 24 characters on one line"
+_ARRAY_OR_TABLE = WithJsonSchema({"type": ["array", "object"]})
 
 
 class ExplicitTopology(Section):
     """An explicit list of agents and edges. A directed edge [i, j] means that i receives messages from j."""
 
     nodes: Annotated[tuple[AgentId, ...], Field(strict=False)] = Field(
-        title="the agent ids", description=f"a list of at least 2 different agent ids, each {ID_RULE}"
+        default=(),
+        title="the agents; a name that is no valid id gets one, as in a graph file",
+        description="a list of different names or whole numbers; by default the ends of the edges",
     )
-    edges: Annotated[tuple[Edge, ...], Field(strict=False)] = Field(
+    edges: Annotated[tuple[Edge, ...], Field(strict=False), _ARRAY_OR_TABLE] = Field(
         title="the edges: [i, j] means that i listens to j",
-        description="a list of pairs [i, j] of different agent ids",
+        description="a list of pairs [i, j] of nodes, or a table: node = the list of its neighbours",
     )
     directed: bool = Field(default=False, title="whether edges are one-way", description="true or false")
     labels: dict[AgentId, str] = Field(
@@ -56,6 +61,11 @@ class ExplicitTopology(Section):
         title="display names by agent id",
         description="a table: agent id = its display name, any text",
     )
+
+    @model_validator(mode="before")
+    @classmethod
+    def _normalise_graph(cls, data: object) -> object:
+        return normalise_listed_graph(data) if isinstance(data, dict) else data
 
 
 class FileTopology(GraphFileSection):
@@ -301,10 +311,9 @@ class StoppingSection(Section):
     tolerance: float = Field(
         default=1e-6,
         gt=0,
-        lt=1,
         title="the guaranteed accuracy, relative to `scale`; for averages absolute if set, else "
         "relative to the inputs' range",
-        description="a number in (0, 1)",
+        description="a number in (0, 1); for consensus, any number > 0",
     )
     scale: float | None = Field(
         default=None,

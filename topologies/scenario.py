@@ -519,6 +519,8 @@ def _check_sections_consistent(spec: Scenario, environment: Environment, family:
         )
         raise invalid("mechanism.name", f"got {format_for_error(name)}", expected + did_you_mean(name, able))
     family.check(spec)
+    if spec.stopping.tolerance >= 1 and kind != "consensus":  # only there is the tolerance absolute
+        raise invalid("stopping.tolerance", f"got {spec.stopping.tolerance:g}", "a number in (0, 1)")
     if not environment.takes_utilities and spec.utilities != QuadraticFamily():
         expected = f"no such section, because environment.kind = {format_for_error(kind)}"
         raise invalid("utilities", "given", expected)

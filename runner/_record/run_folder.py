@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
@@ -16,6 +17,6 @@ def list_run_directories(folder: Path) -> list[Path]:
 
 def resolve_newest_run(path: Path) -> Path:
     """Return the newest run if ``path`` is a folder of runs, otherwise ``path`` itself."""
-    if (path / "meta.json").exists() or not path.is_dir():
+    if os.path.exists(path / "meta.json") or not (os.path.isdir(path) and os.access(path, os.X_OK)):
         return path
     return next(iter(list_run_directories(path)), path)

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 from vicinal.runner._load_scenario import is_run_directory
 from vicinal.runner._record.code_consent import confirm_stored_code
+from vicinal.runner._record.run_folder import resolve_newest_run
 from vicinal.runner._record.stored_code import verify_archived_files
 from vicinal.topologies import load_scenario
 from vicinal.topologies._sections.overrides import apply_overrides
@@ -53,7 +54,7 @@ def locate_scenario(source: str | Path) -> str | Path:
     """
     if not is_run_directory(source):
         return source
-    run = Path(source)
+    run = resolve_newest_run(Path(source))
     # The run directory may contain Python code, which must be verified and approved before it is executed. Do
     # that in the main process only, and not again in every worker.
     if multiprocessing.parent_process() is None and any(run.rglob("*.py")):

@@ -15,6 +15,7 @@ from vicinal._cli.show_command import format_scenario
 from vicinal.topologies import ScenarioError, bundled, load_scenario
 from vicinal.topologies._authoring.schema import build_schema
 from vicinal.topologies._authoring.template import _find_example, build_template
+from vicinal.topologies._python_api.from_python import scenario_from_arguments
 from vicinal.topologies._sections.overrides import apply_overrides
 from vicinal.topologies.model import fill_default_plugins
 
@@ -32,7 +33,8 @@ def validator():
 
 
 @pytest.mark.parametrize(
-    "name", sorted({fill_default_plugins(data)["mechanism"]["name"] for data in EXAMPLES.values()})
+    "name",
+    sorted({fill_default_plugins(data)["mechanism"]["name"] for data in EXAMPLES.values()} - {"consensus"}),
 )
 def test_a_template_states_the_problem_of_its_example(name, validator):
     Path("mine.toml").write_text(text := build_template(name), "utf-8")
@@ -55,6 +57,75 @@ def test_a_new_scenario_runs_and_its_run_can_be_shown_checked_and_swept(capsys):
     assert "a02" in capsys.readouterr().out
     assert main(["check", "runs"]) == 0
     assert list(vicinal.sweep(result.run_dir, lockstep=True).welfare) == [result.welfare]
+
+
+def test_the_gossip_template_gives_each_agent_a_number(validator):
+    assert main(["new", "gossip.toml", "--mechanism", "consensus"]) == 0
+    validator.validate(tomllib.loads(Path("gossip.toml").read_text("utf-8")))
+    result = vicinal.run("gossip.toml", lockstep=True, plot=False)
+    assert (result.passed, list(result.expected)) == (True, [20.0])
+
+
+def test_the_async_template_brings_its_agent_and_overwrites_none(validator):
+    assert main(["new", "mine.toml", "--mechanism", "async"]) == 0
+    validator.validate(tomllib.loads(Path("mine.toml").read_text("utf-8")))
+    result = vicinal.run("mine.toml", virtual=True, plot=False)
+    assert result.passed
+    assert [state["highest"] for state in result.states.values()] == [26.0] * 4
+    Path("my_agent.py").write_text("# mine")
+    assert main(["new", "other.toml", "--mechanism", "async"]) == 0
+    assert Path("my_agent.py").read_text() == "# mine"
+
+
+@pytest.mark.parametrize(
+    ("topology", "graph"),
+    [
+        ('edges = [["a", "b"], ["b", "c"]]', [("a", "b"), ("b", "c")]),
+        ("nodes = [0, 1, 2]\nedges = [[0, 1], [1, 2]]", [(0, 1), (1, 2)]),
+        ('edges = { a = ["b"], b = ["a", "c"] }', {"a": ["b"], "b": ["a", "c"]}),
+        ('edges = [["Zoë", "Whg. 3"], ["Whg. 3", "李"]]', [("Zoë", "Whg. 3"), ("Whg. 3", "李")]),
+        ("edges = [[1, 2], [2, 1], [1, 2], [2, 2], [2, 3]]", [(1, 2), (2, 1), (1, 2), (2, 2), (2, 3)]),
+    ],
+)
+def test_a_scenario_lists_the_graphs_that_python_does(topology, graph, validator):
+    text = f"[topology]\n{topology}\n[environment]\ncapacities = [10]\n"
+    Path("own.toml").write_text(text, "utf-8")
+    validator.validate(tomllib.loads(text))
+    mine, theirs = load_scenario("own.toml"), scenario_from_arguments(graph, capacities=[10])
+    assert mine.resolved()["topology"] == theirs.resolved()["topology"]
+    assert any("1 self-loop dropped" in note for note in mine.notes) == ("[2, 2]" in topology)
+
+
+def test_every_command_takes_the_newest_run_of_a_folder(capsys):
+    result = vicinal.run("star-9", lockstep=True, plot=False)
+    for command in (["show", "--json"], ["export"], ["export", "--table", "record"]):
+        assert main([*command, result.run_dir]) == 0
+        direct = capsys.readouterr().out
+        assert main([*command, "runs"]) == 0
+        assert capsys.readouterr().out == direct
+    assert list(vicinal.sweep("runs", lockstep=True).welfare) == [result.welfare]
+
+
+def test_the_tolerance_of_gossip_is_in_the_unit_of_its_values(validator):
+    data = {
+        "topology": {"edges": [["a", "b"], ["b", "c"]]},
+        "environment": {"kind": "consensus", "values": {"a": 3200.0, "b": 450.0, "c": 11000.0}},
+        "mechanism": {"name": "consensus", "primitive": "ratio"},
+        "stopping": {"tolerance": 10.0},
+    }
+    validator.validate(data)
+    result = vicinal.run(data, lockstep=True, plot=False)
+    assert result.passed
+    assert 1e-3 < result.error <= 10
+
+
+def test_a_negative_share_is_a_notice_and_a_floor_prevents_it():
+    utilities = {name: {"theta": -0.5, "sigma": x} for name, x in [("ann", 9), ("ben", 7), ("cem", 2)]}
+    problem = {"utilities": utilities, "capacities": [5], "lockstep": True, "plot": False}
+    graph = [("ann", "ben"), ("ben", "cem")]
+    (notice,) = vicinal.run(graph, **problem).notices
+    assert notice.startswith("negative share -2.33333 of cem")
+    assert vicinal.run(graph, environment={"floor": 0, "at_most": True}, **problem).notices == []
 
 
 def test_the_schema_accepts_all_examples(validator):

@@ -33,14 +33,9 @@ MISTAKES = {
     ),
     "one agent": (NODES, 'nodes = ["a"]', "topology.nodes", "got 1 agent", "at least 2"),
     "duplicate id": (NODES, 'nodes = ["a", "b", "b"]', "topology.nodes", '"b" is given 2 times', "distinct ids"),
-    "malformed id": (NODES, 'nodes = ["a/x", "b"]', "topology.nodes[0]", 'got "a/x"', "1 to 64 of the characters"),
+    "malformed id": (NODES, 'nodes = [true, "b"]', "topology.nodes[0]", "got true", "names or whole numbers"),
     "edge to nowhere": ('["c", "d"]]', '["c", "z"]]', "topology.edges[2]", '["c", "z"], but "z" is not', "known ids"),
     "edge with one end": ('["c", "d"]]', '["c"]]', "topology.edges[2]", 'got ["c"]', "pairs [i, j]"),
-    "self-loop": ('["c", "d"]]', '["c", "c"]]', "topology.edges[2]", '["c", "c"], a self-loop', "two different agents"),
-    "edge given twice": (
-        '["c", "d"]]', '["c", "d"], ["b", "a"]]',
-        "topology.edges[3]", "the same edge as edges[0]", "directed = false an edge already goes both ways",
-    ),
     "unknown agent": (
         "b = {", "bb = { theta = -1.0, sigma = 1.0 }\nb = {",
         "utilities.agents.bb", "no such agent", "one of a, b, c, d",

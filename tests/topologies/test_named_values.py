@@ -148,10 +148,12 @@ def test_drawn_utilities_give_a_notice_in_the_log_and_on_the_result(tmp_path, ca
     result = vicinal.run(graph, capacities=[0.01], lockstep=True, plot=False, out=tmp_path / "run")
     assert "drawn at random" in result.notices[0]
     assert "family, teta were not used" in result.notices[0]
-    assert [record.getMessage() for record in caplog.records if record.name == "vicinal"] == result.notices
+    assert [record.getMessage() for record in caplog.records if record.name == "vicinal"] == result.notices[
+        :1
+    ]
     assert json.loads((tmp_path / "run/result.json").read_text())["notices"] == result.notices
     negative = sum(x < 0 for (x,) in result.allocation.values())
-    assert repr(result).endswith(f"; negative shares: {negative}; notices: 1>")
+    assert repr(result).endswith(f"; negative shares: {negative}; notices: 2>")
 
 
 def test_columns_that_name_no_alternative_are_matched_by_position():

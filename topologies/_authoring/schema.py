@@ -40,6 +40,9 @@ def build_schema() -> dict[str, object]:
         {"required": ["environment"]},
         {"required": ["mechanism"], "properties": {"mechanism": is_async}},
     ]
+    is_consensus = {"required": ["kind"], "properties": {"kind": {"const": "consensus"}}}
+    relative = {"properties": {"stopping": {"properties": {"tolerance": {"exclusiveMaximum": 1}}}}}
+    root["allOf"] = [{"if": {"properties": {"environment": is_consensus}}, "else": relative}]
     root["properties"][DERIVED_KEY] = {
         "description": "written by vicinal: the settings whose values stand for ones that the run derives",
         "type": "object",

@@ -31,6 +31,47 @@ _SECTIONS = {
     "mechanism": "The rules that the agents follow.",
     "stopping": "When the run ends.",
 }
+# Examples that no bundled scenario provides, in a form that is easy to edit.
+_OWN_EXAMPLES = tomllib.loads("""
+[consensus]
+topology.edges = [["attic", "bedroom"], ["bedroom", "kitchen"], ["kitchen", "cellar"]]
+environment = { kind = "consensus", values = { attic = 26.0, bedroom = 19.0, kitchen = 22.0, cellar = 13.0 } }
+mechanism = { name = "consensus", primitive = "ratio" }
+
+[async]
+topology.edges = [["attic", "bedroom"], ["bedroom", "kitchen"], ["kitchen", "cellar"]]
+environment = { kind = "private-inputs", values = { attic = 26, bedroom = 19, kitchen = 22, cellar = 13 } }
+mechanism = { name = "async", function = "my_agent:agent", duration = 5, eventually = ["my_agent:all_agree"] }
+faults.loss = 0.1
+""")
+# The modules that a mechanism's template refers to, by file name.
+TEMPLATE_MODULES = {
+    "async": {
+        "my_agent.py": '''"""Agents learn the highest value. They repeat it, since messages get lost."""
+
+import asyncio
+
+
+async def agent(node):
+    node.state["highest"] = node.private
+
+    async def repeat():
+        while True:
+            node.broadcast(node.state["highest"])
+            node.record(highest=node.state["highest"])
+            await asyncio.sleep(0.1)
+
+    async with asyncio.TaskGroup() as tasks:
+        tasks.create_task(repeat())
+        async for message in node:
+            node.state["highest"] = max(node.state["highest"], message.body)
+
+
+def all_agree(net):
+    return len({state["highest"] for state in net.states.values()}) == 1
+'''
+    }
+}
 
 
 def build_template(mechanism: str) -> str:
@@ -38,7 +79,7 @@ def build_template(mechanism: str) -> str:
     data, example = _find_example(mechanism)
     spec = Scenario.model_validate(data)
     lines = [
-        f"# A scenario for {mechanism}, based on the example {example}.",
+        f"# A scenario for {mechanism}" + (f", based on the example {example}." if example else "."),
         "# Keys that are commented out are optional. `vicinal show FILE` checks your changes.",
         "",
         f"title = {format_value(f'My {mechanism} scenario')}",
@@ -47,6 +88,7 @@ def build_template(mechanism: str) -> str:
     for name in fields_by_key(Scenario):
         section = getattr(spec, name)
         unused = name == "utilities" and not plugins.environment(spec.environment.kind).takes_utilities
+        unused |= name == "stopping" and plugins.names_async_agents(mechanism)
         if isinstance(section, BaseModel) and not unused and (name in data or name in _SECTIONS):
             summary = " ".join((type(section).__doc__ or "").split()).replace("``", "`")
             lines += ["", *_format_comment(_SECTIONS.get(name, "")), *_format_comment(summary), f"[{name}]"]
@@ -58,9 +100,9 @@ def build_template(mechanism: str) -> str:
 
 def _find_example(mechanism: str) -> tuple[Mapping[str, Any], str]:
     """Return the parsed sections and the name of the shortest built-in example scenario that runs this
-    mechanism without injected faults.
+    mechanism without injected faults. The name is empty for the examples of this module.
     """
-    examples: dict[str, tuple[Mapping[str, Any], str]] = {}
+    examples: dict[str, tuple[Mapping[str, Any], str]] = {k: (data, "") for k, data in _OWN_EXAMPLES.items()}
     found = [
         (fill_default_plugins(tomllib.loads(path.read_text("utf-8"))), name) for name, _, path in bundled()
     ]

@@ -222,13 +222,8 @@ def _build_parser() -> argparse.ArgumentParser:
     reproduce.set_defaults(command=_run_reproduce)
 
     _add_command(commands, "plot", "plot finished runs or a sweep", figures, _run_plot)
-    _add_command(
-        commands,
-        "export",
-        "write the results of a run or a sweep as CSV",
-        export_command,
-        export_command.main,
-    )
+    exporting = "write the results of a run or a sweep as CSV"
+    _add_command(commands, "export", exporting, export_command, _run_export)
     deviating = _add_command(
         commands,
         "deviate",
@@ -322,7 +317,7 @@ def _resolve_newest_run(path: Path) -> Path:
     """If ``path`` is a folder of runs, return its newest run directory and name that run on stderr. Otherwise
     return ``path`` unchanged.
     """
-    found = resolve_newest_run(path) if os.access(path, os.X_OK) else path
+    found = resolve_newest_run(path)
     if found != path:
         sys.stderr.write(f"note: using the newest run, {found}\n")
     return found
@@ -340,6 +335,12 @@ def _run_plot(arguments: argparse.Namespace) -> int:
         return sweep.plot_stored_sweep(arguments)
     arguments.runs = [_resolve_newest_run(path) for path in arguments.runs]
     return figures.main(arguments)
+
+
+def _run_export(arguments: argparse.Namespace) -> int:
+    if not os.path.isfile(arguments.run / "sweep.parquet"):
+        arguments.run = _resolve_newest_run(arguments.run)
+    return export_command.main(arguments)
 
 
 def _run_page(arguments: argparse.Namespace) -> int:
@@ -369,6 +370,7 @@ def _run_show(arguments: argparse.Namespace) -> int:
     if given.is_run_directory(arguments.scenario):
         from vicinal._cli.show_command import print_stored_run
 
+        arguments.scenario = _resolve_newest_run(Path(arguments.scenario))
         print_stored_run(arguments)
         return EXIT_OK
     loaded = scenario_from_arguments(arguments)

@@ -30,7 +30,7 @@ EXAMPLES = """examples:
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the arguments of ``vicinal export``."""
-    parser.add_argument("run", metavar="RUN", type=Path, help="the directory of a run or a sweep")
+    parser.add_argument("run", metavar="RUN", type=Path, help="a run, a folder of runs or a sweep")
     parser.add_argument(
         "--table",
         choices=("agents", "links", "bills", "periods", "record"),

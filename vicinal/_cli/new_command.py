@@ -21,6 +21,8 @@ keys. Without FILE, print the scenario."""
 EXAMPLES = """examples:
   vicinal new street.toml
   vicinal new vote.toml --mechanism apex-voting
+  vicinal new gossip.toml --mechanism consensus
+  vicinal new agents.toml --mechanism async     # also writes my_agent.py, unless it exists
 """
 SCHEMA_FILE = "vicinal.schema.json"
 
@@ -37,7 +39,7 @@ def main(arguments: argparse.Namespace) -> int:
     """
     from vicinal.interface import plugins
     from vicinal.topologies import ScenarioError
-    from vicinal.topologies._authoring.template import build_template
+    from vicinal.topologies._authoring.template import TEMPLATE_MODULES, build_template
 
     path = arguments.file
     mechanism = arguments.mechanism or (
@@ -53,19 +55,23 @@ def main(arguments: argparse.Namespace) -> int:
     if not path.name or path.suffix not in ("", ".toml"):
         raise UserError(f"{path}: expected the name of a .toml file")
     path = path.with_suffix(".toml")
+    modules = TEMPLATE_MODULES.get(mechanism, {})
+    beside = {name: code for name, code in modules.items() if not path.with_name(name).exists()}
+    beside[SCHEMA_FILE] = _format_schema()
     try:
         path.parent.mkdir(parents=True, exist_ok=True)
         path.touch(exist_ok=False)
         try:
             write_file_atomically(path, f"#:schema ./{SCHEMA_FILE}\n{text}".encode())
-            write_file_atomically(path.with_name(SCHEMA_FILE), _format_schema().encode())
+            for name, content in beside.items():
+                write_file_atomically(path.with_name(name), content.encode())
         except OSError:
             path.unlink()
             raise
     except OSError as error:
         raise UserError(f"{error.filename or path}: {error.strerror}; choose another name") from None
     sys.stdout.write(
-        f"wrote {path} ({mechanism}) and {SCHEMA_FILE}\nnext: vicinal run {shlex.quote(str(path))}\n"
+        f"wrote {path} ({mechanism}) and {' and '.join(beside)}\nnext: vicinal run {shlex.quote(str(path))}\n"
     )
     return 0
 
