@@ -67,7 +67,6 @@ class DynamicGame(Mechanism):
     protocol_guarantees = ProtocolGuarantees(
         deterministic=True, standard_counts=True, records_measurements=True
     )
-    outcome_keys = Mechanism.outcome_keys | {"actions_of", "believed", "payoffs"}
     name = "dynamic-game"
     environments = ("contribution", "typed-game")
     section: ClassVar[type[Section]] = DynamicMechanismSection

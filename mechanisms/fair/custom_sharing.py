@@ -112,7 +112,6 @@ class FairSharing(SealedMechanism[float]):
         disclaimed={"pareto-efficiency": "fairness (eps > 0) costs welfare"},
     )
     judge_accepts_sampled_record = True
-    outcome_keys = SealedMechanism.outcome_keys | {"taxes"}
     standing_adapter_path = "vicinal.mechanisms.fair._standing:CustomSharingAdapter"
     types: dict[str, list[float]]
     priors: dict[str, list[float]] | None = None

@@ -41,7 +41,6 @@ class UnicastMechanism(Mechanism):
     protocol_guarantees = ProtocolGuarantees(
         deterministic=True, standard_counts=True, records_measurements=True
     )
-    outcome_keys = Mechanism.outcome_keys | {"quoted_prices", "used"}
     name = "unicast"
     environments = ("network",)
     section: ClassVar[type[Section]] = LinkMechanismSection

@@ -40,7 +40,6 @@ class ProportionalMarket(Mechanism):
     protocol_guarantees = ProtocolGuarantees(
         deterministic=True, standard_counts=True, records_measurements=True
     )
-    outcome_keys = Mechanism.outcome_keys | {"price", "payoffs"}
     name = "proportional"
     environments = ("two-sided-market",)
     section: ClassVar[type[Section]] = MarketMechanismSection

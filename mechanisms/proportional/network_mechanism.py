@@ -41,7 +41,6 @@ class ProportionalNetwork(Mechanism):
     protocol_guarantees = ProtocolGuarantees(
         deterministic=True, standard_counts=True, records_measurements=True
     )
-    outcome_keys = Mechanism.outcome_keys | {"prices", "payoffs"}
     name = "proportional-network"
     environments = ("two-sided-network",)
     section: ClassVar[type[Section]] = NetworkMechanismSection

@@ -47,7 +47,6 @@ class TradingPost(Mechanism):
     protocol_guarantees = ProtocolGuarantees(
         deterministic=True, standard_counts=True, records_measurements=True
     )
-    outcome_keys = Mechanism.outcome_keys | {"bids", "prices", "used"}
     name = "trading-post"
     environments = ("bandwidth",)
     section: ClassVar[type[Section]] = TradingPostSection

@@ -260,6 +260,8 @@ class AgentDriver:
         """Return the active neighbours that seem to have failed, each as ``suspect`` or ``down``."""
         return self.neighbours.suspected_neighbours()
 
+    suspects = suspected_neighbours  # the manual's name, for the drivers in ``virtual_network(...).agents``
+
     def waiting_for(self) -> Sequence[AgentId]:
         """Return the neighbours that this agent is waiting for. It waits for their first status while
         joining, for their messages while running, and for their acknowledgements once it has finished.

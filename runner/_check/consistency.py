@@ -11,13 +11,14 @@ from typing import TYPE_CHECKING, Any
 
 import networkx as nx
 
+from vicinal import __version__
 from vicinal.interface.checks import Check, measured, unchecked
 from vicinal.interface.mechanism import get_protocol_guarantees
 from vicinal.node.protocol.errors import AgentError
 from vicinal.runner._judge.components import MembershipLog
 from vicinal.runner._judge.result import evaluate_reports
 from vicinal.runner._judge.run_statistics import RunReports
-from vicinal.runner._record.directory import read_json_object
+from vicinal.runner._record.directory import read_json_object, read_meta
 from vicinal.runner.errors import RunFailed
 
 if TYPE_CHECKING:
@@ -143,21 +144,32 @@ def check_stored_result(evidence: RecordedRun) -> Check:
     gone = {agent: 0.0 for agent in evidence.whole.agents if agent not in evidence.accounts}
     ended = RunReports(evidence.run, evidence.mode, evidence.accounts, 0.0, roll=MembershipLog(died=gone))
     reason = "outcome fields of result.json that differ from those recomputed from the final reports"
+
+    def recompute() -> Any:
+        return json.loads(json.dumps(evaluate_reports(evidence.whole, ended, evidence.record).as_dict()))
+
     try:
-        expected = json.loads(json.dumps(evaluate_reports(evidence.whole, ended, evidence.record).as_dict()))
+        expected = recompute()
     except MALFORMED_REPORT_ERRORS as error:
         flaws = [*list(find_unusual_fields(evidence))[:2], f"the final reports give no result ({error!r})"]
         return measured(STORED_RESULT_CHECK, math.inf, 0.0, reason, "; ".join(flaws))
     names = [name for name in (*_COUNTS, *sorted(family.plugin_hooks.outcome_keys)) if name in expected]
-    if evidence.loaded.spec.defaults == 1:
-        # Earlier versions of vicinal wrote fewer fields and used different tolerances. For their runs,
-        # compare only the fields that were stored, and skip the pass/fail verdict.
-        names = [name for name in names if name in stored]
-    # Compare the stored pass/fail verdict with the recomputed one only if every agent reported a result. If
-    # results are missing, the verdict also depends on the reason for their absence.
-    elif not gone:
+    # The verdict of a run with the defaults of version 0.1 rested on other tolerances. If results are
+    # missing, it also depends on the reason for their absence.
+    if evidence.loaded.spec.defaults != 1 and not gone:
         names.append("kept_promise")
-    flaws = [flaw for name in names for flaw in _find_differences(name, stored.get(name), expected[name])]
+    differences = {name: [*_find_differences(name, stored.get(name), expected[name])] for name in names}
+    skipped = {}
+    if differing := [name for name in names if differences[name]]:
+        version = read_meta(evidence.directory).get("versions", {}).get("vicinal")
+        is_older, again = evidence.loaded.spec.defaults == 1 or version != __version__, recompute()
+        for name in differing:
+            if is_older and name not in stored:
+                skipped[name] = "not stored by the run's version"
+            elif any(_find_differences(name, again.get(name), expected[name])):
+                skipped[name] = "differs between two evaluations"
+    reason += "".join(f"; {name} is not compared ({why})" for name, why in skipped.items())
+    flaws = [flaw for name in differing if name not in skipped for flaw in differences[name]]
     key = "run_presentation" if "run_presentation" in expected else "presentation"
     if isinstance(shown := stored.get(key), dict):
         utility = expected.get(key, {}).get("utility")

@@ -124,7 +124,7 @@ def test_a_triangular_matrix_is_an_undirected_graph(half):
     ("attributes", "arguments"),
     [
         ({"theta": 1.57, "sigma": 0.1}, {"capacities": [10.0]}),
-        ({"value": 7.0}, {"mechanism": {"name": "consensus", "primitive": "ratio"}}),
+        ({"value": "seven"}, {"mechanism": {"name": "consensus", "primitive": "ratio"}}),
     ],
 )
 def test_node_attributes_for_another_purpose_leave_the_utilities_drawn(attributes, arguments):

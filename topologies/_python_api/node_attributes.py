@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from numbers import Real
 from typing import TYPE_CHECKING, Any
 
 from vicinal.interface.plugins import names_async_agents
@@ -51,7 +52,9 @@ def read_node_preferences(
     else:
         models = parameter_table_models(kind.section, keys)
     if not models:
-        name = keys[-1]
+        name, single = keys[-1], kind._number_attribute
+        if single and all(name not in own and isinstance(own.get(single), Real) for own in nodes.values()):
+            name = single
         entries = {node: own[name] for node, own in nodes.items() if name in own}
         return entries, [name] if entries else []
     patterns = {frozenset(str(name).partition(".")[0] for name in own) for own in nodes.values()}

@@ -53,6 +53,8 @@ class Environment(Plugin):
     allocates_without_utilities: ClassVar[bool] = False
     vcg_tax_bounds_gain: ClassVar[bool] = False
     standing_adapter_path: ClassVar[str | None] = None
+    # A node attribute that may stand for a whole entry of ``agent_table`` if it is a number at every node.
+    _number_attribute: ClassVar[str | None] = None
 
     def shared_capacity_settings(
         self, capacities: Mapping[str, float], agents: Sequence[AgentId]

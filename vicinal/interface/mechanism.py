@@ -120,7 +120,10 @@ class Mechanism(Plugin):
     claims: ClassVar[Claims]
     agreed: ClassVar[tuple[str, ...]] = ("play_rounds",)
     diagnostics: ClassVar[frozenset[str]] = frozenset()
-    outcome_keys: ClassVar[frozenset[str]] = frozenset({"allocation", "welfare"})
+    outcome_keys: ClassVar[frozenset[str]] = frozenset(
+        {"allocation", "values", "drawn", "actions_of", "believed", "utilities", "payoffs", "welfare"}
+        | {"price", "prices", "quoted_prices", "bids", "taxes", "spent", "used"}
+    )
     protocol_guarantees: ClassVar[ProtocolGuarantees] = ProtocolGuarantees()
     judge_accepts_sampled_record: ClassVar[bool] = True
     takes_learning: ClassVar[bool] = False

@@ -258,6 +258,7 @@ class PrivateValues(Environment):
     kind = "consensus"
     standing_adapter_path = "vicinal.mechanisms.consensus._standing:ValuesAdapter"
     agent_table = "environment.values"
+    _number_attribute = "value"
     section: ClassVar[type[Section]] = ConsensusEnvironment
     mechanism = "consensus"
     estimate_problem_size = lazy_method(
