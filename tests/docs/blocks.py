@@ -1,11 +1,14 @@
 """Extract fenced and indented code blocks from Markdown pages.
 
+A block is saved as a file if its title is a file name, or if its first line is ``# name.py`` or
+``# name.toml``. Any other ``text`` block is the output of the code before it, and ``...`` matches anything.
+
 An HTML comment before a block changes how the block is tested:
 
     <!-- excerpt: of FILE -->   compare it with FILE, a name below docs/examples or a path in the checkout
     <!-- excerpt: REASON -->    only compile it, as the body of a function
     <!-- unrun: REASON -->      validate its commands without running them
-    <!-- virtual: REASON -->    make ``vicinal.run`` use the virtual network
+    <!-- virtual: REASON -->    make ``vicinal run`` and ``vicinal.run`` use the virtual network
     <!-- exits 2 -->            expect this exit code from its last command
 """
 
@@ -22,6 +25,7 @@ DOCS = ROOT / "docs"
 _FENCE = re.compile(r"^( *)(`{3,})([^`]*)$")
 _MARK = re.compile(r"^<!-- (excerpt|unrun|virtual|exits)(?::| ) *(.*) -->$")
 _NAMED = re.compile(r"^# ([\w-]+\.(?:py|toml))$")
+_FILE_TITLE = re.compile(r"^([\w/-]+(?:\.[a-z]\w*)+)$")
 _SHELLS = {"bash": "sh", "shell": "sh", "py": "python"}
 # A block without a language is a shell session if it starts with one of these commands.
 COMMANDS = {"vicinal", "make", "python", "pip", "cd", "cp", "mkdir", "docker", "mosquitto", "source", "sudo"}
@@ -54,10 +58,10 @@ class Block:
 
     @property
     def file(self) -> str | None:
-        """The file name in the code block's first line (``# name.py``), or None if there is none. A reader of
-        the documentation would save the code under this name.
+        """The name under which a reader would save the block: its title, or the name in its first line
+        (``# name.py``). None if it has neither.
         """
-        named = _NAMED.match(self.text.partition("\n")[0])
+        named = _FILE_TITLE.match(self.title) or _NAMED.match(self.text.partition("\n")[0])
         return named[1] if named else None
 
     def commands(self) -> list[str]:

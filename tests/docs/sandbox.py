@@ -5,40 +5,33 @@ from __future__ import annotations
 import ast
 import asyncio
 import contextlib
-import importlib.util
+import importlib
 import inspect
 import io
 import json
 import re
-import shlex
-import shutil
-import subprocess
 import sys
 import textwrap
 import tomllib
 from functools import partial
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 import yaml
 
+from tests.docs import shell
 from tests.docs.blocks import DOCS, ROOT, Block
+from tests.docs.validation import check
 from vicinal import runner
-from vicinal._cli import entry_point
 from vicinal._standing.files.network import load_network
 from vicinal.topologies import load_scenario
-from vicinal.topologies._sections.overrides import apply_overrides
 from vicinal.topologies.model import Scenario
 
 if TYPE_CHECKING:
-    from pathlib import Path
-
     import pytest
 
-MAKE_TARGETS = set(re.findall(r"^([a-z-]+):", (ROOT / "Makefile").read_text("utf-8"), re.MULTILINE))
 # A minimal scenario, used to complete TOML fragments so that they can be validated.
 AROUND = {"topology": {"generator": "ring", "agents": 12}, "environment": {"capacities": [24.0]}}
-# Scenarios with more agents are validated without building the graph, which would take seconds.
-MANY = 20_000
 
 
 class Sandbox:
@@ -54,12 +47,14 @@ class Sandbox:
         self.folder, self.monkeypatch, self.runs = folder, monkeypatch, runs
         self.names: dict = {"__name__": "__page__"}
         self.said, self.code, self.tests = "", 0, []
-        self.after_python = False
+        # Whether `said` holds the output of the last code block; None before the first one.
+        self.has_output: bool | None = None
         monkeypatch.chdir(folder)
         monkeypatch.syspath_prepend(str(folder))
         monkeypatch.setenv("COLUMNS", "80")
         # The examples use paths relative to the root of a checkout.
-        (folder / "topologies").symlink_to(ROOT / "topologies")
+        for name in ("docs", "topologies"):
+            (folder / name).symlink_to(ROOT / name)
 
     def work_through(self, block: Block) -> None:
         """Test one code block of the documentation, by running it or by only validating it. The choice
@@ -75,19 +70,23 @@ class Sandbox:
             if block.mark == "excerpt":
                 assert block.reason, "an excerpt needs a reason"
                 _check_excerpt(block)
+                self.has_output = False
             elif left_out:
                 assert block.reason, "leaving a block out needs a reason"
+                self.has_output = False
             else:
+                if block.file is not None:
+                    self._save(block.file, block.text)
                 self._kinds[block.language](self, block)
         except Exception as error:
             raise AssertionError(f"{block.where}: {type(error).__name__}: {error}") from error
-        self.after_python = (
-            block.language == "python" and block.file is None and block.mark in ("", "virtual")
-        )
+
+    def _save(self, name: str, text: str) -> None:
+        (self.folder / name).parent.mkdir(parents=True, exist_ok=True)
+        (self.folder / name).write_text(text + "\n", "utf-8")
 
     def _python(self, block: Block) -> None:
         if block.file is not None:
-            (self.folder / block.file).write_text(block.text + "\n")
             if block.file.startswith("test_"):
                 self.tests.append(block.file)
             else:
@@ -103,7 +102,7 @@ class Sandbox:
             result = eval(code, self.names)
             if inspect.iscoroutine(result):
                 asyncio.run(result)
-        self.said, self.code = out.getvalue(), 0
+        self.said, self.code, self.has_output = out.getvalue(), 0, True
 
     def _forget(self, module: str) -> None:
         """Drop a module from the import cache, so that its rewritten file is loaded."""
@@ -113,72 +112,42 @@ class Sandbox:
     def _toml(self, block: Block) -> None:
         data = tomllib.loads(block.text)
         name = block.file or "unnamed.toml"
-        (self.folder / name).write_text(block.text + "\n")
+        self._save(name, block.text)
         if "decisions" in data:
             load_network(self.folder / name)
+        elif block.file is not None and self.runs and not data.keys() & Scenario.model_fields.keys():
+            return  # not a scenario; the commands that follow read it
         elif "environment" in data and ("topology" in data or "file" in data.get("utilities", {})):
             load_scenario(self.folder / name)
         else:
             Scenario.model_validate({**AROUND, **data})
 
     def _session(self, block: Block) -> None:
-        commands = block.commands()
+        """Run or validate a block's commands. In a ``console`` block, also compare the output."""
+        assert block.mark not in ("unrun", "virtual") or block.reason, f"the mark {block.mark} needs a reason"
+        commands, printed = block.commands(), []
         for k, command in enumerate(commands):
-            if self.runs and block.mark != "unrun":
-                self._run(command)
-                last = k == len(commands) - 1
-                expected = int(block.reason) if last and block.mark == "exits" else 0
-                assert self.code == expected, f"{command}: exit code {self.code}\n{self.said}"
-            else:
-                assert block.mark != "unrun" or block.reason, "not running a command needs a reason"
+            if not self.runs or block.mark == "unrun" or not shell.can_run(command):
                 check(command, self.folder)
+                continue
+            self._run(command, virtual=block.mark == "virtual")
+            expected = int(block.reason) if k == len(commands) - 1 and block.mark == "exits" else 0
+            assert self.code == expected, f"{command}: exit code {self.code}\n{self.said}"
+            printed.append(self.said)
+        self.said, self.has_output = "".join(printed), bool(printed)
+        if block.language == "console" and printed:
+            _compare(re.sub(r"^\$ (.*\\\n)*.*", "...", block.text, flags=re.MULTILINE), self.said)
 
-    def _run(self, command: str) -> None:
-        words = shlex.split(command)
-        out = io.StringIO()
-        match words:
-            case ["vicinal", *arguments]:
-                with contextlib.redirect_stdout(out), contextlib.redirect_stderr(out):
-                    try:
-                        self.code = entry_point.main(arguments)
-                    except SystemExit as left:
-                        self.code = int(left.code or 0)
-                self.said = out.getvalue()
-            case ["python", *arguments]:
-                done = subprocess.run(
-                    [sys.executable, *arguments],
-                    cwd=self.folder,
-                    env={**_environment(), "PYTHONPATH": f"{ROOT}"},
-                    capture_output=True,
-                    text=True,
-                    check=False,
-                )
-                self.said, self.code = done.stdout + done.stderr, done.returncode
-            case ["mkdir", name]:
-                (self.folder / name).mkdir()
-            case ["cp", "-r", source, name]:
-                shutil.copytree(ROOT / source, self.folder / name)
-            case ["cd", name]:
-                self.folder = self.folder / name
-                self.monkeypatch.chdir(self.folder)
-                self.monkeypatch.syspath_prepend(str(self.folder))
-            case _:
-                raise AssertionError(f"{command!r} cannot be run here; mark the block unrun, with a reason")
+    def _run(self, command: str, *, virtual: bool = False) -> None:
+        self.code, self.said = shell.run(command, self.monkeypatch, virtual=virtual)
+        self.folder = Path.cwd()
 
     def _shown(self, block: Block) -> None:
-        """Check that sample output in the documentation matches what the previous code block printed. Only
-        text blocks with a title are checked, and ``...`` matches any text. A block whose title names a CSV
-        file is saved instead.
-        """
-        if block.title.endswith(".csv"):
-            (self.folder / block.title).write_text(block.text + "\n")
-            return
-        if not (block.title and (self.runs or self.after_python)):
-            return
-        pattern = ".*?".join(re.escape(_strip_invisible_space(piece)) for piece in block.text.split("..."))
-        assert re.search(pattern, _strip_invisible_space(self.said), re.DOTALL), (
-            f"shown:\n{block.text}\n\nprinted:\n{self.said}"
-        )
+        """Compare a text block with what the last commands or Python block printed, if those were run."""
+        if block.file is None and self.has_output and (self.runs or block.title):
+            _compare(block.text, self.said)
+        elif block.file is None and self.runs:
+            assert self.has_output is not None, "no command prints this; give it a file name as its title"
 
     def _json(self, block: Block) -> None:
         json.loads(block.text)
@@ -189,6 +158,7 @@ class Sandbox:
     def _indented(self, block: Block) -> None:
         first = block.text.split()[0]
         assert not first.startswith(("$", "vicinal.cli")), "a session is fenced as console or sh"
+        assert not self.runs, "fence this block with its language, so that it can be tested"
 
     def _math(self, block: Block) -> None:
         """Check that a formula's braces balance. test_formulas.py renders it."""
@@ -205,6 +175,14 @@ class Sandbox:
         "math": _math,
         "indented": _indented,
     }
+
+
+def _compare(shown: str, printed: str) -> None:
+    """Check that the printed text contains the shown text, in which ``...`` matches anything."""
+    pattern = ".*?".join(re.escape(_strip_invisible_space(piece)) for piece in shown.split("..."))
+    assert re.search(pattern, _strip_invisible_space(printed), re.DOTALL), (
+        f"shown:\n{shown}\n\nprinted:\n{printed}"
+    )
 
 
 def _check_excerpt(block: Block) -> None:
@@ -235,92 +213,6 @@ def cli_run():
     return run
 
 
-def _environment() -> dict[str, str]:
-    import os
-
-    return {key: value for key, value in os.environ.items() if not key.startswith("PYTEST")}
-
-
 def _strip_invisible_space(text: str) -> str:
     """Strip trailing spaces and surrounding empty lines, which a reader cannot see."""
     return "\n".join(line.rstrip() for line in text.strip("\n").splitlines())
-
-
-def check(command: str, folder: Path) -> None:
-    """Check that a command's options, scenarios, make targets, modules and scripts exist.
-
-    Raises:
-        AssertionError: if the command cannot work as written.
-    """
-    command = re.sub(r"<[a-z ]+>", "ID", command)  # fill in placeholders such as <run id>
-    for part in re.split(r"\s*(?:&&|;|\||\\$)\s*", command):
-        words = shlex.split(part)
-        while words and re.match(r"^[A-Za-z_]+=", words[0]):
-            words = words[1:]
-        if not words:
-            continue
-        words[0] = words[0].removeprefix(".venv/bin/")
-        match words:
-            case ["vicinal", *arguments] if _is_usage(part):
-                _check_usage(arguments)
-            case ["vicinal", *arguments]:
-                _check_vicinal(arguments, folder)
-            case ["make", *targets]:
-                for target in targets:
-                    assert "=" in target or target in MAKE_TARGETS, f"make {target}: no such target"
-            case ["python", "-m", module, *_]:
-                assert importlib.util.find_spec(module), f"no module {module}"
-            case ["python", script, *_]:
-                assert (ROOT / script).exists() or (folder / script).exists(), f"no file {script}"
-
-
-def _is_usage(part: str) -> bool:
-    return re.search(r"(?<![=\w,])\[", part) is not None
-
-
-def _parser(name: str):
-    parsers = dict(_parsers())
-    assert name in parsers, f"vicinal {name}: no such command; there are {', '.join(sorted(parsers))}"
-    return parsers[name]
-
-
-def _parsers():
-    for action in entry_point._build_parser()._actions:
-        if hasattr(action, "choices") and isinstance(action.choices, dict):
-            yield from action.choices.items()
-
-
-def _check_usage(arguments: list[str]) -> None:
-    known = {option for action in _parser(arguments[0])._actions for option in action.option_strings}
-    for option in re.findall(r"--[a-z-]+", " ".join(arguments[1:])):
-        assert option in known, f"vicinal {arguments[0]}: no option {option}"
-
-
-def _check_vicinal(arguments: list[str], folder: Path) -> None:
-    if arguments[-2:-1] == [">"]:
-        arguments = arguments[:-2]
-    with contextlib.redirect_stderr(io.StringIO()) as said:
-        try:
-            read = entry_point._build_parser().parse_args(arguments)
-        except SystemExit as left:
-            if left.code == 0:  # --help and --version
-                return
-            raise AssertionError(said.getvalue()) from None
-    scenario = getattr(read, "scenario", None)
-    overrides, seed = getattr(read, "overrides", []), getattr(read, "seed", None)
-    for source in scenario if isinstance(scenario, list) else [scenario]:
-        if source is None or source.startswith("runs/") or source == "SCENARIO":
-            continue
-        places = (folder / source, ROOT / source, ROOT / "topologies" / f"{source}.toml")
-        path = next((place for place in places if place.is_file()), None)
-        if path is None:  # the reader's own file, which the documentation does not provide
-            assert "/" in source or source.endswith((".toml", ".json")), f"no scenario {source}"
-            continue
-        data = tomllib.loads(path.read_text("utf-8"))
-        apply_overrides(data, overrides)
-        if "decisions" in data:
-            load_network(path, [each for each in overrides if not each.startswith("inputs.")])
-        elif data.get("topology", {}).get("agents", 0) > MANY:
-            Scenario.model_validate({"name": path.stem, **data})
-        else:
-            load_scenario(path, overrides, seed)

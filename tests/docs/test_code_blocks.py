@@ -2,15 +2,23 @@
 
 from __future__ import annotations
 
+import re
+from pathlib import Path
+
 import pytest
 
 from tests.docs.blocks import DOCS, ROOT, Block, blocks, navigation, pages
-from tests.docs.sandbox import Sandbox, check
+from tests.docs.sandbox import Sandbox
+from tests.docs.validation import check
 from vicinal.topologies import ScenarioError
 
 TUTORIAL = [DOCS / page for page in navigation() if page.startswith("tutorial/")]
-FIRST_GUIDES = [DOCS / f"guides/{name}.md" for name in ("study-a-mechanism", "bills", "decide")]
-OTHERS = [page for page in pages() if page not in TUTORIAL + FIRST_GUIDES]
+NOT_RUN = [ROOT / name for name in Path(__file__).with_name("not_run.txt").read_text("utf-8").split()]
+GUIDES = [page for page in pages() if page.parent.name in ("guides", "operation") or page.parent == ROOT]
+RUN = [page for page in GUIDES if page not in NOT_RUN]
+OTHERS = [page for page in pages() if page not in TUTORIAL + RUN]
+# The only reasons for not running a guide's block. A test that runs it in another way is named by its path.
+EXCUSE = re.compile(r"hardware|root|Docker|several machines|(tests/\S+\.py)")
 
 
 def names(page):
@@ -39,11 +47,22 @@ def test_the_tutorial_works_from_its_first_line_to_its_last(tmp_path, monkeypatc
 @pytest.mark.broker
 @pytest.mark.processes
 @pytest.mark.timeout(300)
-@pytest.mark.parametrize("page", FIRST_GUIDES, ids=names)
-def test_a_first_guide_prints_what_it_shows_in_an_empty_folder(page, tmp_path, monkeypatch):
+@pytest.mark.parametrize("page", RUN, ids=names)
+def test_a_guide_prints_what_it_shows_in_an_empty_folder(page, tmp_path, monkeypatch):
     reader = Sandbox(tmp_path, monkeypatch, runs=True)
     for block in blocks(page):
         reader.work_through(block)
+    if reader.tests:
+        pytest_passes(reader)
+
+
+@pytest.mark.parametrize("page", RUN, ids=names)
+def test_a_guide_leaves_out_only_what_cannot_be_run(page):
+    for block in blocks(page):
+        if block.mark == "unrun":
+            excuse = EXCUSE.search(block.reason)
+            assert excuse, f"{block.where}: run this block, or give a reason that matches {EXCUSE.pattern}"
+            assert excuse[1] is None or (ROOT / excuse[1]).is_file(), block.where
 
 
 def pytest_passes(reader: Sandbox) -> None:
@@ -60,6 +79,8 @@ def pytest_passes(reader: Sandbox) -> None:
         ("vicinal run stra-9", "no scenario"),
         ("vicinal run star-9 --set stoping.tolerance=1", "stoping"),
         ("vicinal run SCENARIO [--agnets]", "no option --agnets"),
+        ("pip install '.[plto]'", "no such extra"),
+        ("cd docker/nowhere && docker compose up", "no demo"),
         ("make dmeo", "no such target"),
         ("python -m benchmark.scale", "benchmark"),
         ("python docs/figures/ideas.py", "no file"),
@@ -92,6 +113,11 @@ def test_blocks_that_do_not_work_are_found(tmp_path, monkeypatch):
         ("```toml\n[stopping]\ntolerance = 2.0\n```", "ValidationError"),
         ("```sh\nvicinal show star-8\n```", "exit code 2"),
         ("```sh\nvicinal --version\n```\n\n```text title='out'\nvicinal\n```", None),
+        ("```sh\nvicinal --version\n```\n\n```text\nvicinal 99\n```", "printed"),
+        ("```console\n$ vicinal --version\nvicinal 99\n```", "printed"),
+        ("```console\n$ vicinal --version > v.txt && cat v.txt\nvicinal\n```", None),
+        ('```text title="a/b.txt"\nsaved\n```\n\n```console\n$ cat a/b.txt\nsaved\n```', None),
+        ("```sh\nvicinal show star-8 && vicinal --version\n```", "exit code 2"),
         ('```sh\nvicinal --version\n```\n\n```text title="out"\nvicinal 99\n```', "printed"),
         ("```cobol\n```", "cobol"),
         ("<!-- unrun: -->\n\n```sh\nvicinal scenarios\n```", "reason"),

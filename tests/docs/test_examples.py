@@ -6,7 +6,7 @@ import shutil
 
 import pytest
 
-from tests.docs.blocks import DOCS, blocks
+from tests.docs.blocks import DOCS
 from tests.docs.sandbox import Sandbox
 
 
@@ -31,10 +31,3 @@ def test_the_pool_runs_and_its_test_passes(tmp_path, monkeypatch):
     ):
         reader._run(command)
         assert reader.code == 0, f"{command}\n{reader.said}"
-
-
-def test_the_studies_print_what_their_page_shows(tmp_path, monkeypatch):
-    reader = Sandbox(tmp_path, monkeypatch, runs=True)
-    for block in blocks(DOCS / "operation/standing-study.md"):
-        reader.work_through(block)
-    assert (reader.folder / "day" / "study.png").read_bytes().startswith(b"\x89PNG")
