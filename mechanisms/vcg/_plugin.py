@@ -167,6 +167,7 @@ class VcgMechanism(Mechanism, ABC):
             payment_rule, payment_summary: the value of ``mechanism.payments``, and sentences for the user.
             payment_error, payment_scale, payment_agents: the largest error of a tax relative to that scale
                 (None if nothing could be compared), and the number of agents that were compared.
+            payment_unsolved: the agents without which the central solve failed, if there are any.
             market_values: the market's versions of the replaced values, for its own checks.
         """
         results, rules = run.results, run.game.rules
@@ -201,11 +202,13 @@ class VcgMechanism(Mechanism, ABC):
     def _compare_taxes(
         self, run: FinishedRun, stakes: _report.Stakes, taxes: Mapping[str, float]
     ) -> dict[str, object]:
-        agents, errors = list(taxes), []
+        agents, errors, unsolved = list(taxes), [], []
         affordable = len(agents) if run.thorough else max(3, _QUICK_CHECK_SIZE // len(agents))
         count = min(len(agents), MAX_VCG_CHECKED_AGENTS, affordable)
         for agent in (agents[k * len(agents) // count] for k in range(count)):
-            if (welfare := self.solve_welfare_without(run, agent)) is not None:
+            if (welfare := self.solve_welfare_without(run, agent)) is None or math.isnan(welfare):
+                unsolved.append(agent)
+            else:
                 others = math.fsum(utility for i, utility in stakes.utilities.items() if i != agent)
                 errors.append((abs(taxes[agent] - (welfare - others)) / stakes.scale, agent))
         error, worst = max(errors, default=(None, None))
@@ -214,6 +217,7 @@ class VcgMechanism(Mechanism, ABC):
             "payment_error_agent": worst,
             "payment_scale": stakes.scale,
             "payment_agents": len(errors),
+            **({"payment_unsolved": unsolved} if unsolved else {}),
         }
 
     def checks(self, found: Result) -> Iterator[Check]:

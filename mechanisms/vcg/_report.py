@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
 from vicinal.interface._comparison import relative_error
 from vicinal.interface._payment_rules import VCG_MECHANISMS
 from vicinal.interface.checks import TAXES, measured, unchecked
-from vicinal.interface.errors import format_for_error, invalid
+from vicinal.interface.errors import format_for_error, format_name_list, invalid
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
@@ -77,20 +77,15 @@ def list_payment_checks(found: Result) -> Iterator[Check]:
         yield unchecked(PAYOFF_CHECK, reason)
     else:
         tolerance = max(found.payment_tolerance, _ROUNDING_TOLERANCE)
-        reason = (
-            f"largest distance from a central solve without the agent, relative to {scale:.3g}; "
-            f"{found.payment_agents} of {len(found.taxes)} agents"
-        )
+        count = f"{found.payment_agents:,} of {len(found.taxes):,} agents"
+        reason = f"largest distance from a central solve without the agent, relative to {scale:.3g}; {count}"
+        whose = "" if found.payment_agents == len(found.taxes) else f" of {count}"
         flaw = None if error <= tolerance else f"the tax of {found.payment_error_agent} is not its VCG tax"
-        yield measured(
-            PAYOFF_CHECK,
-            error,
-            tolerance,
-            reason,
-            flaw,
-            group=group,
-            statement="the taxes are the central VCG taxes",
-        )
+        statement = f"the taxes{whose} are the central VCG taxes"
+        yield measured(PAYOFF_CHECK, error, tolerance, reason, flaw, group=group, statement=statement)
+        if unsolved := found.numbers.get("payment_unsolved"):
+            reason = f"no central solve succeeded for the tax of {format_name_list(unsolved)}"
+            yield replace(unchecked("vcg-unsolved", reason), group=group)
     balanced, summary = found.payment_rule == "vcg-balanced", "".join(found.payment_summary[:1])
     error = relative_error(found.tax_sum - (0.0 if balanced else found.imbalance), found.tax_scale, scale)
     if balanced:

@@ -290,6 +290,7 @@ def _search_profitable_misreports(played: Sequence[BidReplay]) -> dict[str, obje
         "gain": max(gain for gain, _ in gains),
         "excess": max(gain - bound for gain, bound in gains),
         "tried": tries * len(looked),
+        "tried_agents": len(looked),
     }
 
 
@@ -322,8 +323,9 @@ def list_checks(found: Result) -> Iterator[Check]:
     if current:
         yield _check_certificates(found, group)
     if found.excess is not None:
+        whose = f"{found.numbers.get('tried_agents', 'some')} of {len(found.allocation):,} agents"
         text = (
-            f"largest excess over the certificate among {found.tried} misreports (the best gains "
+            f"largest excess over the certificate among {found.tried} misreports by {whose} (the best gains "
             f"{found.gain:.2g}); only rounding is allowed"
         )
         yield measured(DEVIATION, found.excess, REPLAY_TOLERANCE, text, group=group)

@@ -255,7 +255,7 @@ def list_checks(found: Result) -> Iterator[Check]:
             RANGE_TOLERANCE,
             text,
             group=group,
-            statement="estimates stayed within the inputs' range",
+            statement="recorded estimates are in the inputs' range",
         )
     same = "identical at every agent" if found.identical else "largest difference between two agents"
     spread = "-" if found.spread is None else f"{found.spread:.1e}"

@@ -118,6 +118,7 @@ def list_checks(found: Result) -> Iterator[Check]:
             limit,
             "largest gain from reporting one extra link; there must be none",
             group=group,
+            statement="nobody gains by reporting one extra link",
         )
     yield measured(
         FEASIBILITY,

@@ -78,7 +78,7 @@ def guarantee_checks(found: Result) -> Iterator[Check]:
     """Yield the checks of feasibility, budget balance, individual rationality and deviations."""
     group = f"{found.mechanism}: guarantees"
     busiest = max(found.used, key=lambda name: found.used[name], default="-")
-    text = f"largest relative overload in any round; fullest link: {busiest}"
+    text = f"largest relative overload at the end or in a recorded round; fullest link: {busiest}"
     yield measured(FEASIBILITY, found.overshoot, 0.0, text, group=group)
     text = f"sum of taxes; relative imbalance {found.imbalance:.1e} ({found.balance} balance)"
     yield measured(
@@ -117,7 +117,10 @@ def guarantee_checks(found: Result) -> Iterator[Check]:
     if found.temptation is None or not found.regret_agents or (steady and found.stopped_unsatisfied):
         yield shown(DEVIATION, found.regret, text, value=value, group=group)
     else:
-        yield measured(DEVIATION, found.temptation, NEGLIGIBLE_GAIN, text, value=value, group=group)
+        said = "" if found.regret_agents == whole else f"no better reply found for {searched}"
+        yield measured(
+            DEVIATION, found.temptation, NEGLIGIBLE_GAIN, text, value=value, group=group, statement=said
+        )
 
 
 def _accuracy_label(found: Result) -> str:

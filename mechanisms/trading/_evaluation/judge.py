@@ -165,7 +165,7 @@ def trading_post_checks(found: Result) -> Iterator[Check]:
         FEASIBILITY,
         max(found.overshoot, 0.0),
         CAPACITY_ROUNDING,
-        "largest excess over a supply, in any round; only rounding is allowed",
+        "largest excess over a supply, at the end or in a recorded round; only rounding is allowed",
         group=group,
     )
     yield measured(

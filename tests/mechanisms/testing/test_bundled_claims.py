@@ -9,9 +9,10 @@ from vicinal.interface.claims import KIT_CLAIMS
 from vicinal.mechanisms.testing import SHAPES, check_claims, round_number_case
 from vicinal.topologies import load_scenario
 
-QUICK = ("private-goods", "clarke", "maxmin", "consensus")
+QUICK = {(name, "ties") for name in ("private-goods", "clarke", "maxmin", "consensus")}
+QUICK |= {("apex-matching", "two agents")}
 CASES = [
-    pytest.param(name, shape, marks=() if name in QUICK and shape == "ties" else pytest.mark.slow)
+    pytest.param(name, shape, marks=() if (name, shape) in QUICK else pytest.mark.slow)
     for name in plugins.mechanism_names()
     for shape in SHAPES
 ]
@@ -30,5 +31,10 @@ def test_the_kit_finds_no_counterexample(name, shape, tmp_path):
     loaded = load_scenario(path)
     report = check_claims(loaded, amount=1.0, money=1.0)  # the cases have numbers of order 1
     report.raise_if_broken()
-    if len(loaded.agents) > 2:  # two agents have only one graph, which may leave nothing to check
-        assert set(KIT_CLAIMS) - set(report.unchecked)
+    claimed = loaded.family.claims.names & set(KIT_CLAIMS)
+    if len(loaded.agents) == 2 and claimed == {"graph-independence"}:
+        # Two agents have only one graph, and the report must say that instead of claiming a pass.
+        (finding,) = (finding for finding in report.findings if finding.law in claimed)
+        assert (finding.number, finding.reason) == (None, "not checked: the scenario accepts no other graph")
+    else:
+        assert claimed - set(report.unchecked)

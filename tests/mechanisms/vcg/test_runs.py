@@ -14,6 +14,7 @@ from vicinal._cli.entry_point import main
 from vicinal.interface.legend import Legend
 from vicinal.runner._check.run_checks import verify_run_directory
 from vicinal.runner._show.page.result_summary import summarise_result
+from vicinal.runner._show.plain_checks import list_plain_checks
 
 SCENARIOS = {
     "goods": problems.three_agents(name="summary", solver="auto"),
@@ -76,6 +77,31 @@ def test_check_compares_the_taxes_with_central_solves(kind, lockstep_runs):
         "pass"
     }
     assert verdicts["taxes"] == ("pass" if kind == "public" else "does not apply")
+
+
+def plain_checks(result):
+    return {check.name: (check.verdict, check.reason) for check in list_plain_checks(result)}
+
+
+def test_a_comparison_of_some_taxes_gives_their_count(monkeypatch, lockstep_runs):
+    assert plain_checks(lockstep_runs["goods"])["vcg-payoffs"][1] == "the taxes are the central VCG taxes"
+    monkeypatch.setattr("vicinal.mechanisms.vcg._plugin._QUICK_CHECK_SIZE", 10)
+    result = vicinal.run(problems.households(5, bounded=False), lockstep=True, plot=False)
+    assert plain_checks(result)["vcg-payoffs"][1] == "the taxes of 3 of 5 agents are the central VCG taxes"
+
+
+def test_a_failed_central_solve_is_unchecked_and_fails_nothing(monkeypatch, lockstep_runs):
+    plugin = type(lockstep_runs["goods"].family)
+    solve = plugin.solve_welfare_without
+    monkeypatch.setattr(
+        plugin, "solve_welfare_without", lambda self, run, i: None if i == "b" else solve(self, run, i)
+    )
+    result = vicinal.run(SCENARIOS["goods"], lockstep=True, plot=False)
+    checks = plain_checks(result)
+    assert checks["vcg-payoffs"] == ("pass", "the taxes of 2 of 3 agents are the central VCG taxes")
+    assert checks["vcg-unsolved"] == ("not checked", "no central solve succeeded for the tax of b")
+    assert result.passed
+    assert main(["check", result.run_dir]) == 0
 
 
 @every_kind

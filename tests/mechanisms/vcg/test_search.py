@@ -23,9 +23,9 @@ def search(scenario, agent, runs=8):
     ("scenario", "agent"),
     [
         (problems.three_agents(), "a"),
-        pytest.param(problems.shared_battery(3), "a0000", marks=pytest.mark.slow),
-        pytest.param(problems.two_links(), "b", marks=pytest.mark.slow),
-        pytest.param(problems.generators(), "g1", marks=pytest.mark.slow),
+        (problems.shared_battery(3), "a0000"),
+        (problems.two_links(), "b"),
+        (problems.generators(), "g1"),
     ],
 )
 def test_a_false_input_pays_in_the_market_but_not_with_vcg(scenario, agent):

@@ -73,6 +73,8 @@ def check_contraction_rate(
     rate, pair = _slowest_contraction(rounds, residuals, noise, rebuilt.constant, rebuilt.factor)
     first, last = _round_range_above_noise(rounds, residuals, noise)
     words = f"rounds {pair[0]} to {pair[1]}" if pair else "none"
+    if rebuilt.constant != 1.0 and rounds.size > MAX_COMPARED_ROUNDS:
+        words += f"; {MAX_COMPARED_ROUNDS} of {rounds.size:,} were compared"
     mean = (
         f", {_mean_contraction_factor(rounds, residuals, first, last):.6g} on average" if last > first else ""
     )

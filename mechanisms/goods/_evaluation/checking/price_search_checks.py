@@ -244,4 +244,8 @@ class _PriceSearchChecks(_OutcomeChecks):
             tried += best.tried
         worst, agent, how = max(gains)
         reason = f"largest relative gain from another final message ({agent}, by {how}); {tried:,} tried"
+        if stride > 1:
+            reason += (
+                f"; searched for {len(gains[::stride])} of {len(gains):,} agents, the closed form for all"
+            )
         return measured(checks.DEVIATION, worst, self.limit, reason)
