@@ -213,7 +213,8 @@ def vectorised(module: str) -> Callable[[_Protocol], _Protocol]:
 
     The module is imported on demand, and defines these functions:
 
-    - ``fits(config)``: whether it supports an agent's configuration.
+    - ``fits(config)``: whether it supports an agent's configuration. If not, the agents run one by one. It
+      should decline rules that it does not implement, which it would otherwise ignore.
     - ``block(configs)``: a ``Block`` that runs the agents.
     - ``longest(config, agents)``: an upper bound on the bytes that one agent sends per round, or None.
     - ``longest_shared(configs)``, optional: the bytes per round that their process sends in addition.
@@ -231,3 +232,13 @@ def find_vectorised_module(protocol: object) -> str | None:
     decorated, module = getattr(protocol, "_vectorised", (None, None))
     # ``functools.wraps`` copies the attribute to a wrapper, which may behave differently.
     return module if decorated is protocol else None
+
+
+def has_only_rules(rules: Mapping[str, Any], implemented: str) -> bool:
+    """Return whether a vectorised protocol implements every key of the public rules.
+
+    ``implemented`` lists the keys, separated by spaces, with ``stopping.rule`` for a key of that table. Write
+    it by hand: a list derived from the schema would accept a key that only the ordinary protocol knows.
+    """
+    keys = {*rules, *(f"stopping.{key}" for key in rules.get("stopping", ()))}
+    return keys <= {"mechanism", "life", "stopping", *implemented.split()}

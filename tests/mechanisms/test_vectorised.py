@@ -4,7 +4,9 @@ that share a host process.
 
 from __future__ import annotations
 
+import re
 from dataclasses import asdict, replace
+from importlib import import_module
 from itertools import permutations
 
 import numpy as np
@@ -12,13 +14,21 @@ import pytest
 
 from benchmarks.exchange import exchange, in_arrays
 from vicinal.broker import codec
-from vicinal.interface.registry import block_of, max_group_overhead_bytes, max_message_bytes, protocol_of
+from vicinal.interface.registry import (
+    block_of,
+    max_group_overhead_bytes,
+    max_message_bytes,
+    protocol_of,
+    protocol_path,
+)
 from vicinal.node.consensus._vectorised.size_discovery import decode_agent_bitmask
 from vicinal.node.consensus.counters import counters
 from vicinal.node.protocol import Say, lockstep
+from vicinal.node.protocol.block import find_vectorised_module, step_protocols_in_turn
 from vicinal.node.protocol.errors import ProtocolMisaligned
 from vicinal.node.protocol.host_group import build_host_config, run_host_group
-from vicinal.topologies import load_scenario
+from vicinal.node.protocol.imports import import_object
+from vicinal.topologies import catalog, load_scenario
 
 FOREST = "topology={generator='scale-free', agents=40, links=1}"
 BUNDLES = "utilities={family='quadratic-form', curvature={uniform=[0.5,2.0]}, sigma={uniform=[1,2]}}"
@@ -138,6 +148,39 @@ def test_vectorised_agents_match_single_agents_bit_for_bit(game, monkeypatch):
     together = lockstep.run_block(block_of(parts), lambda round_, spoken: got.append(heard(spoken.says)))
     assert got == expected
     assert repr(together) == repr(alone)
+
+
+def is_vectorised(parts):
+    return block_of(parts).gi_code is not step_protocols_in_turn.__code__
+
+
+@pytest.mark.parametrize("game", GAMES)
+def test_the_compared_games_run_vectorised(game):
+    assert is_vectorised(parts_of(*GAMES[game]))
+
+
+# These have rules without a vectorised form.
+ONE_BY_ONE = {"gossip-accelerated-15", "gossip-directed-4", "gossip-pairwise-6", "transformer-8"}
+
+
+def test_the_bundled_scenarios_run_vectorised():
+    declined = set()
+    for name, _, _ in catalog.bundled():
+        if not re.search(r"\d{4}$", name):  # larger versions have the same rules
+            config = next(iter(parts_of(name).values()))
+            module = find_vectorised_module(import_object(protocol_path(config.rules, free=config.free)))
+            if module is not None and not import_module(module).fits(config):
+                declined.add(name)
+    assert declined == ONE_BY_ONE
+
+
+@pytest.mark.parametrize("name", ["star-9", "summary-tree-31", AVERAGE, "trading-links-10", "apex-voting-31"])
+def test_a_rule_that_the_vectorised_form_does_not_know_makes_agents_run_one_by_one(name):
+    parts = parts_of(name)
+    rules = next(iter(parts.values())).rules
+    assert is_vectorised(parts)
+    for added in ({"reserve": 0.5}, {"stopping": {**rules["stopping"], "patience": 3}}):
+        assert not is_vectorised({i: replace(part, contract={**rules, **added}) for i, part in parts.items()})
 
 
 def hosts_of(parts, shares, there=None):

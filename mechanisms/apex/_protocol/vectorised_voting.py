@@ -33,7 +33,7 @@ from vicinal.mechanisms.apex._protocol.voting import (
 )
 from vicinal.node.consensus.spanning_tree import tree_sum
 from vicinal.node.protocol import Say
-from vicinal.node.protocol.block import BlockMessages, MemberMessages, step_protocols_in_turn
+from vicinal.node.protocol.block import BlockMessages, MemberMessages, has_only_rules, step_protocols_in_turn
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -44,10 +44,17 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.block import Block, MeasureAgents
     from vicinal.node.protocol.numbers import Vector
 
+_IMPLEMENTED_RULES = """
+    rounds budget cap rule draw revision lag start eta beta max_gain stopping.tolerance stopping.max_rounds
+"""
+
 
 def fits(part: AgentConfig) -> bool:
-    """Return whether the vectorised implementation supports this voter's bidding rule."""
-    return typed_rules(part.rules)["rule"] in BIDDING_RULES and bool(part.in_neighbours)
+    """Return whether the vectorised implementation supports this voter and these rules."""
+    known = typed_rules(part.rules)["rule"] in BIDDING_RULES and has_only_rules(
+        part.rules, _IMPLEMENTED_RULES
+    )
+    return known and bool(part.in_neighbours)
 
 
 def longest(part: AgentConfig, agents: int) -> None:

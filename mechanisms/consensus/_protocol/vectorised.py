@@ -39,7 +39,7 @@ from vicinal.node.consensus.average import AverageResult, round_measurements, va
 from vicinal.node.consensus.counters import is_counter_message
 from vicinal.node.consensus.diameter import confirm_diameter
 from vicinal.node.protocol import Say
-from vicinal.node.protocol.block import BlockMessages, MemberMessages, step_protocols_in_turn
+from vicinal.node.protocol.block import BlockMessages, MemberMessages, has_only_rules, step_protocols_in_turn
 from vicinal.node.protocol.protocol import pair_validator
 from vicinal.node.protocol.segments import IncomingEdges
 
@@ -52,6 +52,11 @@ if TYPE_CHECKING:
 
 VECTORISED_ALGORITHMS = ("ratio", "metropolis", "flow")
 
+_IMPLEMENTED_RULES = """
+    primitive rho f diameter
+    stopping.rule stopping.tolerance stopping.max_rounds stopping.detect_stall stopping.relative
+"""
+
 
 def fits(part: AgentConfig) -> bool:
     """Return whether the agent can run in the vectorised implementation of consensus.
@@ -59,7 +64,7 @@ def fits(part: AgentConfig) -> bool:
     An agent without neighbours cannot. The ``diameter`` algorithm is excluded because it records measurements
     during graph discovery. Averages with vectors, weights or other options of ``_gossip`` are also excluded.
     """
-    if needs_array_averaging(part.rules, part.private):
+    if needs_array_averaging(part.rules, part.private) or not has_only_rules(part.rules, _IMPLEMENTED_RULES):
         return False
     return bool(typed_rules(part.rules)["primitive"] != "diameter" and part.in_neighbours)
 

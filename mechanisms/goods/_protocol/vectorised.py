@@ -18,7 +18,7 @@ from vicinal.mechanisms.goods._protocol.agent import game_of, prepare, utility_o
 from vicinal.mechanisms.goods._protocol.price_search.protocol import reply_bytes, search_price
 from vicinal.mechanisms.goods._protocol.proxies import ProxyView, demand_row_indices
 from vicinal.node.consensus._vectorised.stopping_rules import VectorisedCounters
-from vicinal.node.protocol.block import step_protocols_in_turn
+from vicinal.node.protocol.block import has_only_rules, step_protocols_in_turn
 from vicinal.node.protocol.segments import IncomingEdges
 from vicinal.node.utilities.batch import UtilityBatch
 
@@ -31,11 +31,15 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.numbers import Matrix, Vector
     from vicinal.node.utilities import Utility
 
+_IMPLEMENTED_RULES = """
+    capacities features bounded at_most solver eta learning parameters unguaranteed xi delta
+    stopping.rule stopping.tolerance stopping.scale stopping.max_rounds
+"""
+
 
 def fits(part: AgentConfig) -> bool:
     """Return whether the vectorised implementation supports these rules."""
-    rules = goods_rules(part.rules)
-    return rules["learning"] == "cournot" and not rules.get("detect_stall")
+    return goods_rules(part.rules)["learning"] == "cournot" and has_only_rules(part.rules, _IMPLEMENTED_RULES)
 
 
 def longest(part: AgentConfig, agents: int) -> int:

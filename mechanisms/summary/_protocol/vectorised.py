@@ -1,8 +1,7 @@
-"""The vectorised form of the summary mechanism's protocol ``scalable``. It keeps the messages of many agents
-in one array.
+"""The vectorised form of ``run_summary_agent``. It keeps the messages of many agents in one array.
 
-Messages and results are bit-identical to those of ``scalable``, so sums must be taken in the same order. The
-tree is built by one protocol per agent, unless ``_whole_network`` applies.
+Messages and results are bit-identical to those of that protocol, so sums must be taken in the same order. The
+tree is built by one protocol per agent, unless ``start_whole_network`` applies.
 """
 
 from __future__ import annotations
@@ -25,7 +24,7 @@ from vicinal.mechanisms.summary._protocol.stacked_messages import StackedMessage
 from vicinal.mechanisms.summary._protocol.weights import stack_parameters
 from vicinal.mechanisms.summary._protocol.whole_network import start_whole_network
 from vicinal.node.consensus._vectorised.stopping_rules import VectorisedTreeCounters
-from vicinal.node.protocol.block import step_protocols_in_turn
+from vicinal.node.protocol.block import has_only_rules, step_protocols_in_turn
 from vicinal.node.utilities.batch import UtilityBatch
 
 if TYPE_CHECKING:
@@ -34,11 +33,15 @@ if TYPE_CHECKING:
     from vicinal.node.protocol import AgentConfig, AgentId
     from vicinal.node.protocol.block import Block
 
+_IMPLEMENTED_RULES = """
+    capacities features at_most solver eta learning variant parameters cap delta unguaranteed
+    stopping.rule stopping.tolerance stopping.scale stopping.max_rounds
+"""
+
 
 def fits(part: AgentConfig) -> bool:
     """Return whether the vectorised implementation supports these rules."""
-    rules = goods_rules(part.rules)
-    return rules["learning"] == "cournot" and not rules.get("bounded") and not rules.get("detect_stall")
+    return goods_rules(part.rules)["learning"] == "cournot" and has_only_rules(part.rules, _IMPLEMENTED_RULES)
 
 
 def longest(part: AgentConfig, agents: int) -> int:
@@ -50,14 +53,14 @@ def longest(part: AgentConfig, agents: int) -> int:
 
 def block(parts: Mapping[AgentId, AgentConfig]) -> Block:
     """Run the summary mechanism for a group of agents at once. Each agent gets the same result as from the
-    per-agent protocol ``scalable``.
+    per-agent protocol ``run_summary_agent``.
 
     Args:
         parts: member -> its configuration, which must satisfy ``fits``.
 
     Raises:
         Misaligned: if members stop in different rounds.
-        Diverged, ValueError, NoGuarantee: see ``scalable``.
+        Diverged, ValueError, NoGuarantee: see ``run_summary_agent``.
     """
     members = tuple(sorted(parts))
     if (whole := start_whole_network({i: parts[i] for i in members})) is not None:

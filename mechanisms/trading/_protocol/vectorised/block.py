@@ -23,7 +23,7 @@ from vicinal.node.consensus._vectorised.stall_detection import StallMonitoredRul
 from vicinal.node.consensus._vectorised.stopping_rules import VectorisedCounters
 from vicinal.node.consensus.counters import is_counter_message
 from vicinal.node.protocol import Say
-from vicinal.node.protocol.block import BlockMessages, MemberMessages, step_protocols_in_turn
+from vicinal.node.protocol.block import BlockMessages, MemberMessages, has_only_rules, step_protocols_in_turn
 from vicinal.node.protocol.protocol import also_accept_none, pair_validator
 from vicinal.node.protocol.segments import IncomingEdges
 
@@ -38,10 +38,14 @@ if TYPE_CHECKING:
 MIN_VECTORISED_AGENTS = 48
 BIDS_KIND, PRICES_KIND = "bids+counters", "prices+counters"
 
+_IMPLEMENTED_RULES = (
+    "rho response relaxation detect_stall coefficients stopping.tolerance stopping.max_rounds"
+)
+
 
 def fits(part: AgentConfig) -> bool:
-    """Return True, because the vectorised trading post accepts every agent configuration."""
-    return True
+    """Return whether the vectorised implementation supports these rules."""
+    return has_only_rules(part.rules, _IMPLEMENTED_RULES)
 
 
 def longest(part: AgentConfig, agents: int) -> int:
