@@ -18,6 +18,7 @@ from vicinal.topologies._sections.value_types import Seed  # noqa: TC001 - pydan
 from vicinal.topologies._table_graph import name_graph_after_table
 from vicinal.topologies._table_insertion import ParsedAgents, insert_agent_table
 from vicinal.topologies._tables.agent_table import is_file_reference, read_agent_table, restore_node_name
+from vicinal.topologies._tables.named_values import NODE_NAMES
 from vicinal.topologies.catalog import SCENARIO_FOLDER
 from vicinal.topologies.model import Scenario, SharedLinkTopology, Topology, fill_default_plugins
 
@@ -109,7 +110,11 @@ def expand_environment(data: dict[str, Any], folder: Path) -> list[str]:
             kind = plugins.environment(str(filled.get("kind", plugins.DEFAULT_PLUGIN_NAME)))
         except KeyError:
             return notes  # validation reports the unknown kind
-        kind.plugin_hooks.expand_section(section, folder, notes)
+        token = NODE_NAMES.set(lambda: map_ids_to_node_names(data, folder))
+        try:
+            kind.plugin_hooks.expand_section(section, folder, notes)
+        finally:
+            NODE_NAMES.reset(token)
     return notes
 
 

@@ -25,7 +25,7 @@ from vicinal.interface._generic.async_agents import AsyncAgentsSection
 from vicinal.interface._generic.bare_protocol import BareProtocolSection
 from vicinal.interface._generic.private_inputs import PrivateInputsSection
 from vicinal.interface.section import Section
-from vicinal.topologies._tables.series_reading import SeriesOptions
+from vicinal.topologies._tables.series_options import SeriesOptions
 from vicinal.topologies._tables.table_file import TableFile
 from vicinal.topologies._validation_errors import MODEL_SELECTOR_KEYS
 from vicinal.topologies.model import Scenario

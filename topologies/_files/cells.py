@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import csv
+import functools
 import re
 from typing import TYPE_CHECKING
 
@@ -109,9 +110,11 @@ def _split_at_separator(lines: Sequence[tuple[int, str]], separator: str) -> Row
         (line + "\n" for _, line in lines), delimiter=separator, skipinitialspace=True, strict=True
     )
     rows: Rows = []
+    # Equal cells share one string, which saves most of the time and memory of a long table of readings.
+    tidy = functools.lru_cache(maxsize=2**16)(lambda cell: " ".join(cell.split()))
     try:
         for row in reader:
-            cells = [" ".join(cell.split()) for cell in row]
+            cells = list(map(tidy, row))
             if any(cells):
                 rows.append((lines[reader.line_num - 1][0], cells))
     except csv.Error as error:

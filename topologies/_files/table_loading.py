@@ -48,7 +48,7 @@ SUBHEADING_PATTERN = re.compile(
 _RULE = re.compile(r"[-:|]*--[-:|]*")
 # These invisible characters are removed from input. They come from fixed-width exports and web pages, and
 # would make equal names differ.
-_INVISIBLE = dict.fromkeys((0x0000, 0x00AD, 0x200B, 0x200E, 0x200F, 0x2060, 0xFEFF))
+_INVISIBLE = "\x00\xad\u200b\u200e\u200f\u2060\ufeff"
 
 
 def normalise_name(name: str) -> str:
@@ -98,7 +98,9 @@ def load_table_text(
         raise UnreadableFile(f"sheet = {format_for_error(sheet)} is given, but the file is not a workbook")
     else:
         text = decode_with_cp1252_fallback(data, notes) if encoding is None else decode_text(data, encoding)
-    return unicodedata.normalize("NFC", text.translate(_INVISIBLE))
+    for character in _INVISIBLE:
+        text = text.replace(character, "")
+    return unicodedata.normalize("NFC", text)
 
 
 def _convert_workbook(data: bytes, sheet: str | None, notes: list[str]) -> str:
@@ -181,6 +183,16 @@ def _convert_sheet(values: ReadOnlyWorksheet, formulas: ReadOnlyWorksheet) -> st
     return out.getvalue()
 
 
+def split_table(text: str) -> tuple[Rows, str]:
+    """Return the rows of a table, including its titles and header, and the separator."""
+    # Quote a first column name that starts with "#", so that the header is not taken for a comment.
+    text = re.sub(r"\A(#\w*)(?=[,;\t])", r'"\1"', text)
+    rows, separator = split_into_rows(text, blanks=False)
+    if separator == "|":  # Drop the line of dashes below the header of a Markdown table.
+        rows = [row for k, row in enumerate(rows) if k != 1 or not _RULE.fullmatch("|".join(row[1]))]
+    return rows, separator
+
+
 def split_header_and_rows(text: str, notes: list[str], anchor: str = "agent") -> tuple[list[str], Rows, str]:
     """Return a table's header, the rows below it and the separator. The header is empty if there is none.
 
@@ -189,11 +201,7 @@ def split_header_and_rows(text: str, notes: list[str], anchor: str = "agent") ->
     Raises:
         Unreadable: naming a malformed line.
     """
-    # Quote a first column name that starts with "#", so that the header is not taken for a comment.
-    text = re.sub(r"\A(#\w*)(?=[,;\t])", r'"\1"', text)
-    rows, separator = split_into_rows(text, blanks=False)
-    if separator == "|":  # Drop the line of dashes below the header of a Markdown table.
-        rows = [row for k, row in enumerate(rows) if k != 1 or not _RULE.fullmatch("|".join(row[1]))]
+    rows, separator = split_table(text)
     wide = [k for k, (_, cells) in enumerate(rows[:30]) if sum(map(bool, cells)) > 1]
     if not wide:
         return [], [], separator

@@ -4,6 +4,7 @@ that a scenario stores.
 
 from __future__ import annotations
 
+from contextvars import ContextVar
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
@@ -12,7 +13,11 @@ from vicinal.interface.suggestions import did_you_mean
 from vicinal.topologies._files.table_loading import index_by_normalised_name, normalise_name
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
+    from collections.abc import Callable, Hashable, Mapping, Sequence
+
+# While an environment expands its section, this returns agent id -> node name, or None for an invalid graph.
+# The hook ``expand_section`` is public, and has no argument for the names.
+NODE_NAMES: ContextVar[Callable[[], Mapping[str, Hashable] | None]] = ContextVar("node_names", default=dict)
 
 
 @dataclass(slots=True)

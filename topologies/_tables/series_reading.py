@@ -4,116 +4,49 @@
 
 from __future__ import annotations
 
-import itertools
+import bisect
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from datetime import UTC, date, datetime
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Literal
+from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 
-from pydantic import BaseModel, Field, ValidationError
+import numpy as np
 
-from vicinal.interface.errors import did_you_mean, format_for_error, format_name_list, invalid
-from vicinal.topologies._files.number_formats import possible_decimal_marks
-from vicinal.topologies._files.table_loading import ID_COLUMN_PATTERN, SUMMARY_LABEL_PATTERN, normalise_name
+from vicinal.interface.errors import format_for_error, invalid
 from vicinal.topologies._sections.overrides import TimedValues
-from vicinal.topologies._tables import series_rows
+from vicinal.topologies._tables import series_columns, series_rows
 from vicinal.topologies._tables.agent_table import read_data_frame
-from vicinal.topologies._tables.table_file import (
-    Records,
-    TableFile,
-    find_column,
-    parse_numeric_cells,
-    read_cells,
+from vicinal.topologies._tables.series_notices import Reading, describe_file, describe_stamps, describe_zone
+from vicinal.topologies._tables.series_options import SeriesOptions, read_options
+from vicinal.topologies._tables.series_table import SeriesTable, drop_footer, load_series_table
+from vicinal.topologies._tables.series_units import (
+    check_not_cumulative,
+    check_unit,
+    choose_unit,
+    convert_values,
 )
+from vicinal.topologies._tables.table_file import TableFile, find_column
 from vicinal.topologies._tables.table_times import (
-    EXPECTED_TIME_FORMATS,
     TimeError,
     locate_time_errors,
     parse_time,
 )
-from vicinal.topologies._tables.time_series import TimeSeries
-from vicinal.topologies._tables.time_zones import EXPECTED_ZONE, parse_zone, read_zone
-from vicinal.topologies._tables.units import parse_power_unit, parse_price_unit, unit_in_heading
+from vicinal.topologies._tables.time_series import FIRST_DATED_TIME, TimeSeries
+from vicinal.topologies._tables.time_zones import parse_zone, read_zone
+from vicinal.topologies._tables.units import unit_in_heading
 
 if TYPE_CHECKING:
+    from collections.abc import Callable, Hashable
     from datetime import tzinfo
 
-Quantity = Literal["price", "power", "other"]
-_FILE_NAME = re.compile(r".+\.(csv|tsv|txt|xlsx)", re.I)
-_MISSING_VALUES = frozenset({"", "-", "--", "\u2013", "n/e", "n/a", "na", "nan", "null", "none", "#n/a"})
-_SOURCE_KEYS = ("file", "data", "values")
+    from numpy.typing import NDArray
 
+    from vicinal.topologies._tables.series_columns import Quantity
 
-class SeriesOptions(BaseModel):
-    """The keys of a series in a scenario or a network file."""
-
-    model_config = TableFile.model_config
-
-    file: str | None = Field(default=None, description="the path of a CSV file or an .xlsx workbook")
-    data: Any = Field(default=None, description="a data frame, a Series, or a table of time = value")
-    values: list[float] | None = Field(
-        default=None,
-        min_length=1,
-        title="the values of a series without a file, from `start` and `every` seconds apart",
-        description="a list of finite numbers",
-    )
-    start: Any = Field(
-        default=None, title="the time of the first of `values`", description=EXPECTED_TIME_FORMATS
-    )
-    every: float | None = Field(
-        default=None,
-        ge=0.001,
-        le=1e9,
-        title="the time between two of `values`",
-        description="a number of seconds from 0.001 to 1e9",
-    )
-    repeat: bool = Field(
-        default=False, title="whether the series repeats, by the local clock", description="true or false"
-    )
-    timezone: str | None = Field(
-        default=None,
-        title="the zone of this series' times; by default that of the data, or `environment.timezone`",
-        description=EXPECTED_ZONE,
-    )
-    column: str | None = Field(
-        default=None,
-        title="a unique part of the name is enough; by default the only column of numbers, or the agent's",
-        description="the name of the column of values",
-    )
-    where: dict[str, str | int] = Field(
-        default={}, title="the rows to read", description="a table of column = value"
-    )
-    stamps: Literal["start", "end"] | None = Field(
-        default=None,
-        title="whether a row's time is its start, the default, or its end, as with many meters",
-        description='"start" or "end"',
-    )
-    day_first: bool | None = Field(
-        default=None, title="whether 1/5/2027 is in May; by default detected", description="true or false"
-    )
-    unit: str | None = Field(
-        default=None,
-        title="the unit of the values; by default that of the heading, or else nothing is converted",
-        description="a unit such as EUR/MWh, ct/kWh, W or kWh",
-    )
-    per: Literal["Wh", "kWh", "MWh"] = Field(
-        default="kWh",
-        title="the scenario's unit of energy, to which `unit` is converted",
-        description='"Wh", "kWh" or "MWh"',
-    )
-    scale: float = Field(
-        default=1.0,
-        title="a factor on the converted values; -1 turns solar output into a load",
-        description="a finite number",
-    )
-    add: float = Field(
-        default=0.0, title="a number that is added after `scale`", description="a finite number"
-    )
-    decimal: Literal[".", ","] | None = Field(default=None, description='the decimal mark, "." or ","')
-    encoding: str | None = Field(default=None, min_length=1, description='an encoding such as "cp1252"')
-    sheet: str | None = Field(default=None, description="the name of a worksheet")
+_T = TypeVar("_T")
+_FILE_NAME = re.compile(r".+\.(csv|tsv|txt|xlsx?)", re.I)
 
 
 def is_series(value: object) -> bool:
@@ -123,84 +56,138 @@ def is_series(value: object) -> bool:
     return isinstance(value, Mapping | Path | TimedValues) or hasattr(value, "columns")
 
 
-def _read_options(key: str, value: Any) -> SeriesOptions:
-    if isinstance(value, str | Path):
-        value = {"file": value}
-    elif not isinstance(value, Mapping) or (value and all(str(name)[:1].isdigit() for name in value)):
-        value = {"data": value}
-    fields = SeriesOptions.model_fields
-    try:
-        options = SeriesOptions.model_validate(
-            {k: str(x) if isinstance(x, Path) else x for k, x in value.items()}
-        )
-    except ValidationError as error:
-        name = str(error.errors()[0]["loc"][0])
-        known = f"only the keys {', '.join(fields)}{did_you_mean(name, fields)}"
-        expected = str(fields[name].description) if name in fields else known
-        raise invalid(f"{key}.{name}", f"got {format_for_error(value[name])}", expected) from None
-    if sum(getattr(options, name) is not None for name in _SOURCE_KEYS) != 1:
-        got = f"got the keys {format_name_list(list(value)) or '(none)'}"
-        raise invalid(key, got, "exactly one of file, data and values")
-    for name in ("start", "every") if options.values is None else ():
-        if name in value:
-            raise invalid(f"{key}.{name}", "given", "no such key, because the rows have times of their own")
-    return options
+class _Owner(NamedTuple):
+    """The id of a series' agent or limit, and the name that the user wrote if it is an agent."""
+
+    id: str
+    agent: str
 
 
 @dataclass
 class SeriesReader:
-    """Reads the series of one scenario, and each of its files only once.
+    """Reads the series of one scenario. Each file, and each of its columns of times, is parsed only once.
 
     Attributes:
         folder: the base of relative paths.
         zone: the zone of times for which neither the data nor the series' keys give one.
-        notes: receives notices about what was converted or left out.
+        notes: receives notices about what was left out or looks wrong.
+        names: the id of each agent -> its name as the user wrote it.
+        loosely_zoned: receives the keys of the series whose zone stands in a title, a column or a word.
     """
 
     folder: Path
     zone: tzinfo | None
     notes: list[str]
-    _files: dict[TableFile, tuple[list[str], Records, str]] = field(default_factory=dict)
-    _time_columns: dict[tuple[TableFile, str], series_rows.TimeColumns] = field(default_factory=dict)
+    names: Mapping[str, str] = field(default_factory=dict)
+    loosely_zoned: set[str] = field(default_factory=set)
+    _parsed: dict[Hashable, Any] = field(default_factory=dict)
+    _readings: dict[str, tuple[Reading, TimeSeries, NDArray[np.float64]]] = field(default_factory=dict)
 
     def read(
-        self, key: str, value: object, quantity: Quantity, *, owner: str = "", every: float | None = None
+        self,
+        key: str,
+        value: object,
+        quantity: Quantity,
+        *,
+        owner: str = "",
+        agent: bool = False,
+        every: float | None = None,
     ) -> TimeSeries:
         """Return the series that the scenario's ``key`` describes, or raise ``Invalid``.
 
         Args:
             quantity: decides how a unit is converted.
-            owner: the name of the column to read by default from a table with several.
+            owner: the agent or limit whose column is read by default.
+            agent: whether the owner is an agent, which cannot have the column of another one.
             every: the default number of seconds that each entry of a list ``values``, or a lone row, lasts.
         """
-        options = _read_options(key, value)
+        options = read_options(key, value)
         zone = read_zone(f"{key}.timezone", options.timezone)
         if options.values is None:
-            series, lengths, heading = self._read_table(key, options, zone, quantity, owner, every)
-            if isinstance(value, TimedValues):
-                # The numbers of a bare Series are in the scenario's own units, whatever its name.
-                if (unit := unit_in_heading(heading)) and unit.lower() not in ("kw", "eur/kwh"):
-                    self.notes.append(
-                        f"{key}: {heading!r} is not converted; {{ data = ..., unit = ... }} does so"
-                    )
-                heading = ""
-        else:
-            step = options.every or every
-            if step is None or options.start is None:
-                name = "every" if step is None else "start"
-                raise invalid(f"{key}.{name}", "missing", str(SeriesOptions.model_fields[name].description))
-            with locate_time_errors(f"{key}.start", options=key):
-                start = parse_time(str(options.start), day_first=options.day_first)
-                if start.day is None:
-                    raise TimeError(f"got {format_for_error(options.start)}", "a date and a time")
-                zone = zone or self.zone or start.zone
-                first = start.to_unix_time(start.day, zone or UTC)
-            edges = [first + k * step for k in range(len(options.values) + 1)]
-            series, lengths, heading = TimeSeries(edges, options.values, zone), [step] * len(edges), ""
-        values = self._convert_unit(key, options, quantity, series, lengths, heading)
-        if (options.scale, options.add) != (1.0, 0.0):
-            values = [options.scale * x + options.add for x in values]
-        return replace(series, values=values, repeat=series.repeat or options.repeat)
+            who = _Owner(owner, self.names.get(owner, "") if agent else "")
+            return self._read_table(key, options, zone, quantity, who, every, isinstance(value, TimedValues))
+        step = options.every or every
+        if step is None or options.start is None:
+            name = "every" if step is None else "start"
+            raise invalid(f"{key}.{name}", "missing", str(SeriesOptions.model_fields[name].description))
+        with locate_time_errors(f"{key}.start", options=key):
+            start = parse_time(str(options.start), day_first=options.day_first)
+            if start.day is None:
+                raise TimeError(f"got {format_for_error(options.start)}", "a date and a time")
+            zone = zone or self.zone or start.zone
+            first = start.to_unix_time(start.day, zone or UTC)
+        edges = [first + k * step for k in range(len(options.values) + 1)]
+        unit = check_unit(key, options, quantity, "the series", "")
+        return convert_values(TimeSeries(edges, options.values, zone), step, unit, options)
+
+    def describe_files(self, start: float, end: float, zone: tzinfo | None) -> list[str]:
+        """Return a notice for each file on how it was read, with its amounts between two Unix times.
+        Series without a zone repeat by the clocks of ``zone``.
+        """
+        files: dict[str, list[tuple[Reading, float, list[float]]]] = {}
+        for reading, series, lengths in self._readings.values():
+            if not series.repeat:
+                first = bisect.bisect_right(series.edges, start, 1, len(lengths)) - 1
+                lengths = lengths[first : max(bisect.bisect_left(series.edges, end), first + 1)]
+            local = (series.zone or zone) if start >= FIRST_DATED_TIME else None
+            entry = reading, replace(series, zone=local).means([start, end])[0], np.unique(lengths).tolist()
+            files.setdefault(reading.source, []).append(entry)
+        return [describe_file(readings, (end - start) / 3600) for readings in files.values()]
+
+    def _once(self, identity: Hashable, compute: Callable[[], _T]) -> _T:
+        if identity not in self._parsed:
+            self._parsed[identity] = compute()
+        result: _T = self._parsed[identity]
+        return result
+
+    def _load_table(self, key: str, options: SeriesOptions) -> SeriesTable:
+        if options.file is None:
+            # The cache holds the data, so that no other object gets its id.
+            return self._once(id(options.data), lambda: (_data_to_table(key, options.data), options.data))[0]
+        file = TableFile(file=options.file, encoding=options.encoding, sheet=options.sheet)
+        notes: list[str] = []
+        table = self._once(file, lambda: load_series_table(file, self.folder, key, notes))
+        self.notes += [f"{table.source}: {note}" for note in notes]
+        return table
+
+    def _select_rows(
+        self, key: str, table: SeriesTable, options: SeriesOptions, owner: _Owner
+    ) -> SeriesTable:
+        """Return the rows that ``where`` selects. If they belong to several agents, return the owner's."""
+
+        def select(rows: SeriesTable, name: str, wanted: str) -> SeriesTable:
+            column = find_column(name, list(rows.columns), f"{key}.where")
+            return self._once(
+                (rows, column, wanted), lambda: rows.select_rows(f"{key}.where", column, wanted)
+            )
+
+        for name, wanted in options.where.items():
+            table = select(table, name, str(wanted))
+        if owner.agent:
+            name, cells = self._once(
+                (table, "rows"), lambda: series_columns.find_agent_rows(table, self.names)
+            )
+            if name and len(cells.get(owner.id, ())) != 1:
+                got = f"{table.source}: the column {name!r} does not name {owner.agent!r} in one way"
+                raise invalid(key, got, f"its rows, or others as {key}.where")
+            table = select(table, name, cells[owner.id][0]) if name else table
+        return self._once((table, "body"), lambda: drop_footer(table, self.notes))
+
+    def _choose_column(
+        self, key: str, table: SeriesTable, options: SeriesOptions, quantity: Quantity, owner: _Owner
+    ) -> str:
+        if options.column is not None:
+            return series_columns.find_named_column(key, table, options.column)
+        # Whoever passes a single Series has chosen it, whatever its name.
+        agent = bool(owner.agent) and not isinstance(options.data, TimedValues | Mapping)
+        names = self.names if agent else {owner.id: owner.id}
+
+        def group_columns() -> dict[str, list[str]]:
+            header = (name for name in table.columns if name not in table.times)
+            return {names[i]: found for i, found in series_columns.group_by_agent(header, names).items()}
+
+        named = self._once((table, "columns", agent or owner.id), group_columns)
+        return series_columns.find_default_column(key, table, quantity, names[owner.id], named)
 
     def _read_table(
         self,
@@ -208,113 +195,58 @@ class SeriesReader:
         options: SeriesOptions,
         zone: tzinfo | None,
         quantity: Quantity,
-        owner: str,
+        owner: _Owner,
         every: float | None,
-    ) -> tuple[TimeSeries, list[float], str]:
-        """Return a table's series, the seconds that each of its rows lasts, and the heading of its values."""
-        source, stated = options.file or "the series", None
-        table = TableFile(file=source, **options.model_dump(include={"decimal", "encoding", "sheet"}))
-        if options.file is None:
-            header, records, stated = _data_to_text(key, options.data)
-            separator = ""
-        else:
-            if table not in self._files:
-                notes: list[str] = []
-                self._files[table] = read_cells(table, self.folder, key, notes)
-                self.notes += [f"{source}: {note}" for note in notes]
-            header, records, separator = self._files[table]
-        for name, wanted in options.where.items():
-            column = find_column(name, header, f"{key}.where")
-            cells = list(dict.fromkeys(row.get(column, "") for _, row in records))
-            if str(wanted) not in cells:
-                raise invalid(
-                    f"{key}.where", f"got {format_for_error(wanted)}", f"one of {format_name_list(cells)}"
-                )
-            records = [(place, row) for place, row in records if row.get(column, "") == str(wanted)]
-        # Leave out totals and footnotes below the data.
-        while records[1:] and _is_footer(records[-1][1], header):
-            self.notes.append(f"{source}: {records[-1][0]} is left out")
-            records = records[:-1]
-        # The search reads every column. Repeating it for each household's column would take quadratic time.
-        selection = table, repr(options.where)
-        if options.file is None or selection not in self._time_columns:
-            self._time_columns[selection] = series_rows.find_time_columns(header, records, key, source)
-        columns = self._time_columns[selection]
-        times = (*columns.start, *columns.end)
-        if options.file and re.fullmatch(r"\d[-\d./:T +Z]{4,}", times[0]):
-            raise invalid(
-                key, f"{source}: begins with {format_name_list(header)}", "a header such as time,value"
-            )
-        others = [name for name in header if name not in times]
-        heading = _find_value_column(key, source, others, records, options.column, quantity, owner)
-        values = _parse_values(key, table, separator, records, heading)
-        stated = stated or series_rows.zone_of_table(header, columns)
+        bare: bool,
+    ) -> TimeSeries:
+        """Read a file or Python data. The numbers of a ``bare`` Series are in the scenario's own units."""
+        table = self._select_rows(key, self._load_table(key, options), options, owner)
+        series_rows.find_time_columns(key, table)  # missing times are reported before missing numbers
+        column = self._choose_column(key, table, options, quantity, owner)
+        numbers, agent = table.parse_numbers(key, column, options.decimal), owner.agent
+        if not table.distinct[column]:
+            got = f"{table.source}: the column {column!r} has no values{f' for {agent!r}' if agent else ''}"
+            raise invalid(key, got, f"numbers in it, or another column as {key}.column")
+        columns = series_rows.find_time_columns(key, table, column)
+        times = columns.start or columns.end
         # A zone in the data outranks the scenario's, but the series' own key outranks both.
-        zone = zone or stated or self.zone
-        rows = series_rows.read_rows(
-            records, values, columns, key=key, source=source, day_first=options.day_first, zoned=bool(zone)
-        )
+        zone = zone or self._once((table, times), lambda: series_columns.find_heading_zone(table, times))
+        if zone is None and (zone := series_columns.find_other_zone(table, times)):
+            self.loosely_zoned.add(key)
         stamps_end = options.stamps == "end" if options.stamps else not columns.start
-        series, lengths = series_rows.build_series(
-            rows, zone, key=key, source=source, stamps_end=stamps_end, lone_step=every or 3600
+        known, zone, first = zone is not None, zone or self.zone, options.day_first
+        timeline = self._once(
+            (table, columns, zone, first, stamps_end, every),
+            lambda: series_rows.read_timeline(
+                key, table, columns, zone, day_first=first, stamps_end=stamps_end, lone_step=every or 3600
+            ),
         )
-        for row in dict.fromkeys(rows[:1] + rows[-1:]):
-            if row.value is None:
-                self.notes.append(f"{source}, {row.place} has no value, which shortens the series")
-        if zone is None and (changed := next((r for r in rows if r.start.zone != series.zone), None)):
-            series = replace(
-                series, offset_change=f"{source}, {changed.place}: {format_for_error(changed.text)}"
-            )
-        return series, lengths, heading
-
-    def _convert_unit(
-        self,
-        key: str,
-        options: SeriesOptions,
-        quantity: Quantity,
-        series: TimeSeries,
-        lengths: list[float],
-        heading: str,
-    ) -> list[float]:
-        """Return the values as prices per ``options.per``, or as powers in the matching unit."""
-        values, written = list(series.values), unit_in_heading(heading)
-        unit, target = options.unit or written, {"Wh": 1, "kWh": 1000, "MWh": 1_000_000}[options.per]
-        if not unit or (quantity == "other" and options.unit is None):
-            return values
-        price, power = parse_price_unit(unit), parse_power_unit(unit)
-        if not {"price": price, "power": power, "other": None}[quantity]:
-            expected = {"price": "a price such as EUR/MWh", "power": "W, kW, MW, Wh, kWh or MWh"}
-            where = f"{key}.unit"
-            raise invalid(
-                where, f"got {format_for_error(options.unit or heading)}", expected.get(quantity, "no unit")
-            )
-        if (parse_price_unit(written), parse_power_unit(written)) not in ((price, power), (None, None)):
-            got = f"got {format_for_error(unit)}, but {series.source} has {format_for_error(heading)}"
-            raise invalid(f"{key}.unit", got, f"the column's own unit; {key}.per sets the unit to convert to")
-        if price:
-            converted, result = [x / (price / target) for x in values], f"prices per {options.per}"
-        elif power and power[1]:
-            rising = all(a <= b for a, b in itertools.pairwise(values))
-            if rising and len(values) > 3 and values[0] > values[-1] - values[0] > 0 and not options.unit:
-                got = f"{series.source}: {format_for_error(heading)} only rises, like the readings of a meter"
-                raise invalid(key, got, f"the energy used during each row; {key}.unit confirms that it is")
-            pairs = zip(values, lengths, strict=False)
-            converted = [x * power[0] / target * (3600 / seconds) for x, seconds in pairs]
-            result = f"mean powers in {options.per[:-1]}"
-        elif power:
-            converted, result = [x / (target / power[0]) for x in values], options.per[:-1]
-        if converted != values and options.unit is None:
-            self.notes.append(f"{series.source}: values in {unit} are converted to {result}")
-        return converted
+        series, lengths = series_rows.build_series(key, table, timeline, numbers)
+        for k in timeline.positions[[0, -1]]:
+            if np.isnan(numbers[k]):
+                self.notes.append(
+                    f"{table.source}, {table.places[k]} has no value, which shortens the series"
+                )
+        if bare:
+            if (unit := unit_in_heading(column)) and unit.lower() not in ("kw", "eur/kwh"):
+                self.notes.append(f"{key}: {column!r} is not converted; {{ data = ..., unit = ... }} does so")
+            return series
+        unit, unit_text = choose_unit(key, options, quantity, table, column, lengths, self.notes)
+        if quantity == "power":
+            check_not_cumulative(key, options, series, column, self.notes)
+        result = convert_values(series, lengths, unit, options)
+        stamps = describe_stamps(options, timeline, stamps_end, self.notes)
+        zone_text = describe_zone(zone, stated=known, in_rows=timeline.has_offsets)
+        if options.file or (unit and not options.unit):
+            chosen = " for ".join(map(format_for_error, (column, *options.where.values())))
+            source = options.file or key
+            reading = Reading(source, chosen, agent, quantity, options.per, unit_text, zone_text, stamps)
+            self._readings[key] = reading, result, lengths
+        return result
 
 
-def _is_footer(row: Mapping[str, str], header: list[str]) -> bool:
-    first = row.get(header[0], "")
-    return bool(SUMMARY_LABEL_PATTERN.fullmatch(first)) or (len(row) == 1 and first[:1].isalpha())
-
-
-def _data_to_text(key: str, data: Any) -> tuple[list[str], Records, tzinfo | None]:
-    """Return the header and the rows of a Python object as a file would have them, and its times' zone."""
+def _data_to_table(key: str, data: Any) -> SeriesTable:
+    """Return the cells of a Python object as a file would have them."""
     if isinstance(data, TimedValues | Mapping):
         pairs = zip(data.times, data, strict=True) if isinstance(data, TimedValues) else data.items()
         name = str(getattr(data, "name", None) or "value")
@@ -327,8 +259,9 @@ def _data_to_text(key: str, data: Any) -> tuple[list[str], Records, tzinfo | Non
     zones = (getattr(cell, "tzinfo", None) for cell in records[0][1].values())
     # zoneinfo calls a zone's name `key`, and pytz calls it `zone`.
     names = (getattr(zone, "key", None) or getattr(zone, "zone", None) for zone in zones)
-    texts = [(place, {name: _cell_to_text(x) for name, x in row.items()}) for place, row in records]
-    return header, texts, next((parse_zone(name) for name in names if name), None)
+    zone = next((parse_zone(name) for name in names if name), None)
+    cells = {name: [_cell_to_text(row.get(name, "")) for _, row in records] for name in header}
+    return SeriesTable("the series", dict(cells), [place for place, _ in records], zone=zone)
 
 
 def _cell_to_text(cell: Any) -> str:
@@ -337,61 +270,3 @@ def _cell_to_text(cell: Any) -> str:
     if isinstance(cell, datetime) and cell.year < 1971:
         cell = cell.time()  # pandas puts bare clock times in 1900 or 1970
     return cell.isoformat() if isinstance(cell, date) else str(cell)
-
-
-def _find_value_column(
-    key: str,
-    source: str,
-    header: list[str],
-    records: Records,
-    name: str | None,
-    quantity: Quantity,
-    owner: str,
-) -> str:
-    """Return the column that ``name`` selects, in full or by a part. The default is the only one with
-    numbers, or the one that is named after ``owner``.
-    """
-
-    def matching(wanted: str) -> list[str]:
-        bare = {each: normalise_name(re.split(r" *[(\[]", each)[0]) for each in header}
-        return [each for each in header if normalise_name(wanted) in (normalise_name(each), bare[each])]
-
-    if name is not None:
-        found = matching(name) or [each for each in header if normalise_name(name) in normalise_name(each)]
-        return found[0] if len(found) == 1 else find_column(name, header, f"{key}.column")
-    numeric = [
-        each
-        for each in header
-        if not (ID_COLUMN_PATTERN.fullmatch(each) and header[1:])
-        and any(possible_decimal_marks(row[each]) for _, row in records if each in row)
-    ]
-    parse = parse_price_unit if quantity == "price" else parse_power_unit
-    for found in (numeric, matching(owner) if owner else []):
-        if len(found) == 1:
-            return found[0]
-    with_unit = [each for each in numeric if quantity == "price" and parse(unit_in_heading(each))]
-    if len(with_unit) == 1:
-        return with_unit[0]
-    got = f"{source}: {len(numeric) or 'no'} columns hold numbers"
-    raise invalid(key, got, f"{key}.column, one of {format_name_list(numeric or header)}")
-
-
-def _parse_values(
-    key: str, table: TableFile, separator: str, records: Records, column: str
-) -> list[float | None]:
-    cells: Records = [
-        (place, {} if row.get(column, "").lower() in _MISSING_VALUES else {"value": row[column]})
-        for place, row in records
-    ]
-    parse_numeric_cells(
-        cells,
-        table if separator else table.model_copy(update={"decimal": table.decimal or "."}),
-        separator,
-        key,
-        [],
-    )
-    for place, row in cells:
-        if row and not (isinstance(row["value"], int | float) and abs(row["value"]) < 1e300):
-            got = f"{table.file}, {place}, column {column!r}: got {format_for_error(row['value'])}"
-            raise invalid(key, got, "a number, or an empty cell")
-    return [float(row["value"]) if row else None for _, row in cells]

@@ -1,18 +1,23 @@
-"""Find the times of the rows in a table of prices or measurements, such as an export of ENTSO-E or SMARD."""
+"""Find the times of the rows in a table of prices or measurements, and join them with a column's values."""
 
 from __future__ import annotations
 
-import contextlib
+import functools
 import itertools
+import math
 import re
-import zoneinfo
+from array import array
 from collections import Counter
 from dataclasses import dataclass, replace
 from datetime import UTC, date, datetime, timedelta
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
-from vicinal.interface.errors import format_for_error, format_name_list, invalid
+import numpy as np
+
+from vicinal.interface.errors import Invalid, format_for_error, format_name_list, invalid
 from vicinal.topologies._files.table_loading import normalise_column_name
+from vicinal.topologies._tables.series_columns import find_zone_column
+from vicinal.topologies._tables.series_table import RANGE_SEPARATOR
 from vicinal.topologies._tables.table_times import (
     SECONDS_PER_DAY,
     TimeError,
@@ -22,19 +27,26 @@ from vicinal.topologies._tables.table_times import (
     parse_time,
 )
 from vicinal.topologies._tables.time_series import TimeSeries
-from vicinal.topologies._tables.time_zones import names_unknown_zone, zone_in_heading
+from vicinal.topologies._tables.time_zones import names_unknown_zone, split_joined_words
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
     from datetime import tzinfo
 
-    from vicinal.topologies._tables.table_file import Records
+    from numpy.typing import NDArray
 
-_END_HEADING = re.compile(r"(?<![a-z])(end|ende|to|until|till|bis|fin)(?![a-z])|^end(time|date)", re.I)
-_RANGE_SEPARATOR = re.compile(r" [-\u2013] |(?<=:\d\d)\u2013|(?<=^\d\d:\d\d)-(?=\d\d:\d\d$)")
-# SMARD's exports are in German time, but do not say so.
-_SMARD_HEADING = re.compile(r"€/MWh\].*(auflösungen|resolutions)|(Deutschland|Germany)/Luxemb", re.I)
+    from vicinal.topologies._tables.series_table import SeriesTable
+
+_END_HEADING = re.compile(
+    r"(?<![a-z])(end(e|s|ing)?|to|until|till?|bis|fin|tot|hasta)(?![a-z])"
+    r"|(?<![a-z])(ei?nd(time|dat|zeit|uhr|tijd)|slut|loppu)|(intervall|perioden|zeitraums?|mess)ende",
+    re.I,
+)
+_START_HEADING = re.compile(r"start|begin|d[eé]but|(?<![a-z])(from|von|van|fra|från|ab)(?![a-z])", re.I)
+_DATE_AND_CLOCK = re.compile(r"(\d+[-./]\d+[-./]\d+)[ T](\d\d?:\d\d[-+:.\dZ]*)")
 _EPOCH = date(1970, 1, 1)
+# So many equal steps in a row are the meter's resolution at that time, and not gaps.
+_STEADY_STEPS = 6
 
 
 @dataclass(frozen=True)
@@ -45,206 +57,338 @@ class TimeColumns:
     end: tuple[str, ...]
 
 
-@dataclass(frozen=True, slots=True)
-class SeriesRow:
-    """A row of a series. ``text`` is its time as written, and ``value`` is None if the row has none."""
+class _Row(NamedTuple):
+    """The row at a ``position`` of its table. ``text`` is its time as written."""
 
-    place: str
+    position: int
     text: str
     start: WrittenTime
     end: WrittenTime | None
-    value: float | None
 
 
-def find_time_columns(header: Sequence[str], records: Records, key: str, source: str) -> TimeColumns:
-    """Find the columns of times by their cells. Of several, the first one counts."""
-    dates, clocks, stamps = list[str](), list[str](), list[str]()
-    for name in header:
-        cells = list(itertools.islice((row[name] for _, row in records if name in row), 50))
-        times = [time for time in map(_parse_sample, cells) if time is not None]
-        if 2 * len(times) > len(cells):
-            if all(time.day is None for time in times):
-                clocks.append(name)
-            else:
-                (stamps if any(time.seconds for time in times) else dates).append(name)
+@dataclass(frozen=True)
+class Timeline:
+    """The times of a table's rows, which all its columns share. Times are as in ``TimeSeries``.
+
+    Attributes:
+        positions, starts, ends: each row's position in the table, start and end, with the earliest first.
+        texts: the time of each position as written.
+        faults: the positions that cannot have a value, each with the reason, or None if it has no time.
+        bounded: whether the last of some clock times ends with its step, and does not last until the first.
+        stated: whether the table says if its times are starts or ends.
+        has_ends, has_offsets: whether rows state both their start and their end, and their zone.
+        resembles_ends: whether the first row is one step after midnight, and the last one at midnight.
+    """
+
+    positions: NDArray[np.intp]
+    starts: NDArray[np.float64]
+    ends: NDArray[np.float64]
+    texts: dict[int, str]
+    faults: dict[int, TimeError | None]
+    zone: tzinfo | None
+    dated: bool
+    bounded: bool
+    stated: bool
+    has_ends: bool
+    has_offsets: bool
+    resembles_ends: bool
+    offset_change: str
+
+
+def find_time_columns(key: str, table: SeriesTable, values: str = "") -> TimeColumns:
+    """Return the times that belong to the column ``values``. Of several columns, the first one counts."""
+    names = list(table.times)
+    if not names:
+        got = f"{table.source}: no times in the columns {format_name_list(list(table.columns))}"
+        raise invalid(key, got, "a column of times such as 2027-01-05 18:00 or 18:00")
+    if values and names[1:]:
+        # Tables that stand side by side each begin with a similar heading, and have their own times.
+        header, words = list(table.columns), {name: re.split(r"[\W\d_]", name)[0] for name in names}
+        cuts = [0]
+        for earlier, later in itertools.pairwise(map(header.index, names)):
+            between = header[earlier + 1 : later]
+            if words[header[later]] == words[names[0]] and not table.labels.keys() >= set(between):
+                cuts.append(later)
+        cuts = [k for k in cuts if k <= header.index(values)][-1:] + [
+            k for k in cuts if k > header.index(values)
+        ]
+        names = [name for name in header[cuts[0] : cuts[1] if cuts[1:] else None] if name in table.times]
+    dates, clocks, stamps = (
+        [x for x in names if table.times[x] == kind] for kind in ("date", "clock", "stamp")
+    )
     candidates: list[tuple[str, ...]] = [(name,) for name in stamps]
     candidates = candidates or [(*dates[:1], name) for name in clocks]
     candidates = candidates or [(name,) for name in dates]
-    if not candidates:
-        expected = "a column of times such as 2027-01-05 18:00 or 18:00"
-        raise invalid(key, f"{source}: no times in the columns {format_name_list(header)}", expected)
-    ends = [each for each in candidates if _END_HEADING.search(each[-1].replace("_", " "))]
+    headings = {
+        each: split_joined_words(each[-1] if candidates[1:] else " ".join(each)) for each in candidates
+    }
+    ends = [
+        x for x, text in headings.items() if _END_HEADING.search(text) and not _START_HEADING.search(text)
+    ]
     starts = [each for each in candidates if each not in ends]
     return TimeColumns(starts[0] if starts else (), ends[0] if ends else ())
 
 
-def _parse_sample(cell: str) -> WrittenTime | None:
-    for day_first in (True, False):
-        with contextlib.suppress(TimeError):
-            return parse_time(_RANGE_SEPARATOR.split(cell)[0], day_first=day_first)
-    return None
-
-
-def zone_of_table(header: Sequence[str], columns: TimeColumns) -> tzinfo | None:
-    """Return the zone that a table's headings state or imply, or None."""
-    for name in columns.start or columns.end:
-        if zone := zone_in_heading(name):
-            return zone
-    return zoneinfo.ZoneInfo("Europe/Berlin") if any(map(_SMARD_HEADING.search, header)) else None
-
-
-def read_rows(
-    records: Records,
-    values: Sequence[float | None],
-    columns: TimeColumns,
-    *,
-    key: str,
-    source: str,
-    day_first: bool | None,
-    zoned: bool,
-) -> list[SeriesRow]:
-    """Parse the times of a table's rows, and return the rows with the earliest first.
-
-    Args:
-        zoned: whether the zone of times without an offset is known.
-    """
+def _read_rows(
+    key: str, table: SeriesTable, columns: TimeColumns, day_first: bool | None, zone_column: str | None
+) -> list[_Row]:
+    """Parse the times of the rows that have any, and return the rows with the earliest first."""
     first = columns.start or columns.end
-    if not zoned and names_unknown_zone(first[-1]):
-        got = f"{source}: unknown zone in the column {format_for_error(first[-1])}"
-        raise invalid(key, got, f"its name as {key}.timezone, such as America/Chicago")
-    texts = [" ".join(row.get(name, "") for name in first).strip() for _, row in records]
+    texts = table.columns[first[-1]]
+    if first[1:]:
+        # A workbook's dates have the time 00:00:00.
+        days = (re.sub(r"[ T]00:00(:00)?$", "", day) for day in table.columns[first[0]])
+        texts = [clock and f"{day} {clock}".strip() for day, clock in zip(days, texts, strict=True)]
     if day_first is None:
         # ENTSO-E calls its periods "market time units", and always writes the day first.
         day_first = normalise_column_name(first[-1]) == "mtu" or detect_day_first(texts)
-    rows = []
-    for (place, cells), text, value in zip(records, texts, values, strict=True):
-        with locate_time_errors(key, f"{source}, {place}: ", options=key):
-            if first[-1] not in cells:
-                if value is None:
-                    continue
-                raise TimeError(f"the value {value:g} has no time")
-            start, *rest = _RANGE_SEPARATOR.split(text, maxsplit=1)
-            if columns.start and columns.end and columns.end[-1] in cells:
-                rest = [cells[columns.end[-1]]]
-            times = [parse_time(part, day_first=day_first) for part in (start, *rest)]
-        rows.append(SeriesRow(place, text, times[0], times[1] if rest else None, value))
+    ends = table.columns[columns.end[-1]] if columns.start and columns.end else [""] * len(texts)
+    parse_part = functools.cache(functools.partial(parse_time, day_first=day_first))
+
+    def parse(text: str) -> WrittenTime:
+        if found := _DATE_AND_CLOCK.fullmatch(text):  # few of the dates and of the clock times are new
+            clock = parse_part(found[2])
+            return WrittenTime(parse_part(found[1]).day, clock.seconds, clock.zone)
+        return parse_time(text, day_first=day_first)
+
+    rows, k = [], 0
+    try:
+        for k, (text, end) in enumerate(zip(texts, ends, strict=True)):
+            if text:
+                start, *rest = RANGE_SEPARATOR.split(text, maxsplit=1)
+                time = parse(start)
+                if zone_column and not time.zone:
+                    time = replace(time, zone=parse_part(f"00:00 {table.columns[zone_column][k]}").zone)
+                rows.append(_Row(k, text, time, parse(end or rest[0]) if end or rest else None))
+    except TimeError:
+        with locate_time_errors(key, f"{table.source}, {table.places[k]}: ", options=key):
+            raise
     order = [(row.start.day or _EPOCH, row.start.seconds) for row in rows]
     falls = sum(later < earlier for earlier, later in itertools.pairwise(order))
     return rows[::-1] if rows and rows[0].start.day and 2 * falls > len(rows) - 1 else rows
 
 
-def build_series(
-    rows: Sequence[SeriesRow],
+def read_timeline(
+    key: str,
+    table: SeriesTable,
+    columns: TimeColumns,
     zone: tzinfo | None,
     *,
-    key: str,
-    source: str,
+    day_first: bool | None,
     stamps_end: bool,
     lone_step: float,
-) -> tuple[TimeSeries, list[float]]:
-    """Return the rows as a series, and for each of its values the seconds that its row lasts.
+) -> Timeline:
+    """Parse and locate the times of a table's rows. Raise ``Invalid``.
 
     Args:
         zone: the zone of times without an offset, or None.
         stamps_end: whether a row's only time is its end.
         lone_step: the seconds that the only row of a table lasts, unless it says so itself.
-    Raises:
-        Invalid: if rows overlap, or if a time depends on a zone that is not known.
     """
-    dated = any(row.start.day for row in rows)
-    offsets = [row.start.zone for row in rows if row.start.zone]
-    spans, seen = list[tuple[float, float | None, SeriesRow]](), set[datetime]()
-    for row in rows if dated else _continue_past_midnight(rows):
-        with locate_time_errors(key, f"{source}, {row.place}: "):
-            if row.start.day is None:
-                raise TimeError(f"{format_for_error(row.text)} has no date", "a date in every row or in none")
-            if offsets and not dated:
-                raise TimeError(
-                    f"{format_for_error(row.text)} has no date", f"no offsets, but {key}.timezone"
-                )
-            if offsets and not (row.start.zone or zone):
+    heading = (columns.start or columns.end)[-1]
+    if zone is None and names_unknown_zone(heading):
+        got = f"{table.source}: unknown zone in the column {format_for_error(heading)}"
+        raise invalid(key, got, f"its name as {key}.timezone, such as America/Chicago")
+    zone_column = find_zone_column(table)
+    varies = zone_column is not None and len(table.labels[zone_column]) > 1
+    rows = _read_rows(key, table, columns, day_first, zone_column if varies else None)
+    dated, ended = any(row.start.day for row in rows), any(row.end for row in rows)
+    offset = next((row.start.zone for row in rows if row.start.zone), None)
+    texts = {row.position: row.text for row in rows}
+    faults: dict[int, TimeError | None] = {k: None for k in range(len(table.places)) if k not in texts}
+    located = rows if dated else _continue_past_midnight(rows)
+    if dated and stamps_end and not ended:
+        located = _respell_ends(rows, zone or UTC)
+    spans, seen = list[tuple[float, float, int]](), set[datetime]()
+    try:
+        for row in located:
+            if row.start.day is None or (offset and not dated):
+                expected = "a date in every row or in none" if dated else f"no offsets, but {key}.timezone"
+                raise TimeError(f"{format_for_error(row.text)} has no date", expected)
+            if offset and not (row.start.zone or zone):
                 got = f"{format_for_error(row.text)} has no UTC offset, but other rows have one"
                 raise TimeError(got, f"its zone as {key}.timezone")
             if span := _locate_row(row, (zone if dated else None) or UTC, seen):
-                spans.append((*span, row))
+                spans.append((*span, row.position))
+            else:
+                faults[row.position] = TimeError(
+                    f"{format_for_error(row.text)} is skipped by daylight saving time in {zone}",
+                    "the true zone as the series' key timezone, such as +01:00 for winter time all year"
+                    + ("" if ended or stamps_end else f', or {key}.stamps = "end" if times are ends'),
+                )
+    except TimeError:
+        with locate_time_errors(key, f"{table.source}, {table.places[row.position]}: "):
+            raise
     spans.sort(key=lambda span: span[0])
-    steps = [later[0] - earlier[0] for earlier, later in itertools.pairwise(spans)]
-    for (start, end, earlier), (following, _, row) in itertools.pairwise(spans):
-        if following == start or (end is not None and following < end):
-            got = f"{source}, {row.place}: {format_for_error(row.text)} overlaps {earlier.place}"
-            settle = f"{key}.where = {{ COLUMN = VALUE }} selects rows"
-            if zone is None and not offsets:
-                settle += ", and environment.timezone explains an hour that daylight saving time repeats"
-            raise invalid(key, got, f"one value for each time; {settle}")
-    # The usual step is the most frequent one. A longer step is a gap, unless the steps have no pattern.
-    counts = Counter(steps)
-    usual = min(counts, key=lambda step: (-counts[step], step), default=None)
-    regular = usual is not None and (2 * counts[usual] > len(steps) > 2 or dated) and usual < SECONDS_PER_DAY
-    edges, values, lengths, gaps = list[float](), list[float](), list[float](), []
-    places, reached = list[str](), 0.0
-    for k, (start, end, row) in enumerate(spans):
-        if row.value is None:
-            continue
-        if end is None:
-            neighbour = k - 1 if stamps_end else k
-            length = steps[neighbour] if 0 <= neighbour < len(steps) else usual
-            if length is None and dated:
-                length = lone_step
-            length = min(length, usual) if regular and length and usual else length or SECONDS_PER_DAY
-            start, end = (start - length, start) if stamps_end else (start, start + length)
-        if edges and start > reached:
-            gaps.append((reached, start, places[-1]))
-        edges.append(start)
-        values.append(row.value)
-        lengths.append(end - start)
-        places.append(row.place)
-        reached = end
-    if not values:
-        raise invalid(key, f"{source}: has no values", f"numbers, in the column that {key}.column names")
-    if not dated:
-        if reached < edges[0] + SECONDS_PER_DAY and (regular or spans[-1][1] is not None):
-            gaps.append((reached, edges[0] + SECONDS_PER_DAY, places[-1]))
-        if edges[-1] >= edges[0] + SECONDS_PER_DAY:
-            got = f"{source}, {places[-1]}: the clock times span more than a day"
-            raise invalid(key, got, "clock times in order, or times with dates")
-        reached = edges[0] + SECONDS_PER_DAY
-    zone = zone or next(iter(offsets), None)
-    series = TimeSeries(
-        [*edges, reached], values, zone, not dated, dated, gaps, source, (places[0], places[-1])
+    times, ends, positions = np.array(spans, float).reshape(-1, 3).T
+    lengths, regular = _infer_lengths(times, dated, stamps_end, lone_step if dated else SECONDS_PER_DAY)
+    bare, ends = np.isnan(ends), _extend_inclusive_ends(times, ends)
+    starts = np.where(bare & stamps_end, times - lengths, times)
+    ends = np.where(bare, times if stamps_end else times + lengths, ends)
+    changed = next((row for row in rows if row.start.zone != offset), None) if zone is None else None
+    last = rows[-1].start.seconds % SECONDS_PER_DAY if spans[2:] else None
+    return Timeline(
+        positions.astype(np.intp),
+        starts,
+        ends,
+        texts,
+        faults,
+        zone or offset,
+        dated,
+        bounded=regular or not bare[-1:].all(),
+        stated=ended or not columns.start or bool(_START_HEADING.search(" ".join(columns.start))),
+        has_ends=ended,
+        has_offsets=offset is not None,
+        resembles_ends=last == 0 and 0 < rows[0].start.seconds == lengths[0] <= 3600,
+        offset_change=f"{table.source}, {table.places[changed.position]}: {format_for_error(changed.text)}"
+        if changed
+        else "",
     )
-    return series, lengths
 
 
-def _continue_past_midnight(rows: Sequence[SeriesRow]) -> list[SeriesRow]:
+def _infer_lengths(
+    times: NDArray[np.float64], dated: bool, stamps_end: bool, lone_step: float
+) -> tuple[NDArray[np.float64], bool]:
+    """Return the seconds that the rows at these sorted times last, and whether their steps are regular."""
+    distinct, inverse = np.unique(times, return_inverse=True)
+    steps = np.diff(distinct)
+    # The usual step is the most frequent one. A longer step is a gap, unless the steps have no pattern.
+    counts = Counter(steps.tolist())
+    usual = min(counts, key=lambda step: (-counts[step], step), default=lone_step)
+    regular = bool(counts) and (2 * counts[usual] > len(steps) > 2 or dated) and usual < SECONDS_PER_DAY
+    local = np.full(len(distinct), usual, float)
+    begin = 0
+    for step, run in itertools.groupby(steps.tolist() if regular else ()):
+        length = len(list(run))
+        if length >= _STEADY_STEPS:
+            local[begin and begin + stamps_end :] = step
+        begin += length
+    lengths = np.concatenate([local[:1], steps] if stamps_end else [steps, local[-1:]])
+    return (np.minimum(lengths, local) if regular else lengths)[inverse], regular
+
+
+def _extend_inclusive_ends(starts: NDArray[np.float64], ends: NDArray[np.float64]) -> NDArray[np.float64]:
+    """Move ends such as 18:14 and 18:14:59 to 18:15."""
+    following = np.append(starts, np.inf)[np.searchsorted(starts, starts, side="right")]
+    if 2 * np.count_nonzero(ends == following) < len(ends) - 1 or len(ends) == 1:
+        # The last row, and one before a gap, can only be rounded.
+        following = np.minimum(following, starts + np.ceil((ends - starts) / 300) * 300)
+    missing = following - ends
+    return np.where((missing > 0) & (missing <= 60) & (missing < ends - starts), following, ends)
+
+
+def _respell_ends(rows: Sequence[_Row], zone: tzinfo) -> list[_Row]:
+    """Correct the ends that are written with the date or the UTC offset of their row's start."""
+    result, left = list(rows), Counter(row.start for row in rows)
+    for k, row in enumerate(rows):
+        time, before = row.start, rows[max(k - 1, 0)].start
+        left[time] -= 1
+        if time.day and time.day == before.day and time.seconds == 0 and before.seconds >= 23 * 3600:
+            result[k] = row._replace(start=replace(time, seconds=SECONDS_PER_DAY))
+        elif time.zone is None and math.isnan(_find_midnight(time.day, zone)):
+            clock = time.combine_with_day(_EPOCH, zone)
+            earlier = (clock - timedelta(seconds=1)).timestamp() + 1
+            spring = earlier == clock.timestamp() > clock.replace(fold=1).timestamp()
+            if (spring and earlier % 3600 == 0) or (earlier < clock.timestamp() and left[time]):
+                result[k] = row._replace(start=WrittenTime(_EPOCH, earlier, UTC))
+    return result
+
+
+def build_series(
+    key: str, table: SeriesTable, timeline: Timeline, numbers: NDArray[np.float64]
+) -> tuple[TimeSeries, NDArray[np.float64]]:
+    """Return a column's numbers as a series, and for each of its values the seconds that its row lasts.
+
+    Raises:
+        Invalid: if rows overlap without being copies of each other, or if a number has no valid time.
+    """
+    source, places = table.source, table.places
+    for k, fault in timeline.faults.items():
+        if not math.isnan(numbers[k]):
+            with locate_time_errors(key, f"{source}, {places[k]}: "):
+                raise fault or TimeError(f"the value {numbers[k]:g} has no time")
+    kept = ~np.isnan(numbers[timeline.positions])
+    rows, starts, ends = timeline.positions[kept], timeline.starts[kept], timeline.ends[kept]
+    copies = np.flatnonzero(starts[1:] < ends[:-1]) + 1
+    for k in copies.tolist():
+        earlier, later = int(rows[k - 1]), int(rows[k])
+        same = (x[earlier] == x[later] for name, x in table.columns.items() if name not in table.times)
+        if starts[k] != starts[k - 1] or ends[k] != ends[k - 1] or not all(same):
+            raise _explain_overlap(key, table, timeline, earlier, later)
+    rows, starts, ends = np.delete(rows, copies), np.delete(starts, copies), np.delete(ends, copies)
+    gaps = [
+        (float(ends[k]), float(starts[k + 1]), places[rows[k]])
+        for k in np.flatnonzero(starts[1:] > ends[:-1])
+    ]
+    reached, outer = float(ends[-1]), (places[rows[0]], places[rows[-1]])
+    if not timeline.dated:
+        midnight = float(starts[0]) + SECONDS_PER_DAY
+        if reached < midnight and timeline.bounded:
+            gaps.append((reached, midnight, outer[1]))
+        if starts[-1] >= midnight:
+            got = f"{source}, {outer[1]}: the clock times span more than a day"
+            raise invalid(key, got, "clock times in order, or times with dates")
+        reached = midnight
+    edges, values = (array("d", each.tobytes()) for each in (np.append(starts, reached), numbers[rows]))
+    dated, change = timeline.dated, timeline.offset_change
+    series = TimeSeries(edges, values, timeline.zone, not dated, dated, gaps, source, outer, change)
+    return series, ends - starts
+
+
+def _explain_overlap(key: str, table: SeriesTable, timeline: Timeline, earlier: int, later: int) -> Invalid:
+    pairs = {name: (table.columns[name][earlier], table.columns[name][later]) for name in table.labels}
+    choices = (f'"{name}" = "{a}"' for name, (a, b) in pairs.items() if a and b and a != b)
+    settle = f"{key}.where = {{ {next(choices, 'COLUMN = VALUE')} }} selects rows"
+    if np.ptp((timeline.ends - timeline.starts)[np.isin(timeline.positions, (earlier, later))]) > 3600:
+        settle += ", and rows of daily totals must be removed"
+    elif timeline.zone is None:
+        settle += ", and environment.timezone explains an hour that daylight saving time repeats"
+    got = f"{table.places[later]}: {format_for_error(timeline.texts[later])} overlaps {table.places[earlier]}"
+    return invalid(key, f"{table.source}, {got}", f"one value for each time; {settle}")
+
+
+def _continue_past_midnight(rows: Sequence[_Row]) -> list[_Row]:
     """Put rows with bare clock times on one arbitrary day. Those before the first row's go to the next."""
     first = rows[0].start.seconds if rows else 0.0
     return [
-        replace(row, start=WrittenTime(_EPOCH + timedelta(days=row.start.seconds < first), row.start.seconds))
+        row._replace(start=WrittenTime(_EPOCH + timedelta(days=row.start.seconds < first), row.start.seconds))
         for row in rows
     ]
 
 
-def _locate_row(row: SeriesRow, zone: tzinfo, seen: set[datetime]) -> tuple[float, float | None] | None:
-    """Return a row's start and end as Unix times, or None for an empty row whose time does not exist.
+@functools.lru_cache(maxsize=16)
+def _find_midnight(day: date | None, zone: tzinfo) -> float:
+    """Return the Unix time at which a day begins, or NaN if the clocks change on it or on a day beside it."""
+    midnight = datetime.combine(day or _EPOCH, datetime.min.time(), zone)
+    steady = (midnight - timedelta(days=1)).utcoffset() == (midnight + timedelta(days=2)).utcoffset()
+    return midnight.timestamp() if steady else math.nan
+
+
+def _locate_row(row: _Row, zone: tzinfo, seen: set[datetime]) -> tuple[float, float] | None:
+    """Return a row's start and end as Unix times, or None if daylight saving time skips its start. A missing
+    end is NaN.
 
     A clock time that daylight saving time repeats is summer time at first, and winter time once it is in
     ``seen``.
     """
+    # Most rows are far from a change of the clocks, and need no calendar.
+    start = _find_midnight(row.start.day, row.start.zone or zone) + row.start.seconds
+    if not math.isnan(start) and row.start.seconds <= SECONDS_PER_DAY:
+        if row.end is None:
+            return start, math.nan
+        midnight = _find_midnight(row.end.day or row.start.day, row.end.zone or row.start.zone or zone)
+        if midnight + row.end.seconds > start and row.end.seconds <= SECONDS_PER_DAY:
+            return start, midnight + row.end.seconds
     clock = row.start.combine_with_day(_EPOCH, zone)
     summer, winter = clock.timestamp(), clock.replace(fold=1).timestamp()
     if summer > winter:
-        if row.value is None:
-            return None
-        got = f"{format_for_error(row.text)} is skipped by daylight saving time in {zone}"
-        raise TimeError(
-            got, "the true zone as the series' key timezone, such as +01:00 for winter time all year"
-        )
+        return None
     start = summer
     if summer < winter:
         start = winter if clock in seen else summer
         seen.add(clock)
     if row.end is None:
-        return start, None
+        return start, math.nan
     end = row.end.combine_with_day(clock.date(), clock.tzinfo)
     same_day = replace(row.end, day=None).combine_with_day(clock.date(), clock.tzinfo)
     if end < clock < same_day and same_day.timestamp() > same_day.replace(fold=1).timestamp():

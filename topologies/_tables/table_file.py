@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
 from collections import Counter
 from typing import TYPE_CHECKING, Annotated, Any, Literal
@@ -27,7 +28,7 @@ from vicinal.topologies._files.table_loading import (
 from vicinal.topologies._files.text_decoding import TextDecodingError
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Iterator, Sequence
     from pathlib import Path
 
 # Each row of a table is a pair: its location for error messages, and its non-empty cells by column name.
@@ -66,13 +67,11 @@ class TableFile(Section):
     sheet: str | None = Field(default=None, description="the name of a worksheet; by default the first")
 
 
-def read_cells(table: TableFile, folder: Path, key: str, notes: list[str]) -> tuple[list[str], Records, str]:
-    """Read a CSV file or workbook, and return its header, its rows as text and the cell separator. Raise
-    ``Invalid`` if it is unreadable or has no data.
-    """
+@contextlib.contextmanager
+def locate_file_errors(table: TableFile, key: str) -> Iterator[None]:
+    """Convert the errors of loading and splitting a file to ``Invalid``."""
     try:
-        text = load_table_text(folder / table.file, notes, table.encoding, table.sheet)
-        header, body, separator = split_header_and_rows(text, notes, table.agent or "agent")
+        yield
     except OSError as error:
         raise invalid(key, f"{table.file}: {error.strerror}", "a CSV file or a workbook") from None
     except TextDecodingError as error:
@@ -83,6 +82,15 @@ def read_cells(table: TableFile, folder: Path, key: str, notes: list[str]) -> tu
         raise invalid(
             f"{key}.encoding", f"got {format_for_error(table.encoding)}", "a known encoding"
         ) from None
+
+
+def read_cells(table: TableFile, folder: Path, key: str, notes: list[str]) -> tuple[list[str], Records, str]:
+    """Read a CSV file or workbook, and return its header, its rows as text and the cell separator. Raise
+    ``Invalid`` if it is unreadable or has no data.
+    """
+    with locate_file_errors(table, key):
+        text = load_table_text(folder / table.file, notes, table.encoding, table.sheet)
+        header, body, separator = split_header_and_rows(text, notes, table.agent or "agent")
     if not body:
         raise invalid(
             key,

@@ -24,6 +24,12 @@ _HEADING_ZONES = {
     "EET": "Europe/Athens",
 }
 _OFFSET = re.compile(r"(?:UTC|GMT)? ?([-+])([01]?\d)(?::?([0-5]\d))?", re.I)
+# The names that mean a zone in any text. Others, such as EST, WEST or Poland, may be a status or a market.
+_ZONE_IN_TEXT = re.compile(
+    r"(?<![a-z])(?:(?:utc|gmt)(?: ?[-+] ?\d[\d:]*)?|(?:cet|mez|eet)(?:/[a-z]{4})?|cest|mesz|eest"
+    r"|(?:Africa|America|Asia|Atlantic|Australia|Europe|Pacific)/[\w/-]+)(?![a-z])",
+    re.I,
+)
 _BRACKETS = re.compile(r"[(\[]([^(\[]*)[)\]]")
 
 
@@ -66,6 +72,20 @@ def zone_in_heading(heading: str) -> tzinfo | None:
         return zone
     found = re.search(r"(?<![a-z])(?:(?:utc|gmt)(?:[-+][\d:]+)?|cet)(?![a-z])", heading, re.I)
     return parse_zone(found[0]) if found else None
+
+
+def split_joined_words(text: str) -> str:
+    """Return text such as ``HourUTC``, ``UTCTime`` or ``end_date`` with spaces between its words."""
+    return re.sub(r"_|(?<=[a-z])(?=[A-Z])|(?<=[A-Z])(?=[A-Z][a-z]{2})", " ", text)
+
+
+def zone_in_text(text: str) -> tzinfo | None:
+    """Return the zone that a text such as ``HourUTC`` or ``All times in CET`` names, or None. The zone of a
+    single time, as in ``Exported at 10:00 UTC``, does not count.
+    """
+    text = re.sub(r"(?<![-+\d])\d\d?:\d\d(:\d\d)? ?\(?[A-Z]{3,4}", "", text)
+    found = _ZONE_IN_TEXT.search(text) or _ZONE_IN_TEXT.search(split_joined_words(text))
+    return parse_zone(found[0].replace(" ", "")) if found else None
 
 
 def names_unknown_zone(heading: str) -> bool:

@@ -65,6 +65,18 @@ def unit_in_heading(heading: str) -> str:
     return found[0] if (found := _POWER_IN_HEADING.search(text)) else ""
 
 
+def unit_in_text(text: str) -> str:
+    """Like ``unit_in_heading``, but also find a unit that is joined to a word, as in ``ImportKWh`` or
+    ``PriceEurPerMWh``, and watts without brackets.
+    """
+    text = re.sub(r"(?<=[a-z])(?=[kKM]Wh?(?![a-z])|[KM]wh|(?<![km])Wh\b)|(?<=[kKM]Wh)(?=[A-Z])", " ", text)
+    text = re.sub(
+        r"(?i)(eur|usd|gbp|chf|dkk|nok|sek|cents?|ct)[ _]?(?:per|pro)?[ _]?([km]wh)", r" \1/\2", text
+    )
+    text = re.sub(r"(?i)(?<=\w)kwh\b", " kWh", text)
+    return unit_in_heading(re.sub(r"(?:^|[:=] ?|\bin )W$|(?i:\bwatts?\b(?![- ]hour))", "(W)", text.strip()))
+
+
 def apply_time_headings(
     rows: Sequence[dict[str, Any]], keys: Collection[str], headings: Mapping[str, str]
 ) -> None:

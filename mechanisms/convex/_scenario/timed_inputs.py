@@ -14,6 +14,8 @@ from typing import TYPE_CHECKING, Any
 
 from vicinal.interface.errors import format_for_error, format_key_path, invalid
 from vicinal.mechanisms.convex._scenario.sections import MAX_PERIODS, PROFILE_QUANTITIES, ConvexDevice
+from vicinal.topologies._tables.named_values import NODE_NAMES
+from vicinal.topologies._tables.series_columns import Quantity
 from vicinal.topologies._tables.series_reading import SeriesReader, is_series
 from vicinal.topologies._tables.table_times import (
     SECONDS_PER_DAY,
@@ -33,9 +35,9 @@ if TYPE_CHECKING:
     from datetime import tzinfo
     from pathlib import Path
 
-    from vicinal.topologies._tables.series_reading import Quantity
 
 _Keys = tuple[str | int, ...]
+_Profile = tuple[_Keys, dict[str, Any], str, Quantity]
 _DURATION = re.compile(r"(\d+\.?\d*) ?([a-z]+)", re.I)
 # A time within this fraction of a period from the period's edge counts as on it, because `hours` is rounded.
 _EDGE_TOLERANCE = 1e-4
@@ -76,20 +78,41 @@ def expand_times(section: dict[str, Any], folder: Path, notes: list[str]) -> Non
     for _, device in devices:
         device["device"] = fold_device_name(device["device"])
     reader = SeriesReader(folder, read_zone("environment.timezone", section.get("timezone")), notes)
-    every, series, tables = 3600 * hours if "hours" in section else None, dict[str, TimeSeries](), {}
-    for keys, table, name, quantity in _find_profiles(section, devices):
-        if is_series(table[name]):
-            key, owner = format_key_path((*keys, name)), str(keys[2]) if keys[2:] else ""
-            series[key] = reader.read(key, table[name], quantity, owner=owner, every=every)
-            tables[key] = table, name
+    profiles = [each for each in _find_profiles(section, devices) if is_series(each[1][each[2]])]
+    if profiles and isinstance(section.get("agents"), dict):
+        names = {**{i: i for i in section["agents"]}, **(NODE_NAMES.get()() or {})}
+        reader.names = {str(i): str(name) for i, name in names.items()}
+    every = 3600 * hours if "hours" in section else None
+    series = _read_profiles(reader, profiles, every)
+    zones = {key: each.zone for key, each in series.items() if each.zone is not None}
+    unzoned = any(each.dated and each.zone is None for each in series.values())
+    if zones and unzoned and reader.loosely_zoned >= zones.keys():
+        # Version 0.3 overlooked these zones, and accepted files without a zone beside them.
+        reader.zone = next(iter(zones.values()))
+        notes.append(
+            f"times without a zone are read as {reader.zone}; set environment.timezone to the local zone"
+        )
+        series = _read_profiles(reader, profiles, every)
     periods = _choose_periods(section, series, reader.zone, notes)
-    for key, (table, name) in tables.items():
-        table[name] = _sample(key, series[key], periods, notes)
+    for (_, table, name, _), (key, each) in zip(profiles, series.items(), strict=True):
+        table[name] = _sample(key, each, periods, notes)
+    notes += reader.describe_files(periods.edge(0), periods.edge(periods.count), periods.zone)
     cells = (device.get(name) for _, device in devices for name in ConvexDevice.time_keys)
     day_first = detect_day_first(cell for cell in cells if isinstance(cell, str))
     for keys, device in devices:
         _convert_stay(format_key_path(keys), device, periods, day_first, notes)
     notes[:] = dict.fromkeys(notes)
+
+
+def _read_profiles(
+    reader: SeriesReader, profiles: list[_Profile], every: float | None
+) -> dict[str, TimeSeries]:
+    series = {}
+    for keys, table, name, quantity in profiles:
+        key, owner = format_key_path((*keys, name)), str(keys[2]) if keys[2:] else ""
+        agent = keys[1:2] == ("agents",)
+        series[key] = reader.read(key, table[name], quantity, owner=owner, agent=agent, every=every)
+    return series
 
 
 def fold_device_name(name: object) -> object:
@@ -109,7 +132,7 @@ def _find_devices(value: object, keys: _Keys) -> Iterator[tuple[_Keys, dict[str,
 
 def _find_profiles(
     section: dict[str, Any], devices: list[tuple[_Keys, dict[str, Any]]]
-) -> Iterator[tuple[_Keys, dict[str, Any], str, Quantity]]:
+) -> Iterator[_Profile]:
     """Yield (path, table, key, quantity) for each key that may hold a series, beginning with the tariff."""
     limits = section["limits"] if isinstance(section.get("limits"), dict) else {}
     tables = [(("environment",), section), *((("environment", "limits", n), x) for n, x in limits.items())]

@@ -20,7 +20,7 @@ from vicinal.topologies._tables.time_series import TimeSeries, utc_offset
 from vicinal.topologies._tables.time_zones import parse_zone, read_zone
 
 if TYPE_CHECKING:
-    from vicinal.topologies._tables.series_reading import Quantity
+    from vicinal.topologies._tables.series_columns import Quantity
 
 EXPECTED_TIME_TEXT = "a time with its UTC offset, such as 2027-01-05T07:00:00+01:00, or Unix seconds"
 # The range of accepted Unix times, in seconds. A smaller number is read as a period index. A larger number is

@@ -1,0 +1,218 @@
+"""Test that meter and price exports give the right powers and prices, and say what was assumed."""
+
+from pathlib import Path
+
+import pandas as pd
+import pytest
+
+from vicinal.topologies import ScenarioError, load_scenario
+from vicinal.topologies._python_api.from_python import scenario_from_arguments
+from vicinal.topologies._tables import series_rows
+
+EVENING = {"timezone": "Europe/Vienna", "start": "2027-01-25 18:00", "end": "19:00", "hours": 0.5}
+ROWS = "25.01.2027 18:00;1,25{0}\n25.01.2027 18:30;0,75{0}\n"
+PLAIN = ROWS.format("")
+LATER = "2027-01-25 18:30;1.25\n2027-01-25 19:00;0.75\n"
+IN_UTC = "2027-01-25 17:00,2.5{0}\n2027-01-25 17:30,1.5{0}\n"
+
+
+@pytest.fixture(autouse=True)
+def folder(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+
+def write(text, name="meter.csv"):
+    Path(name).write_text(text, encoding="utf-8")
+    return name
+
+
+def load(powers, **keys):
+    utilities = {name: {"device": "load", "power": power} for name, power in powers.items()}
+    environment = {"kind": "convex", "limits": {"grid": {"upper": 99}}, **keys}
+    edges = [(name, next(iter(powers))) for name in list(powers)[1:]]
+    return scenario_from_arguments(edges, utilities=utilities, environment=environment)
+
+
+def read(text, window=EVENING, **keys):
+    loaded = load({"flat": {"file": write(text), **keys}, "shop": 1}, **window)
+    return loaded.spec.environment.agents["flat"].power, [x for x in loaded.notes if "meter.csv" in x]
+
+
+@pytest.mark.parametrize(
+    ("text", "keys"),
+    [
+        ("time;Wert;Einheit\n" + ROWS.format(";KWH"), {}),
+        ("time;Value;Type\n" + ROWS.format(";Active Import (kWh)"), {}),
+        ("time;ImportKWh\n" + PLAIN, {}),
+        ("time;verbrauchkwh\n" + PLAIN, {}),
+        ("Verbrauch in kWh\ntime;Wert\n" + PLAIN, {}),
+        ("# unit: kWh\ntime;Wert\n" + PLAIN, {}),
+        ("time;Wert\n[dd.MM.yyyy HH:mm];[kWh]\n" + PLAIN, {}),
+        ("time;flat;shop\nlocal;kWh;kWh\n" + ROWS.format(";9"), {}),
+        ("time;kWh\nMeter AT001;\n" + PLAIN, {}),
+        ("Name;A\nAccount;1234567890\nFrom;25.01.2027\nTo;26.01.2027\n\ntime;kWh\n" + PLAIN, {}),
+        ("Nr;Type;Debut;Unite\n1;Courbe;25/01/2027;kWh\nHorodate;Valeur\n" + LATER, {"stamps": "end"}),
+        ("time;Bezug (kWh);Status;Export (kWh);Status\n" + ROWS.format(";ok;0;ok"), {"column": "Bezug"}),
+        ("time;kWh\n25.01.2027 17:00;\n25.01.2027 17:30;\n" + PLAIN + "25.01.2027 19:00;0\n", {}),
+        ("time;kWh\n" + PLAIN + "time;kWh\n" + PLAIN, {}),
+        ("time;kWh;Kunde;Zähler\n" + ROWS.format(";1234567890;12345678"), {}),
+        ("IntervalEnd;kWh\n" + LATER, {}),
+        ("Periodenende;kWh\n" + LATER, {}),
+        ("date,from,to,kWh\n2027-01-25,18:00,18:29,1.25\n2027-01-25,18:30,18:59,0.75\n", {}),
+        ("date,time,kWh\n2027-01-25 00:00:00,18:00,1.25\n2027-01-25 00:00:00,18:30,0.75\n", {}),
+        (
+            (
+                "time;Register;kWh\n25.01.2027 18:00;Afname Dag;1,25\n25.01.2027 18:00;Injectie Dag;0\n"
+                "25.01.2027 18:30;Afname Nacht;0,75\n25.01.2027 18:30;Injectie Nacht;0\n"
+            ),
+            {"where": {"Register": "Afname"}},
+        ),
+        (
+            (
+                "time;shop (kWh);time;flat (kWh)\n25.01.2027 17:00;9;25.01.2027 18:00;1,25\n"
+                "25.01.2027 17:30;9;25.01.2027 18:30;0,75\n"
+            ),
+            {},
+        ),
+        ("time;kWh;who\n" + ROWS.format(";shop").replace(",", "0,") + ROWS.format(";Flat"), {}),
+        ("HourUTC,kW\n" + IN_UTC.format(""), {}),
+        ("time,kW,zone\n" + IN_UTC.format(",UTC"), {}),
+        ("All times in UTC\ntime,kW\n" + IN_UTC.format(""), {}),
+        ("time,kW,tz\n2027-01-25 17:00,2.5,+00:00\n2027-01-25 18:30,1.5,+01:00\n", {}),
+    ],
+)
+def test_a_file_that_states_how_to_read_it_is_read_so(text, keys):
+    power, notes = read(text, **keys)
+    assert power == [2.5, 1.5]
+    assert notes[-1].endswith("; 2 kWh in the plan")
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "time;Wert\n" + PLAIN,
+        "Total: 3500 kWh\ntime;Wert\n" + PLAIN,
+        "Total (kWh);3500\ntime;Wert\n" + PLAIN,
+        "Total;3500;kWh\ntime;Wert\n" + PLAIN,
+        "Exported on 2027-01-26 10:00 UTC\ntime;Wert\n" + PLAIN,
+        "time;Wert;Status;Area;Remark\n" + ROWS.format(";EST;Poland;battery of 5 kWh"),
+    ],
+)
+def test_a_file_that_states_nothing_is_read_as_it_is_with_one_notice(text):
+    power, (note,) = read(text)
+    assert power == [1.25, 0.75]
+    assert note.endswith(
+        'meter.csv: column "Wert"; unit kW (assumed; unit = "kWh" gives 2 times as much); step 30 min; zone '
+        'Europe/Vienna (assumed; timezone changes it); times are starts (assumed; stamps = "end" changes '
+        "it); 1 kWh in the plan"
+    )
+
+
+@pytest.mark.parametrize(
+    ("keys", "power"),
+    [({"scale": 2}, 2.5), ({"scale": -1}, -2.5), ({"unit": "kW"}, 1.25), ({"unit": "kWh", "scale": 2}, 5)],
+)
+def test_the_keys_of_a_series_outrank_a_column_of_units(keys, power):
+    powers, notes = read("time;Wert;Einheit\n" + ROWS.format(";kWh"), **keys)
+    assert powers[0] == power
+    assert ("is assumed to convert" in notes[0]) == (keys == {"scale": 2})
+
+
+@pytest.mark.parametrize(
+    "text", ["time,PriceEurPerMWh\n{0}\n", "time,price,unit\n{0},EUR/MWh\n", "In €/MWh\ntime,price\n{0}\n"]
+)
+def test_prices_per_megawatt_hour_are_converted(text):
+    loaded = load({"flat": 1, "shop": 1}, tariff=write(text.format("2027-01-25 18:00,80")))
+    assert loaded.spec.environment.tariff == [0.08]
+    assert loaded.notes[-1].endswith("mean price 0.08 per kWh in the plan")
+
+
+@pytest.mark.parametrize(
+    ("text", "keys", "message"),
+    [
+        ("time;shop (kW);flat (kW)\n" + ROWS.format(";"), {}, "'flat .kW.' has no values"),
+        ("time;shop;flat\n" + ROWS.format(";-"), {}, "'flat' has no values"),
+        ("time;use of shop;use of flat\n" + ROWS.format(";"), {}, "'use of flat' has no values"),
+        ("time;Shop kWh\n" + PLAIN, {}, 'no columns are named after "flat"'),
+        ("time;flat;flat\n" + ROWS.format(";1"), {}, '2 columns are named after "flat"'),
+        ("time;Flat 10\n" + PLAIN, {"column": "Flat 1"}, 'got "Flat 1"'),
+        ("time;kW;who\n" + ROWS.format(";Flat 10"), {"where": {"who": "Flat 1"}}, 'got "Flat 1"'),
+        ("time;kW;way\n" + ROWS.format(";in") + ROWS.format(";out"), {}, 'overlaps.*"way" = "in"'),
+        ("time;x;unit\n25.01.2027 18:00;1;kWh\n25.01.2027 18:30;900;Wh\n", {}, "has the units kWh, Wh"),
+        (PLAIN, {}, "a header such as time,value"),
+    ],
+)
+def test_a_household_never_gets_doubtful_values(text, keys, message):
+    with pytest.raises(ScenarioError, match=message):
+        read(text, **keys)
+
+
+def test_an_old_workbook_is_refused_with_advice():
+    Path("meter.xls").write_bytes(b"\xd0\xcf\x11\xe0")
+    with pytest.raises(ScenarioError, match=r"save it as \.xlsx"):
+        load({"flat": "meter.xls", "shop": 1})
+
+
+def test_the_key_column_lends_a_column_to_another_household():
+    assert read("time;shop\n" + PLAIN, column="shop")[0] == [1.25, 0.75]
+
+
+def test_households_find_their_columns_by_name_with_one_notice_and_one_parse(monkeypatch):
+    names = ["Flat 1 (left)", "Flat 1", "Bakery, shop", "O'Brien", "Кв. 4", "Whg. 3"]
+    headings = ["Flat 1 (left) [kW]", "flat 1 (kW)", *names[2:5], "Whg_3"]
+    pd.DataFrame([range(6)], ["2027-01-25 18:00"], headings).iloc[:, ::-1].to_csv("meter.csv")
+    pd.DataFrame({"agent": names, "device": "load", "power": "meter.csv"}).to_csv("street.csv", index=False)
+    calls, original = [], series_rows.read_timeline
+    monkeypatch.setattr(series_rows, "read_timeline", lambda *a, **k: calls.append(a) or original(*a, **k))
+    text = 'utilities.file = "street.csv"\nenvironment = { kind = "convex", limits.grid.upper = 99 }'
+    loaded = load_scenario(write(text, "street.toml"))
+    assert [agent.power for agent in loaded.spec.environment.agents.values()] == [[k] for k in range(6)]
+    (note,) = (note for note in loaded.notes if "meter.csv" in note)
+    assert note.endswith("0 to 5 kWh each in the plan")
+    assert len(calls) == 1
+
+
+@pytest.mark.parametrize(("day", "hours"), [("2027-03-28", 23), ("2027-10-31", 25)])
+@pytest.mark.parametrize("spelling", ["start", "end", "end on the clock of the start", "last second"])
+def test_each_row_keeps_its_place_when_the_clocks_change(day, hours, spelling):
+    starts, step = (
+        pd.date_range(day, periods=2 * hours, freq="30min", tz="Europe/Vienna"),
+        pd.Timedelta("30min"),
+    )
+    clocks = starts.tz_localize(None)
+    times = {
+        "start": {"from": clocks},
+        "end": {"end": (starts + step).tz_localize(None)},
+        "end on the clock of the start": {"date": clocks.date, "end": (clocks + step).time},
+        "last second": {"from": clocks, "to": clocks + step - pd.Timedelta("1s")},
+    }
+    energies = [k % 7 for k in range(len(starts))]
+    text = pd.DataFrame({**times[spelling], "kWh": energies}).to_csv(index=False)
+    power, (_,) = read(text, {"timezone": "Europe/Vienna", "start": day})
+    assert power == [2 * energy for energy in energies]
+
+
+@pytest.mark.parametrize("heading", ["start", "end"])
+def test_a_meter_may_change_its_resolution(heading):
+    edges = pd.date_range("2027-01-25", periods=8, freq="h").union(
+        pd.date_range("2027-01-25 08:00", periods=17, freq="15min")
+    )
+    times = edges[:-1] if heading == "start" else edges[1:]
+    text = pd.DataFrame({heading: times, "kWh": [2] * 8 + [0.25] * 16}).to_csv(index=False)
+    power, (note,) = read(text, {"hours": 1})
+    assert power == [2] * 8 + [1] * 4
+    assert "step 15 to 60 min" in note
+
+
+def test_times_that_resemble_ends_and_values_that_resemble_totals_get_notices():
+    times = pd.date_range("2027-01-25 01:00", periods=24, freq="h")
+    _, notes = read(pd.DataFrame({"time": times, "x": range(24)}).to_csv(index=False), {})
+    assert "only rises" in notes[0]
+    assert "probably ends" in notes[1]
+
+
+def test_a_zone_within_a_word_does_not_refuse_files_without_a_zone():
+    tariff = write("HourUTC,price\n" + IN_UTC.format(""), "prices.csv")
+    loaded = load({"flat": write("time,kW\n" + IN_UTC.format("")), "shop": 1}, tariff=tariff)
+    assert loaded.spec.environment.agents["flat"].power == [2.5, 1.5]
+    assert any("read as UTC; set environment.timezone" in note for note in loaded.notes)
