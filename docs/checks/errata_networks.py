@@ -143,7 +143,7 @@ def e4() -> tuple[float, float]:
     """Show that a function whose critical points are all maxima can have more than one maximum.
 
     The example is -(x^2 - 1)^2 - (x^2 y - x - 1)^2, with critical points (1, 2) and (-1, 0). Return the
-    number of extra maxima, and the largest gain from deviating in unicast with eta at ``checks.eta_bound``.
+    number of extra maxima, and the largest gain from deviating in unicast with eta at ``safe_eta_limit``.
     """
 
     def f(at: np.ndarray) -> float:

@@ -99,7 +99,7 @@ class UnicastMechanism(Mechanism):
     verify = lazy_method("vicinal.mechanisms.network._evaluation.recorded_run_checks:generate_checks")
 
     def upgrade_stored_result(self, found: Mapping[str, Any]) -> dict[str, Any]:
-        """Add the field ``count_price_rounds``, the rounds spent on price iteration, to a result from an
+        """Add the field ``play_rounds``, the rounds spent on price iteration, to a result from an
         older version.
         """
         from vicinal.mechanisms.network._evaluation.judge import count_price_rounds

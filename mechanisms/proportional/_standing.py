@@ -77,7 +77,7 @@ class MarketAdapter(StandingAdapter):
         )[member]
         reject_features_after_0_1({member: own}, self.spec.defaults)
         # The total supply is not yet known, so validate the valuation only for amounts from 0 to 1.
-        # ``_MarketBid.play`` validates it again once the participants have been counted.
+        # ``_MarketBid.run_protocol`` validates it again once the participants have been counted.
         validate_player_curve(member, own, 1.0, "input")
         covered = self.rules.get("guarantee") and own["role"] == SUPPLIER
         if covered and (

@@ -98,7 +98,7 @@ class AgentDriver:
         crowd: the number of agents in this process.
         ask: subscribes to topics again, so that the broker resends their retained messages.
     Attributes:
-        state: ``joining``, then ``is_running``, then ``lingering`` while a neighbour may still need the last
+        state: ``joining``, then ``playing``, then ``lingering`` while a neighbour may still need the last
             message, then ``gone``.
         incarnation: the current incarnation number.
         conversation: the running protocol instance, with its round, messages and result.

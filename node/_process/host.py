@@ -86,7 +86,7 @@ class Host:
     - ``external``: whether it is an external broker, whose size limit the host may test.
     - ``direct``: the broker's own ``Address.place``, if ``broker`` is a fault-injecting proxy.
     - ``recorded``, ``unheard``: whether a recorder acknowledges telemetry, and whether it is still starting.
-    - ``set_blocked_links``, ``lossy``: the links that are cut, and whether message loss is injected.
+    - ``cut``, ``lossy``: the links that are cut, and whether message loss is injected.
     - ``crowd``: the run's load on the machine, as an equivalent number of agents in one process.
     - ``party``: ``host``, ``homes``, ``hosts`` and ``block`` (a ``module:function``) of a ``HostGroup``.
     - ``began``, ``began_file``: for async agents, the run's start in Unix seconds (None until the runner

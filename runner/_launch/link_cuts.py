@@ -1,4 +1,4 @@
-"""Let the user cut links between agents during a run. ``vicinal cut`` lists the links in ``link_cuts.json``
+"""Let the user cut links between agents during a run. ``vicinal cut`` lists the links in ``cuts.json``
 in the run directory, and the runner polls that file.
 """
 
@@ -22,7 +22,7 @@ Links = list[tuple[str, str]]
 
 
 def read_cut_links(directory: Path) -> Links:
-    """Return the cut links in the run directory's ``link_cuts.json`` as ordered pairs of agent ids. Return []
+    """Return the cut links in the run directory's ``cuts.json`` as ordered pairs of agent ids. Return []
     if the file does not exist.
 
     Raises:
@@ -44,7 +44,7 @@ def write_cut_links(directory: Path, links: Links) -> None:
 
 
 class CutsWatcher:
-    """Watcher that forwards changes in ``link_cuts.json`` to the agents.
+    """Watcher that forwards changes in ``cuts.json`` to the agents.
 
     Args:
         directory: the run directory.
@@ -73,7 +73,7 @@ class CutsWatcher:
         self.forward_changes()
 
     def forward_changes(self) -> None:
-        """Read ``link_cuts.json``. If the list of cut links has changed, log each change and send the new
+        """Read ``cuts.json``. If the list of cut links has changed, log each change and send the new
         list to the agents.
         """
         try:

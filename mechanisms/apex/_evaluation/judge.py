@@ -101,7 +101,7 @@ def evaluate_run(run: FinishedRun, again: ReplayFactory) -> dict[str, object]:
     Returns:
         allocation, drawn: each agent's lottery, and the outcome sampled from it.
         utilities, spent, regrets, bounds: each agent's reported values. Its favourite has utility 1.
-        regret, bound: the maxima of ``regrets`` and ``bounds``. ``bound_deviation_gain`` equals ``bound``.
+        regret, bound: the maxima of ``regrets`` and ``bounds``. ``certificate`` equals ``bound``.
         utility, least_utility: the mean and the minimum of ``utilities``.
         welfare, optimal_welfare: the actual and the largest possible sum of utilities.
         overspent: the largest overspending, as a fraction of the budget.
@@ -199,7 +199,7 @@ def _bidding_parameters(run: FinishedRun, agents: int) -> BiddingParameters:
 
 
 def _max_accepted_gain(rules: ApexRules, terms: BiddingParameters) -> float | None:
-    """Return the largest gain per round from deviating that the ``bound_deviation_gain`` check accepts, or
+    """Return the largest gain per round from deviating that the ``certificate`` check accepts, or
     None if the rules set no meaningful limit.
     """
     if "max_gain" in rules:

@@ -29,7 +29,7 @@ def _values_tag(value: object) -> str:
 def _validate_array(value: Any) -> Any:
     """Validate a number or a rectangular array, and return it as a float or nested tuples."""
     if isinstance(value, list | tuple) and set(map(type, value)) == {float}:
-        return tuple(value)  # `draw_values` later rejects any non-finite entry and reports its index
+        return tuple(value)  # `build_private_inputs` rejects a non-finite entry and gives its index
     if not isinstance(value, list | tuple) or not value or not isinstance(value[0], list | tuple):
         return validate_per_good(value)
     rows = tuple(map(_validate_array, value))

@@ -16,7 +16,7 @@ IMPOSSIBLE_PROBABILITY = 1e-14
 KEEP, INTUITIVE = "keep", "intuitive2"
 SOLVED_UPDATE = "solved"
 # The tiny probability given to actions that are never played, so that Bayes' rule still defines a belief
-# after them (see ``_trembles``). An action with at most this probability counts as unplayed.
+# after them (see ``trembles``). An action with at most this probability counts as unplayed.
 TREMBLE_PROBABILITY = 1e-100
 
 

@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 
 
 # The maximum number of type combinations for which the prior is tested. The test
-# (`Profiles.satisfies_condition_b`) checks condition (B) of Sinha's thesis, which guarantees that
+# (`TypeProfileGame.satisfies_condition_b`) checks condition (B) of Sinha's thesis, which guarantees that
 # budget-balanced taxes exist. It takes quadratic time.
 MAX_PROFILES = 1024
 

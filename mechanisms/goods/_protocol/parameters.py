@@ -52,7 +52,7 @@ class ContractionCertificate:
         weight_sum: the largest S_i, which ``ContractionFormulas.amplification`` needs.
         norm: the name of the norm in which the bound holds.
         guaranteed: whether the bound is below 1. If not, play may diverge. With floors or ceilings the bound
-            is 1, and this flag refers to the bound without them; see ``bounded_amplification``.
+            is 1, and this flag refers to the bound without them; see ``amplification_with_bounds``.
     """
 
     xi: float

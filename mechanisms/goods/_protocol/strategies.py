@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 def adapt_deviating_strategy(agent: AgentId, strategy: Strategy) -> Answering:
     """Adapt a deviating strategy so that an agent follows it instead of playing best responses.
 
-    Pass the result as the ``adapt_deviating_strategy`` argument of the protocol ``allocate`` or ``scalable``.
+    Pass the result as the ``answering`` argument of the protocol ``allocate`` or ``run_summary_agent``.
     """
     return _StrategyAdapter(agent, strategy)
 

@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.agent_config import AgentId
 
 # Tolerance for |sum of taxes| / sum of |taxes|. It covers rounding error and the tiny fraction of payments
-# that may remain unrefunded when agents stop (``agent.protocol.UNSETTLED``).
+# that may remain unrefunded when agents stop (``MAX_UNREFUNDED_FRACTION``).
 BALANCE_TOLERANCE = 1e-9
 # Net taxes below this fraction of the payments before refunds count as rounding error. This happens with
 # identical agents, whose payments and refunds cancel.

@@ -330,7 +330,7 @@ def private_inputs_from_network(
     mechanism: LinkMechanismSection,
     valuations: Mapping[str, ValuationParameters],
 ) -> dict[str, NetworkInput]:
-    """Return each agent's private input, in the format described in ``agent.facts.contract_of``."""
+    """Return each agent's private input, in the format described in ``local_problem.build_contract``."""
     linear = mechanism.name == "linear"
     members_of = {name: _link_members(network, mechanism.name, name) for name in network.links}
     group_of = {i: name for name, members in network.groups.items() for i in members}

@@ -50,13 +50,13 @@ PRICE_COUNT_TEXTS = {
 }
 # The default weight (eta) of the tax term for unused capacity, when weights are not adapted to the problem's
 # units. For some units of money, this weight is so large that no equilibrium exists. The module
-# ``judging.largest_weights`` detects that case.
+# ``_evaluation.weight_limits`` detects that case.
 DEFAULT_ETA = {"unicast": 0.02, "multicast": 0.02, "linear": 0.05}
 # Default settings for the published form of the tax, which is not adapted to the problem's units. ``xi`` and
 # ``zeta`` are weights of tax penalties, and ``start`` is the initial price.
 UNSCALED_DEFAULTS = {"xi": 0.02, "zeta": 1.0, "start": 1.0}
 # The default weight of the tax terms for unused capacity (eta and xi), when weights are adapted to the
-# problem's units. See ``contracts._scales``.
+# problem's units. See ``contracts.penalty_scales``.
 _RELATIVE_ETA = 1e-3
 
 

@@ -301,7 +301,7 @@ def stacked_curvature_bounds(joined: Utility, agents: int, rules: GoodsRules) ->
     one row per agent.
 
     Args:
-        joined: all agents' utilities, from ``_join_quadratics``.
+        joined: all agents' utilities, from ``join_quadratics``.
         agents: the number of agents.
         rules: the public rules.
     Raises:

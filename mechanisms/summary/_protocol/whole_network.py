@@ -2,7 +2,7 @@
 Even the set-up phase (building the spanning tree and choosing the weights) works on arrays.
 
 This covers the default variant, "anchored", with separable quadratic utilities. Rounds, records and results
-are bit-identical to those of the per-agent protocol ``scalable``.
+are bit-identical to those of the per-agent protocol ``run_summary_agent``.
 """
 
 from __future__ import annotations

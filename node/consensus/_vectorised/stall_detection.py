@@ -1,4 +1,4 @@
-"""Vectorised stall detection, with the same messages and decisions as ``ProgressMonitor``."""
+"""Vectorised stall detection, with the same messages and decisions as ``StallMonitor``."""
 
 from __future__ import annotations
 

@@ -196,7 +196,7 @@ def run_start_time(meta: Mapping[str, object]) -> float | None:
 
 
 def read_live_info(run_dir: Path) -> dict[str, Any] | None:
-    """Return the contents of ``live.json`` (see ``directory.announce``), or None if the run is not live."""
+    """Return the contents of ``live.json`` (see ``mark_run_live``), or None if the run is not live."""
     try:
         live: dict[str, Any] = json.loads((run_dir / directory.LIVE_FILE).read_bytes())
     except (FileNotFoundError, ValueError):

@@ -1,6 +1,6 @@
 """Tests of the allocation and tax rule for private goods against the independent formulas in ``literal``.
 
-Properties shared with public goods are in ``test_contract_laws``.
+Properties shared with public goods are in ``test_contract_properties``.
 """
 
 from __future__ import annotations

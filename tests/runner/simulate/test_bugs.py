@@ -69,7 +69,7 @@ def test_single_round_bug_fails_when_every_round_has_losses(driver, first, every
     case = next(small_cases(first))
     names = sorted(case.instance.parts)
     # Set up the faults that expose each faulty agent class. ``ForgetsPrevious`` needs repeated crashes, each
-    # right after a snapshot. ``GivesUp`` fails only if agents exit when they finish, because they then cannot
+    # right after a snapshot. ``LeavesEarly`` fails only if agents exit when they finish, as they then cannot
     # retransmit a lost goodbye message.
     crashes = [
         CrashEvent(kind="crash", at=0.3 + every * k, agents=(names[k % len(names)],), down=0.01)

@@ -38,7 +38,7 @@ TABLE_ONE: dict[tuple[MechanismName, GraphName], tuple[PublishedNumber, Publishe
 }
 
 # The thesis states roughly how close to the equilibrium the messages are when a run reaches its tolerance.
-# These are the stated relative distances (see ``Curve.final_relative_distance``), as exponents of ten.
+# These are the stated relative distances (see ``final_relative_distance``), as exponents of ten.
 RELATIVE_DISTANCE_EXPONENTS: dict[MechanismName, int] = {"private-goods": -9, "public-goods": -8}
 
 # The median number of rounds that a run needs to reach its tolerance, over the seeds 0 to 4.

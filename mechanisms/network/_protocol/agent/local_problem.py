@@ -78,9 +78,9 @@ def build_contract(
     Args:
         agent: the agent's id.
         rules: has the keys ``mechanism``, ``balance`` and ``eta``; ``zeta`` for unicast and multicast; ``xi``
-            for multicast; and optionally ``corners`` and ``relative`` (see ``contracts._scales``).
+            for multicast; and optionally ``corners`` and ``relative`` (see ``penalty_scales``).
             ``balance`` is "weak", "strong" (unicast, multicast), or "equilibrium" or "everywhere" (linear).
-        own: has ``valuation`` (see ``valuations.build``) and ``links``, which maps each name to ``capacity``,
+        own: has ``valuation`` (see ``build_valuation``) and ``links``, which maps each name to ``capacity``,
             ``coefficients`` and, in multicast, ``groups``. The linear mechanism has ``rows`` instead, with
             ``capacity``, ``coefficients``, ``floors`` and ``groups`` (name -> members); it also has ``group``
             (``name`` and ``members``, or None), ``floor`` and ``ceiling`` (or None). With the rule "newton",

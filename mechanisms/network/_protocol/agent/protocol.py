@@ -131,7 +131,7 @@ def run_network_agent(
 ) -> Generator[Say, Heard, NetworkAgentResult]:
     """Compute this agent's share of the capacities and its tax.
 
-    Prices follow price-taking dynamics (see ``prices.taker``). In each step, agents also agree on a bound on
+    Prices follow price-taking dynamics (see ``price_taker``). In each step, agents also agree on a bound on
     the duality gap: N times the largest contribution of any agent. They stop two steps after a step whose gap
     proves that every allocation is accurate. With the stopping rule "observed" they stop after several moves
     with small residuals, which is sooner but proves nothing.

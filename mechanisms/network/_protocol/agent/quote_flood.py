@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 
 # How many numbers an agent's message about one link (a quote) holds in each mechanism. During price updates,
-# agents append two more numbers that determine the step size; see ``prices.taker``.
+# agents append two more numbers that determine the step size; see ``price_taker``.
 QUOTE_LENGTHS = {"unicast": 3, "multicast": 4, "linear": 2}
 GROUP_QUOTE_LENGTH = 5
 MESSAGE_WIDTHS = {mechanism: width + 2 for mechanism, width in QUOTE_LENGTHS.items()}

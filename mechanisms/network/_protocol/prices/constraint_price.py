@@ -32,10 +32,10 @@ class PriceDynamics:
     """The price rule and its parameters, which are the same at every agent.
 
     Attributes:
-        rule: ``is_fast_rule`` is FAST-PADR, which uses momentum with a restart and a safeguard per link. It
+        rule: ``fast`` is FAST-PADR, which uses momentum with a restart and a safeguard per link. It
             needs synchronous rounds and can fall back to ``proved`` (see ``fallback``). ``padr`` takes
             gradient steps scaled by the current curvature. ``proved`` takes primal-dual steps (see
-            ``taker``), which converge for any curvature. ``constant`` takes steps of size ``gamma``.
+            ``price_taker``), which converge for any curvature. ``constant`` takes steps of size ``gamma``.
             ``newton`` takes projected Newton steps and ignores ``kappa``. ``strategic`` plays best responses,
             which do not converge.
         kappa: the multiplier of the scaled step. The default is 1, and the limit of stability is 2.

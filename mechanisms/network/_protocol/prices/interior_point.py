@@ -1,5 +1,5 @@
 """Mehrotra's interior-point method in pure Python. It solves the quadratic subproblem of a Newton step for
-multicast prices, which ``ring_model`` defines.
+multicast prices, which ``multicast_model`` defines.
 """
 
 from __future__ import annotations

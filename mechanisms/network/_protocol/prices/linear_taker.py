@@ -1,4 +1,4 @@
-"""The price-taking agent of the linear mechanism; see ``taker`` for the dynamics."""
+"""The price-taking agent of the linear mechanism; see ``price_taker`` for the dynamics."""
 
 from __future__ import annotations
 
@@ -66,7 +66,7 @@ class LinearTaker(PriceTaker):
         """Return this round's message for each of the agent's constraints and for its group.
 
         Each holds the demand, the price (four prices for the group), and the two step-size values described
-        in ``taker``.
+        in ``price_taker``.
         """
         contract = self.contract
         own = {name: contract.rows[name].coefficients[contract.me] for name in self.prices}

@@ -3,7 +3,7 @@
 The dual function is D(mu) = sum over receivers of max (v_i(y) - P_i y) + sum over links of c_l lambda_l,
 where P_i = sum over i's links of a_il mu_il. The prices mu >= 0 must sum to lambda_l in every group on link
 l, because the group rates m_kl have no utility of their own. D has curvature only in the P_i, namely
-1/|v_i''|. So ``ring_model`` minimises this model over the same set of mu:
+1/|v_i''|. So ``multicast_model`` minimises this model over the same set of mu:
 
     sum over receivers of -y_i dP_i + dP_i^2 / (2 |v_i''|)  +  sum over links of c_l lambda_l
 

@@ -1,4 +1,4 @@
-"""The price-taking agent of the multicast mechanism; see ``taker`` for the dynamics."""
+"""The price-taking agent of the multicast mechanism; see ``price_taker`` for the dynamics."""
 
 from __future__ import annotations
 

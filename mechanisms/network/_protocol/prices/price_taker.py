@@ -208,7 +208,7 @@ class PriceTaker(ABC):
 
     def _respond_to_price(self, price: float) -> None:
         """Store the agent's unit price and compute its response: the amount that it would like (``ideal``),
-        the amount that it requests (``demand_at_price``), and its sensitivity to the price (``spread``).
+        the amount that it requests (``demand``), and its sensitivity to the price (``spread``).
         """
         valuation, contract = self.contract.valuation, self.contract
         self.price = price

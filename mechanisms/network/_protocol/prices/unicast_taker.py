@@ -1,4 +1,4 @@
-"""The price-taking agent of the unicast mechanism; see ``taker`` for the dynamics."""
+"""The price-taking agent of the unicast mechanism; see ``price_taker`` for the dynamics."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ class UnicastTaker(PriceTaker):
         """Return this round's message for each of the agent's links.
 
         It holds the demand, the link's price, the guessed demand scaling factor, and the two step-size values
-        described in ``taker``.
+        described in ``price_taker``.
         """
         own = {name: link.coefficients[self.contract.me] for name, link in self.contract.links.items()}
         z = {name: price.announce() for name, price in self.prices.items()}
