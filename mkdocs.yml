@@ -112,8 +112,9 @@ nav:
       - A mechanism of your own: tutorial/4-mechanism.md
       - A protocol and its test: tutorial/5-protocol.md
   - Guides:
-      - Study a mechanism: guides/study-a-mechanism.md
+      - Launch a network: guides/running.md
       - Test an async protocol: guides/async-agents.md
+      - Study a mechanism: guides/study-a-mechanism.md
       - Schedule and bill shared energy: guides/bills.md
       - Make a group decision: guides/decide.md
       - Describe a problem:
@@ -122,7 +123,6 @@ nav:
           - Use prices, profiles and clock times: guides/time-series.md
           - Choose or write utilities: guides/utilities.md
       - Run:
-          - Run: guides/running.md
           - Run from Python: guides/python.md
           - Inject faults: guides/faults.md
           - Let agents learn only totals: guides/masked-sums.md
@@ -174,6 +174,7 @@ nav:
       - reference/index.md
       - Glossary: reference/glossary.md
       - Limits: reference/limits.md
+      - The run directory: reference/run-directory.md
       - Commands: reference/commands.md
       - Scenario file: reference/scenario.md
       - Running from Python: reference/runner.md
@@ -200,4 +201,5 @@ nav:
       - Time and memory: project/benchmarks.md
       - Rounds and gains: project/rounds.md
       - Contributing: project/contributing.md
+      - Upgrading: upgrading.md
       - Change log: project/changelog.md

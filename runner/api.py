@@ -126,12 +126,15 @@ def run(
 
     Args:
         source: a scenario (a path, a bundled name, a loaded scenario, a ``Scenario`` or a dict of sections)
-            or a graph (a networkx graph, a dict of neighbours or a list of edges).
+            or a graph (a networkx graph, a graph file, a dict of neighbours, edges as a list or frame, or an
+            adjacency matrix, which is directed unless it is symmetric or triangular).
         utilities: the agents' preferences, as a dict by agent, or as a pandas or polars frame or a CSV path
             with one row per agent and a column ``agent``. The keys are those of the scenario's agent table,
             such as ``theta`` and ``sigma``. Named values are matched by name. By default they are read from
             the graph's node attributes, or else sampled.
-        capacities: the available amount of each good.
+        capacities: the available amount of each good, as a list, by name or as a table. A network mechanism
+            makes a link of each, which all agents use. For ``trading-post`` and ``maxmin``, links can be
+            nodes of the graph; by default each agent then needs its neighbours.
         environment: further keys of ``[environment]``.
         mechanism: a name, a class, ``module:Class``, or the section ``[mechanism]`` as a dict.
         protocol: a generator function of (config) or (config, resume) to run in place of a mechanism. The

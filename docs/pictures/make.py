@@ -22,6 +22,7 @@ HERE = Path(__file__).resolve().parent
 # File name of a convergence plot -> its scenario.
 PLOTS = {
     "convergence.png": "binary-tree-31",
+    "convergence-star.png": "star-9",
     "convergence-public-goods.png": "public-tree-31",
     "convergence-summary.png": "summary-tree-31",
     "network-unicast.png": "network-abilene-18",

@@ -1,6 +1,7 @@
-"""Take the screenshot page-network.png in headless Chromium: ``python docs/pictures/page.py``.
+"""Take the screenshots of the page in headless Chromium: ``python docs/pictures/page.py``.
 
-It shows the links of a backbone and the route of a flow. Requires Chromium and the extras `page` and `test`.
+page-network.png shows the links of a backbone and the route of a flow, and page-gossip.png an average that is
+under way. Requires Chromium and the extras `page` and `test`.
 """
 
 from __future__ import annotations
@@ -21,7 +22,9 @@ from playwright.sync_api import sync_playwright
 from vicinal.runner import run
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Callable, Iterator
+
+    from playwright.sync_api import Page
 
 HERE = Path(__file__).resolve().parent
 SIZE = {"width": 1440, "height": 860}
@@ -30,11 +33,26 @@ FLAGS += ["--disable-background-networking", "--disable-component-update", "--hi
 
 
 def main() -> None:
-    """Run the scenario, serve its page and take the screenshot."""
-    with tempfile.TemporaryDirectory() as folder:
-        run("network-abilene-18", lockstep=True, out=Path(folder) / "network", plot=False)
-        with served(Path(folder) / "network") as url:
-            take_screenshot(url, HERE / "page-network.png")
+    """Run the scenarios, serve their pages and take the screenshots."""
+    for name, scenario, prepare in (
+        ("network", "network-abilene-18", select_first_agent),
+        ("gossip", "gossip-pairwise-6", show_early_estimates),
+    ):
+        with tempfile.TemporaryDirectory() as folder:
+            run(scenario, lockstep=name == "network", out=Path(folder) / name, plot=False)
+            with served(Path(folder) / name) as url:
+                take_screenshot(url, HERE / f"page-{name}.png", prepare)
+
+
+def select_first_agent(page: Page) -> None:
+    """Highlight the first agent in the graph and the curves."""
+    page.locator(".table tbody tr").first.click()
+
+
+def show_early_estimates(page: Page) -> None:
+    """Colour the agents by their estimates, in a round in which those still differ."""
+    page.select_option("#colour", "estimate")
+    page.locator("input[type=range]").fill("18")
 
 
 @contextlib.contextmanager
@@ -54,8 +72,8 @@ def served(run_dir: Path) -> Iterator[str]:
         page.stdout.close()
 
 
-def take_screenshot(url: str, path: Path) -> None:
-    """Take a screenshot with the first agent selected."""
+def take_screenshot(url: str, path: Path, prepare: Callable[[Page], None]) -> None:
+    """Take a screenshot after ``prepare`` has operated the page."""
     with sync_playwright() as playwright, tempfile.TemporaryDirectory() as profile:
         context = playwright.chromium.launch_persistent_context(
             profile,
@@ -68,7 +86,7 @@ def take_screenshot(url: str, path: Path) -> None:
         page = context.pages[0]
         page.goto(url)
         page.wait_for_selector("body[data-ready]")
-        page.locator(".table tbody tr").first.click()  # highlights the agent in the graph and the curves
+        prepare(page)
         page.evaluate("scrollTo(0, 0)")
         page.wait_for_timeout(120)  # catch the message animation in mid-flight
         page.screenshot(path=path)

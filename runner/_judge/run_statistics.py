@@ -56,7 +56,7 @@ class RunStatistics:
 
     Attributes:
         run, scenario: the run's id and the scenario's name.
-        mode: ``processes``, ``virtual`` or ``lockstep``.
+        mode: ``processes``, ``virtual``, ``lockstep``, ``workers``, or ``observed`` for ``vicinal record``.
         synchrony: ``rounds``, or ``free`` for asynchronous mode.
         agents: the number of agents with a result.
         components: the final connected components, the largest first; usually one. The statistics below are

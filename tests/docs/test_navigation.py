@@ -53,7 +53,7 @@ def test_every_key_of_a_scenario_file_is_in_its_reference():
 @pytest.mark.parametrize(
     ("row", "there"),
     [
-        ("| `tolerance` | number | (0, 1) | `1e-06` |", True),
+        ("| `loss` | number | [0, 1] | `0.0` |", True),
         ("| `capacities` | list | at least 1 long | required |", True),
         ("| `port` | whole number | [0, 65535] | `0` |", True),
         ("| `uniform` |", False),

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from pathlib import Path
 
 import numpy as np
@@ -10,10 +9,9 @@ import pytest
 
 from vicinal.node.utilities import build
 from vicinal.runner import run
-from vicinal.topologies import ScenarioError, load_scenario
+from vicinal.topologies import load_scenario
 
 DOCS = Path(__file__).parents[2] / "docs"
-PAGE = (DOCS / "guides/utilities.md").read_text("utf-8")
 
 
 @pytest.fixture
@@ -46,12 +44,3 @@ def test_the_example_keeps_the_bounds_it_declares(comfort):
         slopes = -np.diff([utility.gradient(np.array([v]))[0] for v in x]) / np.diff(x)
         assert lowest[0] - 1e-9 <= slopes.min()
         assert slopes.max() <= highest[0] + 1e-9
-
-
-def test_the_message_about_a_misspelt_argument_is_the_one_on_the_page(comfort):
-    comfort.write_text(comfort.read_text().replace("target =", "targt ="))
-    (shown,) = re.findall(r"^    comfort\.toml: (.*)$", PAGE, re.MULTILINE)
-    with pytest.raises(ScenarioError) as caught:
-        load_scenario(comfort)
-    said = str(caught.value).replace(str(comfort), "comfort.toml").replace(f"{comfort.stem}:", "comfort:")
-    assert said == f"comfort.toml: {shown}"

@@ -136,7 +136,7 @@ class ConsensusSection(Section):
     diameter: int | None = Field(
         default=None,
         ge=1,
-        title="a known bound on the diameter, which replaces discovery",
+        title="a known bound on the diameter, which replaces discovery; agents refuse one that is too small",
         description="a whole number >= 1: an upper bound on the diameter; by default agents compute it",
     )
     unguaranteed: bool = Field(
