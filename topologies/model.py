@@ -57,9 +57,7 @@ class ExplicitTopology(Section):
     )
     directed: bool = Field(default=False, title="whether edges are one-way", description="true or false")
     labels: dict[AgentId, str] = Field(
-        default_factory=dict,
-        title="display names by agent id",
-        description="a table: agent id = its display name, any text",
+        default_factory=dict, description="a table: agent id = its display name, any text"
     )
 
     @model_validator(mode="before")
@@ -278,7 +276,7 @@ class SynchronySection(Section):
         default=None,
         gt=0,
         le=3600,
-        title="the seconds between an agent's steps, with 20 % jitter, or between samples of `node.record`",
+        title="the time between steps, with 20 % jitter, or samples of `node.record`; by default 0.02",
         description='a number of seconds in (0, 3600], with mode = "free"',
     )
 
@@ -305,7 +303,7 @@ class StoppingSection(Section):
 
     rule: Literal["counters", "windows", "proof", "observed"] = Field(
         default="counters",
-        title="the method for detecting that all agents have converged",
+        title='how agents detect convergence; "observed" stops sooner, but without a guarantee',
         description='"counters" or "windows"; for networks "proof" or "observed"',
     )
     tolerance: float = Field(
@@ -318,8 +316,7 @@ class StoppingSection(Section):
     scale: float | None = Field(
         default=None,
         gt=0,
-        title="the size that the tolerance is relative to; for private goods by default the largest "
-        "capacity / N",
+        title="the size of allocation that the tolerance is relative to",
         description="a finite number > 0; without it max |capacity| / N",
     )
     max_rounds: int | None = Field(
@@ -359,20 +356,13 @@ class BrokerSection(Section):
     ca: str | None = Field(
         default=None,
         min_length=1,
-        title="the authority that must have signed the broker's certificate",
         description="the path of a PEM file with the authority that signed the broker's certificate",
     )
     cert: str | None = Field(
-        default=None,
-        min_length=1,
-        title="the client certificate",
-        description="the path of a PEM file, a client certificate; with key",
+        default=None, min_length=1, description="the path of a PEM file, a client certificate; with key"
     )
     key: str | None = Field(
-        default=None,
-        min_length=1,
-        title="the private key of the client certificate",
-        description="the path of a PEM file, the private key of cert",
+        default=None, min_length=1, description="the path of a PEM file, the private key of cert"
     )
 
     @field_validator("url")
@@ -404,12 +394,12 @@ class RecoverySection(Section):
     )
     on_down: Literal["wait", "continue"] = Field(
         default="wait",
-        title="whether the other agents wait for an agent that is down or continue without it",
+        title='whether to wait for an agent that is down; "continue" needs an undirected graph',
         description='"wait" or "continue"',
     )
     on_state_loss: Literal["restart", "rejoin"] = Field(
         default="restart",
-        title="whether all agents restart when one loses its state, or that agent rejoins alone",
+        title='whether all agents restart, or this one alone; "rejoin" is for your asynchronous protocols',
         description='"restart" or "rejoin"',
     )
     grace: float = Field(
@@ -421,7 +411,7 @@ class RecoverySection(Section):
     )
     capacity: Literal["whole", "members"] | None = Field(
         default=None,
-        title="whether each component of a split network uses the whole capacity or its share",
+        title="whether a part of a split network uses the whole capacity, the default, or its share",
         description='"whole" or "members"',
     )
 
@@ -436,10 +426,7 @@ class RecordSection(Section):
     """The settings for recording and plotting a run."""
 
     every: int = Field(
-        default=1,
-        ge=0,
-        title="the number of rounds between an agent's recorded rows",
-        description="a whole number >= 0: rounds between two rows; 0 records nothing",
+        default=1, ge=0, description="a whole number >= 0: rounds between two rows; 0 records nothing"
     )
     agents: int = Field(
         default=1000,
@@ -449,13 +436,13 @@ class RecordSection(Section):
     )
     thin: bool | None = Field(
         default=None,
-        title="whether long runs keep only some later rounds; by default true unless `every` is given",
+        title="by default true, unless `every` is given",
         description="true or false: whether long runs keep fewer rounds",
     )
     thin_above: int | None = Field(
         default=None,
         ge=0,
-        title="the most values of a record that is not thinned; 10,000,000, or 0 with `thin = true`",
+        title="by default 10,000,000, or 0 with `thin = true`",
         description="a whole number >= 0: the most values of a record that is not thinned",
     )
     plot: bool = Field(
@@ -525,7 +512,7 @@ class Scenario(Section):
 
     name: AgentId | None = Field(
         default=None,
-        title="the name of the scenario, used in the run id; by default the file's name",
+        title="the first part of the run id",
         description=f"a name of {ID_RULE}; without it the file's name",
     )
     title: str = Field(default="", title="the heading of the result table", description="one line of text")

@@ -40,7 +40,7 @@ class PrivateGoodsSection(Section):
     _dump_eta = dump_former_defaults("eta")
     floor: PerGood | None = Field(
         default=None,
-        title="the lower bound on every agent's share; without it, shares may be negative",
+        title="the lower bound on every agent's share",
         description=f"{EXPECTED_NUMBERS}; without it shares may be negative",
     )
     ceiling: PerGood | None = Field(
@@ -64,10 +64,7 @@ class PrivateGoodsSection(Section):
         description="true or false; without it the capacities must be used up",
     )
     price_cap: float | None = Field(
-        default=None,
-        gt=0,
-        title="the highest price of a unit of a good",
-        description="a finite number > 0: the highest price of a unit",
+        default=None, gt=0, description="a finite number > 0: the highest price of a unit"
     )
     _dump_price_cap = omit_absent_from_dumps("price_cap")
     each: ClassVar[str] = "good of environment.capacities"

@@ -56,9 +56,7 @@ class LinkSection(Section):
         description="a table: agent id = its coefficient, a finite number",
     )
     relays: Annotated[tuple[Id, ...], Field(strict=False)] = Field(
-        default=(),
-        title="agents that forward the link's messages without using it",
-        description="a list of agent ids that forward for this link without using it",
+        default=(), description="a list of agent ids that forward for this link without using it"
     )
 
 
@@ -76,9 +74,7 @@ class BackboneSection(GraphFileSection):
         description="a finite number > 0: the default capacity of an edge",
     )
     directed: bool = Field(
-        default=False,
-        title="whether an edge carries traffic in one direction only",
-        description="true or false: whether an edge carries one direction only",
+        default=False, description="true or false: whether an edge carries one direction only"
     )
     decimal: Literal[".", ","] | None = Field(
         default=None,
@@ -88,7 +84,6 @@ class BackboneSection(GraphFileSection):
     demands: int = Field(
         default=0,
         ge=0,
-        title="the selection of the file's traffic demands that become flows",
         description="a whole number >= 0: the number of demands in the file that become flows, largest first",
     )
 
@@ -124,7 +119,6 @@ class FlowSection(Section):
     )
     group: Id | None = Field(
         default=None,
-        title="the multicast group that the flow belongs to",
         description="this receiver's multicast group; all flows of a group must have the same source",
     )
 
@@ -233,7 +227,6 @@ class LinkEnvironmentSection(Section):
     )
     groups: dict[Id, Annotated[tuple[Id, ...], Field(strict=False)]] = Field(
         default_factory=dict,
-        title="agents that receive the same stream or share a public good",
         description="a table: group = its agents; a multicast group, or the users of a public good",
     )
     floor: Number | None = Field(
