@@ -191,6 +191,7 @@ nav:
       - Messages of a standing network: reference/messages.md
   - Design:
       - design/architecture.md
+      - The driver: design/driver.md
       - Alternatives: design/alternatives.md
       - Privacy and isolation: design/privacy.md
       - Guarantees of standing networks: design/standing-guarantees.md

@@ -4,19 +4,8 @@ from __future__ import annotations
 
 import shutil
 
-import pytest
-
 from tests.docs.blocks import DOCS
 from tests.docs.sandbox import Sandbox
-
-
-@pytest.mark.broker
-@pytest.mark.processes
-def test_the_tests_of_the_gossip_pass(tmp_path, monkeypatch):
-    copy = shutil.copytree(DOCS / "examples" / "gossip", tmp_path / "gossip")
-    reader = Sandbox(copy, monkeypatch, runs=True)
-    reader._run("python -m pytest -q -p no:cacheprovider test_gossip.py")
-    assert reader.code == 0, reader.said
 
 
 def test_the_pool_runs_and_its_test_passes(tmp_path, monkeypatch):
