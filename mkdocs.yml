@@ -195,6 +195,7 @@ nav:
       - Alternatives: design/alternatives.md
       - Privacy and isolation: design/privacy.md
       - Guarantees of standing networks: design/standing-guarantees.md
+      - Theory of the goods mechanisms: design/goods-theory.md
       - Errata: design/errata.md
       - Reproducing published figures: design/reproduce.md
   - Project:

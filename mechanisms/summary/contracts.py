@@ -1,5 +1,5 @@
 """The contracts (allocation and tax rules) of the summary mechanism. The size of an agent's message is
-proportional to its degree in a spanning tree (docs/mechanisms/summary.md).
+proportional to its degree in a spanning tree (docs/design/goods-theory.md).
 
 This module exports the public names of ``vicinal.mechanisms.summary._protocol.contracts``.
 """

@@ -50,7 +50,7 @@ TOPOLOGY_WEIGHTS = {"tree-31": 4, "er-31": 4, "ring-100": 2, "small": 5, "small-
 STORE_WEIGHTS = {"memory": 6, "none": 2, "torn": 3, "full": 1, "disk": 1}
 
 # The following constants determine how long a run may continue after its last fault before it counts as stuck
-# (the liveness bound). See docs/guides/faults.md.
+# (the liveness bound). See docs/design/driver.md.
 MAX_RESEND_SECONDS = TIMEOUT_CEILING * (1.0 + JITTER)  # longest interval between retransmissions, in seconds
 LINGER_SECONDS = (
     10.0  # A finished agent waits at most this many seconds for its neighbours' goodbye messages.
@@ -99,7 +99,7 @@ class SimulationCase:
         exits: whether an agent's process ends as soon as the agent has left.
         prompt: whether timers fire exactly at their deadlines instead of every 50 ms.
         spares: whether to suppress state loss once an agent may have left. A new epoch needs all agents, and
-            one that has left does not return (docs/guides/faults.md).
+            one that has left does not return (docs/design/driver.md).
         members: whether agents leave, die permanently or join late.
         slow: the seconds per turn and the longest stall of the shared machine, or None if computing takes no
             time.

@@ -92,7 +92,7 @@ def hears(graph: nx.DiGraph) -> dict[str, tuple[str, ...]]:
 
 
 def routes(graph: nx.DiGraph) -> dict[str, Routes]:
-    """Compute every agent's routes with networkx, by the definitions in docs/mechanisms/goods.md."""
+    """Compute every agent's routes with networkx, by the definitions in docs/design/goods-theory.md."""
     d = dict(nx.all_pairs_shortest_path_length(graph))
     agents = tuple(sorted(graph))
     result = {}

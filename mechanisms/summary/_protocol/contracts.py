@@ -1,5 +1,5 @@
 """The contracts (allocation and tax rules) of the summary mechanism. The size of an agent's message is
-proportional to its degree in a spanning tree (docs/mechanisms/summary.md).
+proportional to its degree in a spanning tree (docs/design/goods-theory.md).
 
 N(i) are the neighbours of agent i on the tree, phi(i) in N(i) echoes its demand, I_i = {k : phi(k) = i}.
 An agent's message is one array of shape (1 + |N(i)| + |I_i|, K): row 0 is its demand y_i, then n_i^j for

@@ -76,7 +76,7 @@ class Joint:
 def literal_row(route, xi, delta, h):
     """Return how strongly an agent's best demand reacts to the other agents' messages, in exact arithmetic.
 
-    This is the Jacobian row sum L_i(h) of docs/mechanisms/public-goods.md, where h is the curvature
+    This is the Jacobian row sum L_i(h) of docs/design/goods-theory.md, where h is the curvature
     of the agent's utility.
     """
     n, g = len(route.agents), route.echo

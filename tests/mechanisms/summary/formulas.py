@@ -1,4 +1,4 @@
-"""Reference formulas for the summary mechanism (docs/mechanisms/summary.md).
+"""Reference formulas for the summary mechanism (docs/design/goods-theory.md).
 
 Nothing here uses the code under test; the tree is networkx's, messages are dictionaries. ``Literal.array``
 and ``Literal.message`` translate to and from the layout of the code.

@@ -1,5 +1,5 @@
 """Reference formulas for all variants of the summary mechanism, in which agents exchange sums of demands
-along a tree (docs/mechanisms/summary.md).
+along a tree (docs/design/goods-theory.md).
 
 A message profile is a triple (y, n, q). y has shape (N, K). n[e] is n_i^j for the directed edge e = (i, j),
 in the order of ``Tree.edges``. q[i] is q_{phi(i)}^i, the echo of i's demand that phi(i) sends.

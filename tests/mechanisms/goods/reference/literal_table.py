@@ -1,4 +1,4 @@
-"""Reference formulas for the private-goods and public-goods mechanisms (docs/mechanisms/goods.md).
+"""Reference formulas for the private-goods and public-goods mechanisms (docs/design/goods-theory.md).
 
 Each message holds a copy of every agent's demand, called a proxy. Each agent that relays a demand multiplies
 it by the damping factor xi.

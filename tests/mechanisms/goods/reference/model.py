@@ -1,4 +1,4 @@
-"""Graphs, trees and utilities for the reference mechanisms, in the notation of docs/mechanisms/goods.md.
+"""Graphs, trees and utilities for the reference mechanisms, in the notation of docs/design/goods-theory.md.
 
 Agents are 0..N-1. The edge i -> j means "i listens to j". Arrays over agents have N rows and K columns
 (goods or features). Nothing of the project is used.

@@ -1,5 +1,5 @@
 """Tests that the reference formulas of the summary mechanism have the properties stated in
-docs/mechanisms/summary.md.
+docs/design/goods-theory.md.
 """
 
 from __future__ import annotations
@@ -82,7 +82,7 @@ def ranges(v: Utilities, kind: str) -> tuple[Array, Array]:
 
 
 def make(kind: str, tree: Tree, v: Utilities, cap: float = 0.45) -> Summary:
-    """Build a reference mechanism with the default parameters from docs/mechanisms/summary.md."""
+    """Build a reference mechanism with the default parameters from docs/design/goods-theory.md."""
     low, high = ranges(v, kind)
     middle, n, c = (low + high) / 2, tree.size, C[v.s.shape[1]]
     if kind == "plain":

@@ -220,8 +220,8 @@ def test_e10_two_agents_have_a_row_sum_above_one_at_every_delta(delta):
 def row_y(net: Net, i: int, kind: str, xi: float, delta: float, curvature: float) -> float:
     """Return how sensitive agent i's best-response demand is to the other agents' messages.
 
-    The measure is the demand's row sum in the Jacobian, called L_i in docs/mechanisms/private-goods.md and
-    docs/mechanisms/public-goods.md.
+    The measure is the demand's row sum in the Jacobian, called L_i in
+    docs/design/goods-theory.md.
     """
     n, g = net.size, net.g[i]
     S = sum(xi ** -net.e[i, r] for r in range(n) if r != i)
