@@ -196,6 +196,7 @@ nav:
       - Privacy and isolation: design/privacy.md
       - Guarantees of standing networks: design/standing-guarantees.md
       - Theory of the goods mechanisms: design/goods-theory.md
+      - Theory of the network mechanisms: design/network-theory.md
       - Errata: design/errata.md
       - Reproducing published figures: design/reproduce.md
   - Project:

@@ -259,7 +259,7 @@ class LinkMechanismSection(Section):
     name: Literal["unicast", "multicast", "linear"] = Field(description="the name of a mechanism")
     balance: Literal["weak", "strong", "equilibrium", "everywhere"] | None = Field(
         default=None,
-        title="the kind of budget balance",
+        title='what happens to the revenue; by default "strong", and "equilibrium" for linear',
         description='"weak" or "strong"; for linear "weak", "equilibrium" or "everywhere"',
     )
     eta: float | None = Field(
