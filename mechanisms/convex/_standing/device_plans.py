@@ -73,8 +73,9 @@ class ChargingWindow:
 
     Attributes:
         first, periods: the first period of its stay within the horizon, and the number of such periods.
-        requested: the energy that is due in those periods. Energies are sums of mean powers.
-        need: the part of it that the charger can deliver.
+        requested: the energy that is due in those periods, cut to what the charger can deliver. Energies are
+            sums of mean powers.
+        need: the same with a reserve for rounding.
         received: the energy granted earlier in this visit.
         delay: as in ``GrantedLimits``.
         running: whether it could charge in the previous interval.
@@ -220,7 +221,7 @@ def _plan_vehicle(
         window = ChargingWindow(
             first=arrive,
             periods=planned,
-            requested=due / gain,
+            requested=min(due / gain, need),  # an impossible request is the largest possible one
             need=need,
             received=memory["received"],
             power=power,

@@ -93,3 +93,15 @@ def test_a_bad_minimum_is_refused(study, network, row, expected):
     assert code == 2
     assert "min_power" in error
     assert expected in error
+
+
+def test_an_impossible_request_is_no_better_off_than_the_largest_possible_one(study, tmp_path):
+    network = CAPPED | {"topology": ring("abc"), "fallback": {"a": 4, "b": 3, "c": 3}}
+    others = "18:00,b,vehicle,11,4.14,10,20:00\n18:00,c,vehicle,11,4.14,9,22:00"
+    members = []
+    for energy in (44, 440):
+        table = f"{HEADER}\n18:00,a,vehicle,11,4.14,{energy},22:00\n{others}"
+        members.append(study(network, table, f"--out={tmp_path / str(energy)}")[1]["members"]["a"])
+    largest, impossible = members
+    assert (impossible["due"], impossible["charged"]) == (largest["due"], largest["charged"])
+    assert impossible["due"] > 0
