@@ -154,3 +154,12 @@ def test_a_network_file_without_inputs_is_pointed_to_the_study(tmp_path, capsys)
     (tmp_path / "net.json").write_text(json.dumps(GOODS))
     assert main(["run", str(tmp_path / "net.json"), "--virtual"]) == 2
     assert "--inputs TABLE --virtual" in capsys.readouterr().err
+
+
+def test_limits_stay_zero_until_most_members_have_started_as_in_a_real_network(study, tmp_path, capsys):
+    network = GOODS | {"topology": ring("abcd"), "fallback": {"a": 4, "b": 4, "c": 1, "d": 1}}
+    assert study(network, DAY + "2:30,c,-0.5,4\n3:30,d,-0.5,4\n")[0] == 0
+    assert main(["ledger", str(tmp_path / "out/a"), "--json"]) == 0
+    limits = [each["limit"] for each in json.loads(capsys.readouterr().out)["decisions"]]
+    assert limits[:4] == [0, 0, 0, 0]
+    assert limits[4] > 0

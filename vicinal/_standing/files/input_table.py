@@ -162,9 +162,13 @@ def _read_input_table(
         cells = rows[k].said | timeline.convert_time_cells(k, texts[k])
         histories[members[k]].add_row(rows[k].place, timeline.times[k], cells)
     changes = [change for history in histories.values() for change in history.changes]
-    for member, history in histories.items():
-        if history.changes and (first := history.changes[0].time) > min(timeline.times):
-            notes.append(f"{member} is offline until its first row, at {timeline.format_time(first)}")
+    firsts = {member: history.changes[0].time for member, history in histories.items() if history.changes}
+    late = {member: first for member, first in firsts.items() if first > min(timeline.times)}
+    notes += [f"{i} is offline until its first row, at {timeline.format_time(at)}" for i, at in late.items()]
+    if 2 * len(late) >= len(histories) and network.config.resource_count:
+        notes.append(
+            "as at a real first start, every limit is 0 until more than half of the members are online"
+        )
     until = timeline.read_end_time()
     notes += network.adapter.list_time_notices(
         min(timeline.times),

@@ -79,8 +79,9 @@ class VirtualStandingNetwork:
 
     Args:
         config: the network's public configuration.
-        pools: the mechanism and base input of each member to start. These members take their fallback
-            shares at once, whereas those from ``add`` wait for a roll call, as real agents do.
+        pools: the mechanism and base input of each member to start.
+        founders: whether these members take their fallback shares at once. Real agents, and those from
+            ``add``, wait for a roll call.
         start: the Unix time at which the simulation begins.
         seed: the seed for delays and for the members' secrets.
         fate: the delivery model of ``VirtualNetwork``. It also applies between a member and its device, with
@@ -101,6 +102,7 @@ class VirtualStandingNetwork:
         pools: Mapping[str, MemberMechanism],
         *,
         start: float,
+        founders: bool = True,
         seed: int = 0,
         fate: Fate = lambda rng, src, dst, topic, now: (DEFAULT_LATENCY,),
         folder: Path | None = None,
@@ -115,7 +117,7 @@ class VirtualStandingNetwork:
         self.peak: Vector = (0.0,) * config.resource_count
         self._start, self._folder, self._rng = start, folder, random.Random(f"sites {seed}")
         for name, pool in pools.items():
-            self.add(name, config, pool, founder=True)
+            self.add(name, config, pool, founder=founders)
 
     def __enter__(self) -> Self:
         return self

@@ -112,7 +112,7 @@ def simulate_study(
     # A member that has just started skips the decision in progress. Start the members early, so that they
     # take part in the first decision of the simulated period.
     with VirtualStandingNetwork(
-        config, table.pools, start=(numbers.start - 1.5) * interval, seed=seed
+        config, table.pools, start=(numbers.start - 1.5) * interval, founders=False, seed=seed
     ) as world:
         agents, meter = _InputTablePlayer(world, table), _LimitMeter(world, numbers)
         for k, number in enumerate(range(numbers.start - 1, numbers.stop), -1):
