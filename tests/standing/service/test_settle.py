@@ -35,6 +35,10 @@ PAYMENTS = [
     {"a": 0.0, "b": 0.5, "c": -0.5},
 ]
 DUE = {"a": 3.5, "b": -1.0, "c": -2.5}
+# What an agent records for the running interval when it starts with a new disk.
+NEW_LEDGER = (
+    "update decisions set entry = json_set(entry, '$.status', 'fallback', '$.id', null, '$.limit[0]', 0)"
+)
 
 
 def decide(number, payments, member, **changes):
@@ -122,6 +126,7 @@ def test_honest_statements_settle_and_hold_nothing_private(tmp_path, settle, run
         ("delete from decisions", []),
         ("update decisions set entry = json_set(entry, '$.status', 'fallback')", ["a"]),
         ("update decisions set entry = json_set(entry, '$.status', 'fallback', '$.id', null)", ["a"]),
+        (NEW_LEDGER, []),
     ],
 )
 def test_hidden_debts_are_attributed_and_rebuilt(tmp_path, settle, command, denied, roster):

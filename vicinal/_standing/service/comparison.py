@@ -247,13 +247,15 @@ class LedgerComparison:
         if not self.needs_everyone and not rejecting and not lacking & self.given:
             self.unchecked += 1
             return
+        # A new ledger fills the interval in which it starts with an empty row, which denies nothing.
+        recorded = {member for member, each in entries.items() if each.id is not None or any(each.limit)}
         rows = RebuiltRows(
             agreed.number,
             agreed.start,
             str(agreed.id),
             count,
             members=tuple(sorted(absent or ())),
-            denied_by=tuple(sorted(lacking & entries.keys())),
+            denied_by=tuple(sorted(lacking & recorded)),
             confirmed_by=tuple(sorted(member for member, each in held.items() if each.status == "confirmed")),
             payment=_counted_payments(agreed) - math.fsum(each.payment or 0.0 for each in held.values()),
         )
