@@ -55,6 +55,7 @@ def main(arguments: argparse.Namespace) -> int:
         sys.stderr.write(f"starting: {arguments.scenario}\n")
     network, table = _load_network_and_inputs(arguments)
     numbers = select_intervals(network.config, table)
+    sys.stderr.writelines(f"warning: {notice}\n" for notice in network.adapter.list_price_cap_notices())
     seed = network.spec.seed if arguments.seed is None else arguments.seed
     folder = directory.create_run_directory(arguments.out, directory.new_run_id(network.config.name))
     try:

@@ -149,6 +149,16 @@ class StandingAdapter:
             expected = "a table [fallback] too, because the cap applies to the price of those shares"
             raise invalid("environment.price_cap", f"got {self.price_cap:g}", expected)
 
+    def list_price_cap_notices(self) -> list[str]:
+        """Return a notice if the members pay each other for shares, and nothing bounds the price."""
+        if self.price_cap is not None or not self.network.pooled:
+            return []
+        remedy = "set environment.price_cap to the most that a unit may cost"
+        if "price_cap" not in self.environment.section.model_fields:
+            remedy = "check every input"
+        cost = "one value or tariff that is 1,000 times too high can make payments about 1,000 times as high"
+        return [f"there is no price_cap, so a typing error can cost any amount: {cost}; {remedy}"]
+
     def public_settings(self) -> dict[str, object]:
         """Return the environment's public settings. All members that take part in a decision must agree on
         these settings, as well as on the mechanism's rules.

@@ -84,6 +84,7 @@ def create_network_folder(
         lines.append(f"note: the broker listens on {listen} only; for other machines, start it with --listen")
     if address.host not in _LOOPBACK and not address.tls:
         lines.append(f"note: {address} sends passwords and inputs unencrypted; prefer mqtts://")
+    lines += [f"warning: {notice}" for notice in network.adapter.list_price_cap_notices()]
     return lines + suggest_turns(network.config)
 
 

@@ -153,7 +153,7 @@ class AgentService:
             task.add_done_callback(self._check_task)
         self._owner.publish_problems(self.problems)
         log_time_notices(self._network, self._settings.member, time.time())
-        self._log_encryption()
+        self._log_safeguards()
         self._tick()
         either: set[asyncio.Future[Any]] = {self._tasks[-1], self.stopped}
         await asyncio.wait(either, return_when=asyncio.FIRST_COMPLETED)
@@ -383,14 +383,18 @@ class AgentService:
         self._set_timer()
         _log.info("%s: loaded revision %d of %s", name, new.revision, new.path)
         log_time_notices(new, name, time.time())
-        if new.config.keys is None and old.config.keys is not None:
-            _log.warning("%s: the new file has no [keys], so the broker can read and forge messages", name)
-        elif new.config.digest() != old.config.digest():
-            self._log_encryption()
+        if new.config.digest() != old.config.digest():
+            self._log_safeguards()
 
-    def _log_encryption(self) -> None:
+    def _log_safeguards(self) -> None:
+        """Say whether prices are capped and links are encrypted."""
         config, name = self._network.config, self._settings.member
+        for notice in self._network.adapter.list_price_cap_notices():
+            _log.warning("%s: %s", name, notice)
         if config.keys is None:
+            _log.warning(
+                "%s: the network file has no [keys], so the broker can read and forge messages", name
+            )
             return
         _log.info("%s: links are encrypted; every owner must see the digest %s", name, config.full_digest())
         if self._settings.home is None:
