@@ -76,15 +76,7 @@ class SecretKey:
             ValueError: if the public key has low order.
         """
         shared = self._key.exchange(X25519PublicKey.from_public_bytes(bytes.fromhex(public)))
-        return _derive(shared, purpose, context)
-
-    def derive_own_key(self, purpose: str) -> bytes:
-        """Return 32 bytes that only this agent can compute."""
-        return _derive(self._key.private_bytes_raw(), purpose, b"")
-
-
-def _derive(secret: bytes, purpose: str, context: bytes) -> bytes:
-    return HKDF(hashes.SHA256(), 32, None, f"vicinal {purpose} 1\0".encode() + context).derive(secret)
+        return HKDF(hashes.SHA256(), 32, None, f"vicinal {purpose} 1\0".encode() + context).derive(shared)
 
 
 def check_public_keys(keys: Mapping[str, object]) -> dict[str, str]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import datetime
 import json
 import os
 import re
@@ -22,7 +23,10 @@ def format_value(value: object) -> str:
         return f"[{', '.join(map(format_value, value))}]"
     if isinstance(value, float):
         return repr(float(value))
-    return json.dumps(value, ensure_ascii=False, default=os.fspath)
+    if isinstance(value, datetime.date | datetime.time):
+        return value.isoformat()
+    # JSON's escapes are those of TOML, which also forbids a bare DEL.
+    return json.dumps(value, ensure_ascii=False, default=os.fspath).replace("\x7f", "\\u007f")
 
 
 def format_entry(key: str, value: object, width: int = 100) -> list[str]:

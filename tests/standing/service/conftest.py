@@ -81,6 +81,31 @@ class Feed:
             pytest.fail(f"still waiting for {wanted!r}; the last items were {self.items[-4:]}")
 
 
+async def start_process(stack, *words, parse=str):
+    """Start a process that ends with ``stack``. Its ``feed`` attribute collects the lines of stdout, and its
+    ``log`` attribute those of stderr.
+    """
+    pipe = asyncio.subprocess.PIPE
+    process = await asyncio.create_subprocess_exec(*map(str, words), stdout=pipe, stderr=pipe)
+    process.feed, process.log = Feed(), Feed()
+
+    async def collect(stream, feed, parse):
+        async for line in stream:
+            feed.add(parse(line.decode().strip()))
+
+    async def stop():
+        with contextlib.suppress(ProcessLookupError):
+            process.kill()
+        await asyncio.gather(process.wait(), process.reading)
+        print(*process.log.items, sep="\n")
+
+    process.reading = asyncio.gather(
+        collect(process.stdout, process.feed, parse), collect(process.stderr, process.log, str)
+    )
+    stack.push_async_callback(stop)
+    return process
+
+
 class Garage:
     """A standing network under test: its configuration folder, and the broker, agents and clients that the
     test starts. Closing the exit stack ``stack`` stops them all.
@@ -141,28 +166,7 @@ class Garage:
         return agent
 
     async def start(self, *words, parse=str):
-        """Start a process and return it. Its ``feed`` attribute collects the lines of stdout, and its
-        ``log`` attribute those of stderr.
-        """
-        pipe = asyncio.subprocess.PIPE
-        process = await asyncio.create_subprocess_exec(*map(str, words), stdout=pipe, stderr=pipe)
-        process.feed, process.log = Feed(), Feed()
-
-        async def collect(stream, feed, parse):
-            async for line in stream:
-                feed.add(parse(line.decode().strip()))
-
-        async def stop():
-            with contextlib.suppress(ProcessLookupError):
-                process.kill()
-            await asyncio.gather(process.wait(), process.reading)
-            print(*process.log.items, sep="\n")
-
-        process.reading = asyncio.gather(
-            collect(process.stdout, process.feed, parse), collect(process.stderr, process.log, str)
-        )
-        self._stack.push_async_callback(stop)
-        return process
+        return await start_process(self._stack, *words, parse=parse)
 
     async def start_agent(self, member, *more, prefix=()):
         options = [f"--{key}={value}" for key, value in self.arguments(member).items()]
