@@ -4,7 +4,7 @@ PYTHON ?= $(shell for p in python3.13 python3.12 python3.11 python3; do \
 VENV := .venv
 BIN := $(VENV)/bin
 
-.PHONY: demo thesis test test-quick test-slow test-pythons test-docker test-kubernetes test-machines simulate lint types check docs bench images demos docker-demo clean
+.PHONY: demo thesis test test-quick test-changed test-lowest test-slow test-pythons test-docker test-kubernetes test-machines simulate lint types check docs bench images demos docker-demo clean
 
 demo: $(VENV)/.demo
 	$(BIN)/vicinal run topologies/transformer-8.toml
@@ -30,8 +30,26 @@ test-slow: $(VENV)/.installed
 QUICK := structure/test_imports.py interface topologies runner/pytest_plugin runner/check runner/sweep \
 	runner/show/test_outcome.py mechanisms/test_families.py node/driver/test_agent.py node/driver/test_recovery.py \
 	released/test_former_interface.py
+IN_PROCESS := -m 'not processes and not broker and not slow and not docker and not kubernetes and not machines'
 test-quick: $(VENV)/.installed
-	$(PYTEST) -m 'not processes and not broker and not slow' $(addprefix tests/,$(QUICK))
+	$(PYTEST) $(IN_PROCESS) $(addprefix tests/,$(QUICK))
+
+# The tests of the folders that have changed since the commit SINCE, except those that start processes.
+SINCE ?= HEAD
+test-changed: $(VENV)/.installed
+	@tests=$$($(BIN)/python -m tests.changed $(SINCE)) || exit; \
+	if [ -z "$$tests" ]; then echo "no tested file has changed since $(SINCE)"; exit; fi; \
+	echo "testing $$tests"; $(PYTEST) $(IN_PROCESS) $$tests
+
+# The quick tests, the commands and both MQTT clients, with the lowest version of each dependency that pyproject.toml
+# allows. Old versions use each other's deprecated names, so warnings are no errors here.
+LOWEST := $(VENV)/lowest
+test-lowest: $(VENV)/.installed
+	$(BIN)/uv venv --quiet --clear --python python3.11 $(LOWEST)
+	$(BIN)/uv pip install --quiet --python $(LOWEST) --resolution lowest-direct --editable '.[$(LOWEST_EXTRAS)]'
+	$(LOWEST)/bin/python -m pytest -n auto --dist loadfile -W default -m 'not processes and not slow' \
+	    $(addprefix tests/,$(QUICK) cli broker/test_transport_contract.py)
+LOWEST_EXTRAS := plot,compose,privacy,check,convex,page,xlsx,ocpp,fast,test
 
 # The virtual event loop uses private names of asyncio, so test it with each supported Python that is on PATH. The
 # tests pin the digests of four runs, which must be the same everywhere.

@@ -5,6 +5,7 @@ from __future__ import annotations
 import gc
 import os
 
+import pytest
 from hypothesis import HealthCheck, settings
 
 # Make the output independent of the user's colour and terminal size settings.
@@ -26,6 +27,7 @@ settings.register_profile("search", settings.get_profile("laws"), derandomize=Fa
 settings.load_profile("laws")
 
 
+@pytest.hookimpl(optionalhook=True)
 def pytest_xdist_auto_num_workers() -> int:
     """Use one more worker than there are CPUs, because some tests mostly wait for subprocesses."""
     return (os.cpu_count() or 1) + 1

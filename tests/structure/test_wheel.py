@@ -42,6 +42,11 @@ def test_the_wheel_holds_every_file_of_the_package(wheel):
     assert inside == expected
 
 
+def test_the_wheel_holds_the_licences_of_its_own_and_its_vendored_code(wheel):
+    names = [Path(name).name for name in zipfile.ZipFile(wheel).namelist() if ".dist-info/licenses/" in name]
+    assert sorted(names) == ["LICENSE", "uPlot.LICENSE.txt"]
+
+
 def test_installed_wheel_runs_binary_tree_31_outside_the_checkout(wheel, tmp_path):
     with zipfile.ZipFile(wheel) as archive:
         archive.extractall(tmp_path / "site")

@@ -1,0 +1,53 @@
+"""Print the tests that belong to the files changed since a commit: ``python -m tests.changed [COMMIT]``.
+
+A source file belongs to the deepest folder of tests that mirrors its path, without underscores. For example,
+``mechanisms/trading/_protocol/bidder.py`` belongs to ``tests/mechanisms/trading``.
+"""
+
+import subprocess
+import sys
+from pathlib import Path
+
+ROOT = Path(__file__).parents[1]
+# The tests of files whose path has no mirror image.
+ELSEWHERE = {
+    "README.md": "docs",
+    "docs": "docs",
+    "docker": "runner/deploy",
+    "pyproject.toml": "structure",
+    "runner/_async_runs": "runner/agents",
+    "runner/_virtual": "runner/simulate",
+    "node/_async": "runner/agents",
+    "mechanisms/consensus": "node/consensus",
+    "mechanisms/game": "mechanisms/goods",
+    "vicinal/agents.py": "runner/agents",
+    "vicinal/_compat": "released",
+    "vicinal/command.py": "cli",
+}
+
+
+def find_tests(name):
+    """Return the test files and folders that belong to a changed file."""
+    path = Path(name)
+    if path.parts[0] == "tests":
+        found = path if path.name.startswith("test_") else path.parent
+        return {found} if (ROOT / found).exists() else set()
+    if special := {
+        Path("tests", tests) for source, tests in ELSEWHERE.items() if path.is_relative_to(source)
+    }:
+        return special
+    parts = [part.lstrip("_") for part in path.parent.parts if part != "vicinal"]
+    mirrors = (Path("tests", *parts[:depth]) for depth in range(len(parts), 0, -1))
+    found = {next((mirror for mirror in mirrors if (ROOT / mirror).is_dir()), None)} - {None}
+    return found | {Path("tests/mechanisms/test_vectorised.py")} if parts[:1] == ["mechanisms"] else found
+
+
+def list_changed_files(commit):
+    commands = (["diff", "--name-only", commit], ["ls-files", "--others", "--exclude-standard"])
+    outputs = (subprocess.check_output(["git", *words], cwd=ROOT, text=True) for words in commands)
+    return [name for output in outputs for name in output.splitlines()]
+
+
+if __name__ == "__main__":
+    found = {tests for name in list_changed_files(*sys.argv[1:] or ["HEAD"]) for tests in find_tests(name)}
+    print(*sorted(path for path in found if found.isdisjoint(path.parents)))
