@@ -17,6 +17,7 @@ PARTS = {
     "runs": "whole_runs",
     "scale": "scale",
     "central": "beside_central",
+    "meters": "meter_files",
     "growth": "growth",
     "large": "growth summary --agents 100000",
     "standing": "standing --only steady crashes --seconds 30 --crashes 1",

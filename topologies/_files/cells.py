@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import csv
-import functools
 import re
 from typing import TYPE_CHECKING
 
@@ -105,13 +104,20 @@ def _reject_ambiguous_tabs(lines: Sequence[tuple[int, str]]) -> None:
     )
 
 
+class _TidyCells(dict[str, str]):
+    """Cells without surplus spaces. Equal cells share a string, which saves most of a long table's memory."""
+
+    def __missing__(self, cell: str) -> str:
+        self[cell] = tidy = " ".join(cell.split())
+        return tidy
+
+
 def _split_at_separator(lines: Sequence[tuple[int, str]], separator: str) -> Rows:
     reader = csv.reader(
         (line + "\n" for _, line in lines), delimiter=separator, skipinitialspace=True, strict=True
     )
     rows: Rows = []
-    # Equal cells share one string, which saves most of the time and memory of a long table of readings.
-    tidy = functools.lru_cache(maxsize=2**16)(lambda cell: " ".join(cell.split()))
+    tidy = _TidyCells().__getitem__
     try:
         for row in reader:
             cells = list(map(tidy, row))

@@ -21,6 +21,7 @@ from vicinal.topologies._files.table_loading import (
 )
 from vicinal.topologies._sections.overrides import to_builtin_types
 from vicinal.topologies._tables.table_file import (
+    TABLE_FILE_NAME,
     Records,
     TableFile,
     check_distinct_columns,
@@ -331,14 +332,16 @@ def nest_dotted_columns(said: Mapping[str, Any]) -> dict[str, Any]:
     """Convert dotted column names to nested dicts and lists.
 
     For example, ``theta.0`` and ``theta.1`` become the list ``theta``, one entry per good, as in a run's
-    record.
+    record. Beside ``power.unit``, a file's name under ``power`` stands for ``power.file``.
 
     Raises:
         ValueError: with a name that is both a column and a prefix of other columns.
     """
     found: dict[str, Any] = {}
+    prefixes = {name.partition(".")[0] for name in said if "." in name}
     for name, value in said.items():
-        *tables, last = name.split(".")
+        file = name in prefixes and isinstance(value, str) and TABLE_FILE_NAME.fullmatch(value)
+        *tables, last = (name, "file") if file else name.split(".")
         inside = found
         for table in tables:
             inside = inside.setdefault(table, {})

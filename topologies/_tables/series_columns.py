@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 Quantity = Literal["price", "power", "other"]
 # What may follow a name in a heading: the number of a repeated heading, a remark in brackets, or a unit.
-_AFTER_NAME = re.compile(r" #\d+$| *[(\[][^(\[]*$|[ _,-]+(in )?[km]?wh?$", re.I)
+_AFTER_NAME = re.compile(r" #\d+$| *[(\[\uff08][^(\[\uff08]*$|[ _,-]+(in )?[km]?wh?$", re.I)
 # SMARD's exports are in German time, but do not say so.
 _SMARD_HEADING = re.compile(r"€/MWh\].*(auflösungen|resolutions)|(Deutschland|Germany)/Luxemb", re.I)
 

@@ -5,7 +5,6 @@
 from __future__ import annotations
 
 import bisect
-import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from datetime import UTC, date, datetime
@@ -18,6 +17,7 @@ from vicinal.interface.errors import format_for_error, invalid
 from vicinal.topologies._sections.overrides import TimedValues
 from vicinal.topologies._tables import series_columns, series_rows
 from vicinal.topologies._tables.agent_table import read_data_frame
+from vicinal.topologies._tables.series_building import build_series
 from vicinal.topologies._tables.series_notices import Reading, describe_file, describe_stamps, describe_zone
 from vicinal.topologies._tables.series_options import SeriesOptions, read_options
 from vicinal.topologies._tables.series_table import SeriesTable, drop_footer, load_series_table
@@ -27,7 +27,7 @@ from vicinal.topologies._tables.series_units import (
     choose_unit,
     convert_values,
 )
-from vicinal.topologies._tables.table_file import TableFile, find_column
+from vicinal.topologies._tables.table_file import TABLE_FILE_NAME, TableFile, find_column
 from vicinal.topologies._tables.table_times import (
     TimeError,
     locate_time_errors,
@@ -46,13 +46,12 @@ if TYPE_CHECKING:
     from vicinal.topologies._tables.series_columns import Quantity
 
 _T = TypeVar("_T")
-_FILE_NAME = re.compile(r".+\.(csv|tsv|txt|xlsx?)", re.I)
 
 
 def is_series(value: object) -> bool:
     """Return whether a scenario's value stands for a time series, and not for a number or a plain list."""
     if isinstance(value, str):
-        return bool(_FILE_NAME.fullmatch(value))
+        return bool(TABLE_FILE_NAME.fullmatch(value))
     return isinstance(value, Mapping | Path | TimedValues) or hasattr(value, "columns")
 
 
@@ -221,7 +220,7 @@ class SeriesReader:
                 key, table, columns, zone, day_first=first, stamps_end=stamps_end, lone_step=every or 3600
             ),
         )
-        series, lengths = series_rows.build_series(key, table, timeline, numbers)
+        series, lengths = build_series(key, table, timeline, numbers)
         for k in timeline.positions[[0, -1]]:
             if np.isnan(numbers[k]):
                 self.notes.append(

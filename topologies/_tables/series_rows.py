@@ -1,4 +1,4 @@
-"""Find the times of the rows in a table of prices or measurements, and join them with a column's values."""
+"""Find the times of the rows in a table of prices or measurements, such as a meter's export."""
 
 from __future__ import annotations
 
@@ -6,7 +6,6 @@ import functools
 import itertools
 import math
 import re
-from array import array
 from collections import Counter
 from dataclasses import dataclass, replace
 from datetime import UTC, date, datetime, timedelta
@@ -14,7 +13,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 import numpy as np
 
-from vicinal.interface.errors import Invalid, format_for_error, format_name_list, invalid
+from vicinal.interface.errors import format_for_error, format_name_list, invalid
 from vicinal.topologies._files.table_loading import normalise_column_name
 from vicinal.topologies._tables.series_columns import find_zone_column
 from vicinal.topologies._tables.series_table import RANGE_SEPARATOR
@@ -26,7 +25,6 @@ from vicinal.topologies._tables.table_times import (
     locate_time_errors,
     parse_time,
 )
-from vicinal.topologies._tables.time_series import TimeSeries
 from vicinal.topologies._tables.time_zones import names_unknown_zone, split_joined_words
 
 if TYPE_CHECKING:
@@ -200,6 +198,7 @@ def read_timeline(
     if dated and stamps_end and not ended:
         located = _respell_ends(rows, zone or UTC)
     spans, seen = list[tuple[float, float, int]](), set[datetime]()
+    written = functools.cache(lambda: {row.start for row in rows})
     try:
         for row in located:
             if row.start.day is None or (offset and not dated):
@@ -208,7 +207,11 @@ def read_timeline(
             if offset and not (row.start.zone or zone):
                 got = f"{format_for_error(row.text)} has no UTC offset, but other rows have one"
                 raise TimeError(got, f"its zone as {key}.timezone")
-            if span := _locate_row(row, (zone if dated else None) or UTC, seen):
+            span = _locate_row(row, (zone if dated else None) or UTC, seen)
+            if span is None and (moved := _move_by_an_hour(row)).start not in written():
+                # Some exports count the hour that begins summer time from 02:00, and omit 03:00.
+                span = _locate_row(moved, zone or UTC, seen)
+            if span:
                 spans.append((*span, row.position))
             else:
                 faults[row.position] = TimeError(
@@ -294,57 +297,9 @@ def _respell_ends(rows: Sequence[_Row], zone: tzinfo) -> list[_Row]:
     return result
 
 
-def build_series(
-    key: str, table: SeriesTable, timeline: Timeline, numbers: NDArray[np.float64]
-) -> tuple[TimeSeries, NDArray[np.float64]]:
-    """Return a column's numbers as a series, and for each of its values the seconds that its row lasts.
-
-    Raises:
-        Invalid: if rows overlap without being copies of each other, or if a number has no valid time.
-    """
-    source, places = table.source, table.places
-    for k, fault in timeline.faults.items():
-        if not math.isnan(numbers[k]):
-            with locate_time_errors(key, f"{source}, {places[k]}: "):
-                raise fault or TimeError(f"the value {numbers[k]:g} has no time")
-    kept = ~np.isnan(numbers[timeline.positions])
-    rows, starts, ends = timeline.positions[kept], timeline.starts[kept], timeline.ends[kept]
-    copies = np.flatnonzero(starts[1:] < ends[:-1]) + 1
-    for k in copies.tolist():
-        earlier, later = int(rows[k - 1]), int(rows[k])
-        same = (x[earlier] == x[later] for name, x in table.columns.items() if name not in table.times)
-        if starts[k] != starts[k - 1] or ends[k] != ends[k - 1] or not all(same):
-            raise _explain_overlap(key, table, timeline, earlier, later)
-    rows, starts, ends = np.delete(rows, copies), np.delete(starts, copies), np.delete(ends, copies)
-    gaps = [
-        (float(ends[k]), float(starts[k + 1]), places[rows[k]])
-        for k in np.flatnonzero(starts[1:] > ends[:-1])
-    ]
-    reached, outer = float(ends[-1]), (places[rows[0]], places[rows[-1]])
-    if not timeline.dated:
-        midnight = float(starts[0]) + SECONDS_PER_DAY
-        if reached < midnight and timeline.bounded:
-            gaps.append((reached, midnight, outer[1]))
-        if starts[-1] >= midnight:
-            got = f"{source}, {outer[1]}: the clock times span more than a day"
-            raise invalid(key, got, "clock times in order, or times with dates")
-        reached = midnight
-    edges, values = (array("d", each.tobytes()) for each in (np.append(starts, reached), numbers[rows]))
-    dated, change = timeline.dated, timeline.offset_change
-    series = TimeSeries(edges, values, timeline.zone, not dated, dated, gaps, source, outer, change)
-    return series, ends - starts
-
-
-def _explain_overlap(key: str, table: SeriesTable, timeline: Timeline, earlier: int, later: int) -> Invalid:
-    pairs = {name: (table.columns[name][earlier], table.columns[name][later]) for name in table.labels}
-    choices = (f'"{name}" = "{a}"' for name, (a, b) in pairs.items() if a and b and a != b)
-    settle = f"{key}.where = {{ {next(choices, 'COLUMN = VALUE')} }} selects rows"
-    if np.ptp((timeline.ends - timeline.starts)[np.isin(timeline.positions, (earlier, later))]) > 3600:
-        settle += ", and rows of daily totals must be removed"
-    elif timeline.zone is None:
-        settle += ", and environment.timezone explains an hour that daylight saving time repeats"
-    got = f"{table.places[later]}: {format_for_error(timeline.texts[later])} overlaps {table.places[earlier]}"
-    return invalid(key, f"{table.source}, {got}", f"one value for each time; {settle}")
+def _move_by_an_hour(row: _Row) -> _Row:
+    end = row.end and replace(row.end, seconds=row.end.seconds + 3600)
+    return row._replace(start=replace(row.start, seconds=row.start.seconds + 3600), end=end)
 
 
 def _continue_past_midnight(rows: Sequence[_Row]) -> list[_Row]:

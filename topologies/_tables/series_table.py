@@ -164,7 +164,7 @@ def _parse_plain_numbers(cells: Sequence[str], decimal: str | None, separator: s
 
 
 def _parse_sample(cell: str) -> WrittenTime | None:
-    for day_first in (True, False):
+    for day_first in () if re.fullmatch(r"-?\d{0,9}([.,]\d*)?", cell) else (True, False):
         with contextlib.suppress(TimeError):
             return parse_time(RANGE_SEPARATOR.split(cell)[0], day_first=day_first)
     return None
@@ -185,20 +185,21 @@ def load_series_table(file: TableFile, folder: Path, key: str, notes: list[str])
     if text.startswith('"') and separator in " \t" and {len(x) for _, x in rows[first:]} == {len(header) + 1}:
         header = ["", *header]  # R's write.table has no heading above the row names
     body = [row for row in rows[first:] if row[1] != header]
+    flat: list[str] = []
     for line, cells in body:
         if any(cells[len(header) :]):
             got = f"{file.file}: line {line}: got {len(cells)} cells under {len(header)} names"
             raise invalid(key, got, "one table, with a heading for each column")
+        flat += cells[: len(header)] + [""] * (len(header) - len(cells))
     counts, seen, names = Counter(header), Counter[str](), []
     for k, name in enumerate(header):
         seen[name] += 1
         names.append(f"Unnamed: {k}" if not name else f"{name} #{seen[name]}" if counts[name] > 1 else name)
-    columns = itertools.zip_longest(*(cells for _, cells in body), fillvalue="")
     between = itertools.zip_longest(*(cells for _, cells in rows[top + 1 : first]), fillvalue="")
     above = text.split("\n", rows[top][0])[: rows[top][0] - 1]
     return SeriesTable(
         file.file,
-        dict(zip(names, itertools.chain(columns, itertools.repeat(("",) * len(body))), strict=False)),
+        {name: tuple(flat[k :: len(names)]) for k, name in enumerate(names)},
         [f"line {line}" for line, _ in body],
         separator,
         [*(cells for _, cells in rows[:top]), *([line] for line in above if line.startswith("#"))],

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import json
+import re
 from collections import Counter
 from typing import TYPE_CHECKING, Annotated, Any, Literal
 
@@ -31,6 +32,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
     from pathlib import Path
 
+TABLE_FILE_NAME = re.compile(r".+\.(csv|tsv|txt|xlsx?)", re.I)
 # Each row of a table is a pair: its location for error messages, and its non-empty cells by column name.
 Records = list[tuple[str, dict[str, Any]]]
 

@@ -58,6 +58,7 @@ def parse_price_unit(unit: str) -> int | None:
 def unit_in_heading(heading: str) -> str:
     """Return the unit of a heading such as ``Price [EUR/MWh]`` or ``load_kw``, or "" if it has none."""
     text = unicodedata.normalize("NFKC", re.sub(r"_w$", " (W)", heading, flags=re.I)).replace("_", " ")
+    text = re.sub(r"\b([kKM]) (?=Wh?\b)", r"\1", text)
     if found := _PRICE_IN_HEADING.search(text):
         return f"{found[1]}/{found[2]}"
     if _HUNDREDTH.fullmatch(unit := bracketed_text(text)) and unit.lower() not in ("c", "p"):

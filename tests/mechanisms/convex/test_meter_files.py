@@ -44,6 +44,8 @@ def read(text, window=EVENING, **keys):
         ("time;Wert;Einheit\n" + ROWS.format(";KWH"), {}),
         ("time;Value;Type\n" + ROWS.format(";Active Import (kWh)"), {}),
         ("time;ImportKWh\n" + PLAIN, {}),
+        ("time;use (k Wh)\n" + PLAIN, {}),
+        ("time;shop\uff08kW\uff09;flat\uff08kWh\uff09\n" + PLAIN.replace(";", ";9;"), {}),
         ("time;verbrauchkwh\n" + PLAIN, {}),
         ("Verbrauch in kWh\ntime;Wert\n" + PLAIN, {}),
         ("# unit: kWh\ntime;Wert\n" + PLAIN, {}),
@@ -190,6 +192,21 @@ def test_each_row_keeps_its_place_when_the_clocks_change(day, hours, spelling):
     text = pd.DataFrame({**times[spelling], "kWh": energies}).to_csv(index=False)
     power, (_,) = read(text, {"timezone": "Europe/Vienna", "start": day})
     assert power == [2 * energy for energy in energies]
+
+
+def test_the_first_hour_of_summer_time_may_be_counted_from_two():
+    text = "date,from,to,kWh\n" + "".join(f"2027-03-28,0{k}:00,0{k}:59,{k}\n" for k in (1, 2, 4))
+    power, (_,) = read(text, {"timezone": "Europe/Vienna"})
+    assert power == [1, 2, 4]
+
+
+def test_a_table_of_households_gives_keys_to_its_files():
+    write("time;Wert\n" + PLAIN)
+    write("agent,device,power,power.unit\nflat,load,meter.csv,kWh\nshop,load,meter.csv,\n", "street.csv")
+    text = 'utilities.file = "street.csv"\nenvironment = { kind = "convex", limits.grid.upper = 99 }'
+    loaded = load_scenario(write(text, "street.toml"))
+    assert [agent.power for agent in loaded.spec.environment.agents.values()] == [[2.5, 1.5], [1.25, 0.75]]
+    assert "shared by flat, shop" in loaded.notes[-1]
 
 
 @pytest.mark.parametrize("heading", ["start", "end"])
