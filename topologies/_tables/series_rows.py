@@ -101,7 +101,8 @@ def find_time_columns(key: str, table: SeriesTable, values: str = "") -> TimeCol
         raise invalid(key, got, "a column of times such as 2027-01-05 18:00 or 18:00")
     if values and names[1:]:
         # Tables that stand side by side each begin with a similar heading, and have their own times.
-        header, words = list(table.columns), {name: re.split(r"[\W\d_]", name)[0] for name in names}
+        header = list(table.columns)
+        words = {name: (re.split(r"[\W\d_]", name)[0], _names_ends(name)) for name in names}
         cuts = [0]
         for earlier, later in itertools.pairwise(map(header.index, names)):
             between = header[earlier + 1 : later]
@@ -117,14 +118,14 @@ def find_time_columns(key: str, table: SeriesTable, values: str = "") -> TimeCol
     candidates: list[tuple[str, ...]] = [(name,) for name in stamps]
     candidates = candidates or [(*dates[:1], name) for name in clocks]
     candidates = candidates or [(name,) for name in dates]
-    headings = {
-        each: split_joined_words(each[-1] if candidates[1:] else " ".join(each)) for each in candidates
-    }
-    ends = [
-        x for x, text in headings.items() if _END_HEADING.search(text) and not _START_HEADING.search(text)
-    ]
+    ends = [each for each in candidates if _names_ends(each[-1] if candidates[1:] else " ".join(each))]
     starts = [each for each in candidates if each not in ends]
     return TimeColumns(starts[0] if starts else (), ends[0] if ends else ())
+
+
+def _names_ends(heading: str) -> bool:
+    words = split_joined_words(heading)
+    return bool(_END_HEADING.search(words)) and not _START_HEADING.search(words)
 
 
 def _read_rows(

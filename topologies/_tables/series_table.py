@@ -86,7 +86,7 @@ class SeriesTable:
                 found[name] = "clock" if undated else "stamp" if timed else "date"
         # A time that all rows share is that of the export, or a customer number that resembles a Unix time.
         varying = {name: x for name, x in found.items() if x != "stamp" or self.distinct[name][1:]}
-        return varying if set(varying.values()) - {"date"} else found
+        return varying if self.places[1:] and set(varying.values()) - {"date"} else found
 
     @cached_property
     def numeric(self) -> list[str]:

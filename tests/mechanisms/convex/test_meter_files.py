@@ -155,6 +155,17 @@ def test_an_old_workbook_is_refused_with_advice():
         load({"flat": "meter.xls", "shop": 1})
 
 
+@pytest.mark.parametrize(
+    "text",
+    [
+        "time,duration,kWh\n2027-01-25 18:00,01:00,2\n",
+        "time from,kWh,time to\n5.1.2027 18:00,0.5,5.1.2027 18:15\n5.1.2027 18:15,1.5,5.1.2027 19:00\n",
+    ],
+)
+def test_further_columns_of_times_do_not_displace_the_first(text):
+    assert read(text, {"hours": 1})[0] == [2]
+
+
 def test_the_key_column_lends_a_column_to_another_household():
     assert read("time;shop\n" + PLAIN, column="shop")[0] == [1.25, 0.75]
 
