@@ -5,9 +5,9 @@ The driver has no I/O and no event loop. It is given messages and the time, and 
 code runs on the virtual network and over a broker.
 
 **Rounds.** In rounds mode an agent advances once it has the current round's message from every active
-neighbour (``rounds``). In asynchronous mode it advances at every tick, using each neighbour's newest message
-(``ticks``). Both modes implement ``Synchroniser``. A message is retransmitted until the neighbour's next
-message acknowledges it; broker acknowledgements are not used.
+neighbour (``RoundSynchroniser``). In asynchronous mode it advances at every tick, using each neighbour's
+newest message (``TickSynchroniser``). A message is retransmitted until the neighbour's next message
+acknowledges it; broker acknowledgements are not used.
 
 **Incarnations.** Each process that runs an agent has an incarnation number. With a store, received messages
 are logged before any message that depends on them is sent (``durability``). The next incarnation replays the
@@ -24,7 +24,7 @@ void. Restarts caused by neighbours are rate-limited (``restarts``). With ``on_s
 asynchronous agent that has lost its state starts over in its neighbours' epoch instead.
 
 **Absence.** A neighbour that has left permanently is absent. A silent neighbour is awaited or, with ``on_down
-= "continue"``, becomes absent after a grace period (``liveness`` suspects, ``membership`` decides,
+= "continue"``, becomes absent after a grace period (``failure_detector`` suspects, ``membership`` decides,
 ``neighbours`` holds the state). A partitioned network thus computes one result per component, and a common
 result in a new epoch after the partition heals.
 

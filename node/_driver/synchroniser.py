@@ -1,5 +1,6 @@
-"""The base class of synchronisers, which decide when an agent's protocol advances. The module ``rounds``
-implements synchronous rounds, and ``ticks`` implements asynchronous mode.
+"""The base class of synchronisers, which decide when an agent's protocol advances.
+
+``round_synchroniser`` implements synchronous rounds, and ``tick_synchroniser`` asynchronous mode.
 """
 
 from __future__ import annotations

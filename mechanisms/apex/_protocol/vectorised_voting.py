@@ -78,7 +78,7 @@ def block(parts: Mapping[AgentId, AgentConfig]) -> Block:
 
 class _VectorisedVote:
     """The vectorised bidding of all voters. It takes the same message rounds as running the function
-    ``waves`` for each voter separately.
+    ``pipelined_aggregation`` for each voter separately.
     """
 
     def __init__(

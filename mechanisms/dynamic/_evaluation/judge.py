@@ -159,7 +159,7 @@ def guarantee_checks(found: Result) -> Iterator[Check]:
         most,
         "largest regret or Bellman error of any type at any tabulated belief, recomputed",
         flaw,
-        statement="an equilibrium at every tabulated belief",
+        statement="an equilibrium at tabulated beliefs",
     )
     yield _deviation_check(found, most)
     yield measured(

@@ -118,7 +118,7 @@ def find_stage_equilibria(
     """Return an equilibrium of one stage at each belief, or the strategies with the least regret if none is
     found.
 
-    Of several equilibria, the first in the search order of the module ``patterns`` is chosen.
+    Of several equilibria, the first in the search order of the module ``supports`` is chosen.
 
     Args:
         slots: the layout of the prescriptions.

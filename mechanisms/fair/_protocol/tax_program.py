@@ -1,7 +1,7 @@
 """The linear program for budget-balanced, Bayesian incentive-compatible taxes under any prior.
 
 See equation 5.13 of Sinha's thesis and its derivation. SciPy's HiGHS is imported lazily: only one agent
-solves the program, and only if ``expected`` has no closed form, as with correlated types.
+solves the program, and only if ``bayesian_taxes`` has no closed form, as with correlated types.
 """
 
 from __future__ import annotations

@@ -85,7 +85,7 @@ class GoodsCase:
         settings.
 
         The capacity is 0, so demands are trades. The agents' tolerance is so tight that they do not stop by
-        themselves; the observer in ``play`` ends the run.
+        themselves; the observer in ``lockstep_run`` ends the run.
         """
         settings = [
             f"topology.agents={self.agents}",

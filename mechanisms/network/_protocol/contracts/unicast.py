@@ -14,7 +14,7 @@ the others on the same link, not over the whole network: this keeps all properti
 needs no further sum. At the equilibrium y = s x*, p = lambda*, rho = 1/s for any s > 0.
 
 With ``LinkConstraint.corners`` r^l = c/Y^l also for a single demand, and a link with one member is free of
-charge. ``_scales`` converts the weights to the units of the problem.
+charge. ``penalty_scales`` converts the weights to the units of the problem.
 """
 
 from __future__ import annotations

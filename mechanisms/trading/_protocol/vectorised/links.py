@@ -1,4 +1,4 @@
-"""Vectorised links and price rules. See ``vicinal.mechanisms.trading._protocol.link`` and ``prices``."""
+"""Vectorised links and price rules. The modules ``link`` and ``price_rules`` have the ordinary ones."""
 
 from __future__ import annotations
 
