@@ -96,6 +96,7 @@ def step_protocols_in_turn(
     hears: Mapping[AgentId, Sequence[AgentId]],
     *,
     validate: bool = False,
+    _spot_check: bool = False,
 ) -> Block:
     """Step the protocols one after another until all of them return in the same round.
 
@@ -103,6 +104,8 @@ def step_protocols_in_turn(
         protocols: member -> a generator that has not been started.
         hears: member -> its in-neighbours, inside or outside the block.
         validate: whether to check messages between members as the network would.
+        _spot_check: without ``validate``, whether to check that one member's broadcast in each round can be
+            transmitted. The members take turns, so numbers that are no longer finite soon end the run.
     Raises:
         Misaligned: if members send different kinds in a round, or return in different rounds.
         AgentError: if a validator rejects a message or raises.
@@ -130,6 +133,9 @@ def step_protocols_in_turn(
         if validate:
             for i in sorted(changed):
                 arriving[i] = _simulate_transmission(says[i], bodies[i], i, round_)
+        elif _spot_check:
+            i = members[round_ % len(members)][0]
+            _simulate_transmission(says[i], bodies[i], i, round_)
         if outside:
             bodies.update((i, say.body) for i, say in outside.items())
             private.update((i, say.to) for i, say in outside.items() if say.to)
