@@ -18,6 +18,7 @@ PARTS = {
     "scale": "scale",
     "central": "beside_central",
     "meters": "meter_files",
+    "decisions": "decisions",
     "growth": "growth",
     "large": "growth summary --agents 100000",
     "standing": "standing --only steady crashes --seconds 30 --crashes 1",

@@ -353,9 +353,12 @@ def evaluate_and_save_run(
     # Share the list of warnings with the result instead of copying it, so that the result also includes
     # warnings issued after this point.
     result = replace(result, notices=collector.notices)
-    # The printed table has a line for negative shares, so ``warn`` does not get them as well.
+    # The printed table has lines for negative shares and for notes on the outcome, so
+    # ``warn`` does not get them as well.
     negative = [check for check in result.list_run_checks() if check.name == "negative share"]
     collector.notices.extend(f"{check.name} {check.text} {check.statement}" for check in negative)
+    summary = result.numbers.get("outcome_summary", ())
+    collector.notices.extend(line.removeprefix("note: ") for line in summary if line.startswith("note: "))
     if deliveries and not result.has_passed():
         message_diagram.write_diagram(run_dir, deliveries, chosen.warn)
     finished = {"finished": time.strftime("%Y-%m-%dT%H:%M:%S%z")}

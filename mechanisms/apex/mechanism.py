@@ -19,6 +19,7 @@ from vicinal.mechanisms.apex._protocol.bidding import create_bidder
 from vicinal.mechanisms.apex._protocol.fixed_point import UNIT, normalise_scores
 from vicinal.mechanisms.apex._protocol.schema import MAX_SCORE, TOTAL_RULE, typed_inputs
 from vicinal.mechanisms.apex._scenario import sections
+from vicinal.mechanisms.apex._scenario.size_limits import MAX_AGENTS, MAX_ASSIGNMENT_AGENTS, max_agents
 from vicinal.node.protocol.imports import import_object
 
 if TYPE_CHECKING:
@@ -34,8 +35,6 @@ if TYPE_CHECKING:
     from vicinal.runner._judge.result import Result
     from vicinal.topologies.model import Scenario
 
-# The largest number of agents whose preferences fit in one message of 1 MiB.
-MAX_ASSIGNMENT_AGENTS = 400
 # By default, no bid may exceed this multiple of the budget per round. This keeps sums of bids exact in
 # float64, even in the largest assignment problem.
 _MAX_BID = 4000
@@ -314,12 +313,12 @@ class ItemAllocation(ApexMechanismBase):
     estimate_footprint = lazy_method("vicinal.mechanisms.apex._scenario.footprint:estimate_assignment_memory")
 
     def check_graph(self, spec: Scenario, graph: nx.DiGraph, directed: bool) -> None:
-        """Check that the graph is valid, and that it has few enough agents for all their preferences to
-        fit in one message.
-        """
+        """Check that the graph is valid, and that it has few enough agents."""
         super().check_graph(spec, graph, directed)
-        if len(graph) > MAX_ASSIGNMENT_AGENTS:
-            expected = f"at most {MAX_ASSIGNMENT_AGENTS}, because all preferences must fit in one message"
+        items = spec.environment.kind == "items"
+        if len(graph) > max_agents(spec.environment.kind, total=spec.mechanism.rule == TOTAL_RULE):
+            expected = f"at most {MAX_ASSIGNMENT_AGENTS}"
+            expected += f', or {MAX_AGENTS} with mechanism.rule = "total"' if items else ""
             raise Invalid(Problem("topology", f"got {len(graph)} agents", expected))
 
     def workloads(self) -> Mapping[str, Workload]:

@@ -197,9 +197,10 @@ def _split_into_cells(
     elif layout.kind == "actions":
         yield from ((str(stage), names[int(action)]) for stage, action in enumerate(value, 1))
     elif layout.kind == "lottery":
-        yield from zip(names, value, strict=False)
-        if len(value) > len(names):
-            yield UNMATCHED, math.fsum(value[len(names) :])
+        outcomes = [name for name in names if name != UNMATCHED]
+        yield from zip(outcomes, value, strict=False)
+        if len(value) > len(outcomes) or UNMATCHED in names:
+            yield UNMATCHED, math.fsum(value[len(outcomes) :])
     elif isinstance(value, Mapping):
         yield from ((str(key), cell) for key, cell in value.items())
     elif not isinstance(value, list | tuple):

@@ -280,6 +280,8 @@ class RunProgressDisplay:
         self._line_at = self._clock()
         count, seconds = len(self._rounds), self._line_at - self._began
         agents = f"{count} agents" if self._tick else f"{count} agents, round {self._slowest}"
+        if self._total is not None and self._together is not None:
+            agents += f" of at most {self._total}"
         if self._every is not None and self.phase == STARTING:
             agents = f"{count - self._in_round[-1]} of {count} agents"
         line = f"{self.phase}: {agents}, {seconds:.1f} s"

@@ -24,15 +24,30 @@ wins instead. All agents run in this process."""
 EXAMPLES = """examples:
   vicinal decide vote lunch.soc
   vicinal decide vote poll.csv --rule total
+  vicinal decide vote umfrage.csv --rule total --cells Ja=1,Vielleicht=0.5
   vicinal decide assign form.csv --capacity 2 --capacity Morning=4
   vicinal decide assign projects.soi --only-ranked
   vicinal decide match mentors.csv students.csv --forbid Ada Ben
+  vicinal decide match mentors.csv students.csv --rule total --capacity 2
 """
+# The seconds between lines of progress, if the output is not a terminal.
+_PROGRESS_SECONDS = 5.0
 _INAPPLICABLE_OPTIONS = {
     "vote": ("capacity", "forbid", "only_ranked"),
     "assign": (),
-    "match": ("capacity", "columns"),
+    "match": ("columns",),
 }
+# One mark of the option --cells. Its score may have a decimal comma.
+_MARK = re.compile(r"\s*([^=,\s][^=]*?)\s*=\s*(-?\d{1,9}(?:[.,]\d{1,9})?)\s*(?:[,;]|$)")
+
+
+def _parse_cells(text: str) -> str | dict[str, float]:
+    if text in ("scores", "ranks", "choices"):
+        return text
+    if not text or _MARK.sub("", text):
+        expected = "scores, ranks, choices, or marks with their scores, such as Ja=1,Vielleicht=0.5"
+        raise argparse.ArgumentTypeError(f"invalid choice: {text!r}; expected {expected}")
+    return {word: float(score.replace(",", ".")) for word, score in _MARK.findall(text)}
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -45,7 +60,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         action="append",
         default=[],
         metavar="N|ITEM=N|FILE",
-        help="places in every item, in one, or from a table (repeatable; default: equal, and enough for all)",
+        help="places in every item, in one, or from a table (repeatable; default: equal, enough for all); "
+        "with match --rule total, the partners of each row of the first file",
     )
     add(
         "--forbid",
@@ -64,8 +80,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     add("--only-ranked", action="store_true", help="forbid everything that an agent did not rank")
     add(
         "--cells",
-        choices=("scores", "ranks", "choices"),
-        help="what a table's cells hold: scores (highest is best), ranks (1 is best) or the names of choices",
+        type=_parse_cells,
+        metavar="KIND|WORD=N,...",
+        help="what a table's cells hold: scores (highest is best), ranks (1 is best), choices (their names), "
+        "or marks such as Ja=1,Vielleicht=0.5",
     )
     add("--keep-last", action="store_true", help="keep only each person's last response")
     add("--ranks", metavar="SCORES", help="scores of the ranks: linear (default), harmonic, or like 5,3,1")
@@ -96,7 +114,11 @@ def main(arguments: argparse.Namespace) -> int:
         sys.stderr.write(f"note: {note}\n")
     parser = argparse.ArgumentParser()
     run_command.add_arguments(parser)
-    return run_command.run_scenario(loaded, parser.parse_args(["--lockstep", "--agents"], arguments))
+    options = parser.parse_args(["--lockstep", "--agents"], arguments)
+    # On the star of agents, a decision takes two message rounds, and the start and the end a few more.
+    known = arguments.rule != "total" and not any(text.startswith("topology") for text in arguments.overrides)
+    rounds = 2 * loaded.spec.mechanism.rounds + 10 if known else None
+    return run_command.run_scenario(loaded, options, total=rounds, every=_PROGRESS_SECONDS)
 
 
 def build_scenario(arguments: argparse.Namespace) -> LoadedScenario:
@@ -117,6 +139,8 @@ def build_scenario(arguments: argparse.Namespace) -> LoadedScenario:
     for option in _INAPPLICABLE_OPTIONS[decision]:
         if getattr(arguments, option):
             raise UserError(f"--{option.replace('_', '-')} does not apply to decide {decision}")
+    if decision == "match" and arguments.capacity and arguments.rule != "total":
+        raise UserError("--capacity does not apply to decide match, unless you give --rule total")
     place, notes = Path(f"decide {decision}"), list[str]()
     try:
         with as_scenario_errors(place, {}, {}):

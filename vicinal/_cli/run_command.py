@@ -175,7 +175,16 @@ def _prefork_agent_processes(
         server.control_sockets(agents)
 
 
-def run_scenario(loaded: LoadedScenario, arguments: argparse.Namespace) -> int:
+def run_scenario(
+    loaded: LoadedScenario,
+    arguments: argparse.Namespace,
+    *,
+    total: int | None = None,
+    every: float | None = None,
+) -> int:
+    """Run a scenario, print its result and return the exit code. ``total`` and ``every`` are those of
+    ``RunProgressDisplay``.
+    """
     from rich.console import Console
 
     from vicinal.runner._show.progress import RunProgressDisplay
@@ -185,7 +194,13 @@ def run_scenario(loaded: LoadedScenario, arguments: argparse.Namespace) -> int:
     stepped = {"virtual": "in one process, over a virtual network", "lockstep": "in one process, in lockstep"}
     together = next((text for mode, text in stepped.items() if getattr(arguments, mode)), None)
     with RunProgressDisplay(
-        errors, loaded.agents, quiet=arguments.quiet, together=together, tick=loaded._tick_seconds
+        errors,
+        loaded.agents,
+        total,
+        quiet=arguments.quiet,
+        every=every,
+        together=together,
+        tick=loaded._tick_seconds,
     ) as progress:
         options: dict[str, Any] = {
             "out": arguments.out,

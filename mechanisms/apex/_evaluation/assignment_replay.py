@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 import numpy as np
 
 from vicinal.mechanisms.apex._evaluation.competitive_equilibrium import distance_from_equilibrium, vcg_prices
+from vicinal.mechanisms.apex._protocol.assignment_bidders import BiddingHistory
 from vicinal.mechanisms.apex._protocol.assignment_menu import AssignmentMenu
 from vicinal.mechanisms.apex._protocol.assignment_protocol import (
     build_market,
@@ -19,7 +20,7 @@ from vicinal.mechanisms.apex._protocol.assignment_protocol import (
     serialise_public_parameters,
 )
 from vicinal.mechanisms.apex._protocol.fixed_point import UNIT, extend_running_hash, start_running_hash
-from vicinal.mechanisms.apex._protocol.market import WEIGHT_SCALE, solve_round
+from vicinal.mechanisms.apex._protocol.market import WEIGHT_SCALE
 from vicinal.mechanisms.apex._protocol.optimal_assignment import solve_assignment
 from vicinal.mechanisms.apex._protocol.regularised import (
     RegularisedMenu,
@@ -63,30 +64,16 @@ class AssignmentReplay:
         self._bids = np.array([bids[i] for i in self.agents], np.int64)
         self._kept = select_certificate_rounds(rules, self.market.size)
         self.certified, self.beta = len(self._kept), 0.0
-        self._said = self._bids.T.tolist()
+        self._said = list(zip(*(bids[i] for i in self.agents), strict=True))
         self._replay_rounds(rules)
 
     def _replay_rounds(self, rules: ApexRules) -> None:
-        market = self.market
-        keeping, count = set(self._kept), len(self.agents)
-        self._utilities = np.empty((self.terms.rounds, count))
-        # Sum each agent's lotteries separately for each half of the run, so that the second half alone can be
-        # compared with an equilibrium.
-        self._chances = np.zeros((2, count, market.size))
-        true = np.array([self.utilities(agent) for agent in self.agents])
-        lotteries = np.empty_like(true)
-        self._charges = np.empty((self.terms.rounds, count))
-        self._prices = np.empty((len(self._kept), count, market.size), np.float64)
-        kept = 0
+        self._history = history = BiddingHistory.of_all_agents(self.market, self._kept)
+        self._charges, self._utilities = np.empty((2, self.terms.rounds, len(self.agents)))
         for t, said in enumerate(self._said):
-            found = solve_round(market, tuple(said))
-            for k, agent in enumerate(self.agents):
-                lotteries[k], self._charges[t, k] = market.lottery_and_charge(found, agent)
-                if t in keeping:
-                    self._prices[kept, k] = market.prices(found, agent) / WEIGHT_SCALE
-            self._utilities[t] = (lotteries * true).sum(axis=1)
-            self._chances[int(t >= self.terms.rounds // 2)] += lotteries
-            kept += t in keeping
+            if t == self.terms.rounds // 2:
+                self._early_chances = history.chances.copy()
+            self._charges[t], self._utilities[t] = history.add_round(said)
 
     @property
     def budget(self) -> float:
@@ -97,19 +84,16 @@ class AssignmentReplay:
         """Return the hash of the rules, the preferences and all bids. Every agent must report this hash."""
         mark = self._mark
         for t, said in enumerate(self._said):
-            mark = extend_running_hash(mark, t, tuple(said))
+            mark = extend_running_hash(mark, t, said)
         return mark.hex()
 
     def utilities(self, agent: str) -> Vector:
-        """Return an agent's utility for each partner or item, scaled to [0, 1]. An item appears once per unit
-        of its capacity.
-        """
+        """Return an agent's utility for each partner or item, scaled to [0, 1], by matrix index."""
         return self.market.utilities(agent) / UNIT
 
     def mean_lottery(self, agent: str) -> Vector:
         """Return an agent's mean chance of each item or partner."""
-        chances = self._chances[:, self.agents.index(agent)].sum(axis=0)
-        return self.market.lottery_in_outcome_order(agent, chances) / self.terms.rounds
+        return self._history.mean_lottery(agent)
 
     def mean_utility(self, agent: str) -> float:
         """Return an agent's mean utility per round."""
@@ -131,7 +115,7 @@ class AssignmentReplay:
         """Return the prices that an agent faced, for computing what it could have gained by deviating. Long
         runs keep the prices of only a sample of the rounds.
         """
-        return AssignmentMenu(self._prices[:, self.agents.index(agent)])
+        return AssignmentMenu(self._history.prices(agent))
 
     def realised_utility_and_budget(self, agent: str) -> tuple[float, float]:
         """Return an agent's total utility and token budget, as the baseline for its gain from deviating.
@@ -181,8 +165,7 @@ class AssignmentReplay:
 
     def optimal_welfare(self) -> float:
         """Return the largest possible sum of utilities."""
-        weights = self.market.own + self.market.theirs
-        column = solve_assignment(weights, self.market.allowed).column
+        weights, column = self.market.own + self.market.theirs, self.market.maximise_welfare()
         return float(weights[np.arange(len(column)), column].sum()) / UNIT
 
     def compare_with_equilibrium(self) -> dict[str, float]:
@@ -200,35 +183,18 @@ class AssignmentReplay:
         n, half = self.market.size, self.terms.rounds // 2
         bids = np.zeros(n)
         bids[: len(self.agents)] = self._bids[:, half:].mean(axis=1) / UNIT
-        utilities, chances, there = self.market.own / UNIT, self.mean_probabilities(half), len(self.agents)
-        weights = bids[:, None] * utilities
-        found = distance_from_equilibrium(
-            utilities[:there], chances[:there], vcg_prices(weights) / self.terms.budget
-        )
+        utilities, chances, there = self.market.own / UNIT, self.second_half_lotteries(), len(self.agents)
+        weights, places = bids[:, None] * utilities, self.market.places
+        prices = vcg_prices(weights, places) / self.terms.budget
+        found = distance_from_equilibrium(utilities[:there], chances, prices)
         units = np.round(weights * WEIGHT_SCALE).astype(np.int64)
-        best = int(units[np.arange(n), solve_assignment(units).column].sum()) / WEIGHT_SCALE
-        missed = (best - float((weights * chances).sum())) / n
+        best = int(units[np.arange(n), solve_assignment(units, None, places).column].sum()) / WEIGHT_SCALE
+        missed = (best - float((weights[:there] * chances).sum())) / n
         return {"delta": found.delta, "price_scale": found.scale, "support": self.terms.unit * missed}
 
-    def mean_probabilities(self, begin: int) -> Matrix:
-        """Return each agent's probability of each item or partner, averaged from round ``begin`` on.
-
-        Dummy agents pad the matrix to a square, and share each column's unassigned probability equally.
-        """
-        n = self.market.size
-        found = np.zeros((n, n))
-        if begin == self.terms.rounds // 2:
-            found[: len(self.agents)] = self._chances[1]
-        else:
-            for said in self._said[begin:]:
-                settled = solve_round(self.market, tuple(said))
-                found[: len(self.agents)] += [
-                    self.market.lottery_and_charge(settled, i)[0] for i in self.agents
-                ]
-        found /= self.terms.rounds - begin
-        if len(self.agents) < n:
-            found[len(self.agents) :] = (1.0 - found.sum(axis=0)) / (n - len(self.agents))
-        return found
+    def second_half_lotteries(self) -> Matrix:
+        """Return each agent's probability of each matrix index in the second half of the run."""
+        return (self._history.chances - self._early_chances) / (self.terms.rounds - self.terms.rounds // 2)
 
 
 class RegularisedReplay(AssignmentReplay):
@@ -242,7 +208,7 @@ class RegularisedReplay(AssignmentReplay):
         self._lotteries = np.empty((self.terms.rounds, count, self.market.size))
         self._charges = np.empty((self.terms.rounds, count))
         for t, said in enumerate(self._said):
-            found = solve_regularised_round(self.market, tuple(said), self._kind, self.beta)
+            found = solve_regularised_round(self.market, said, self._kind, self.beta)
             for k, agent in enumerate(self.agents):
                 self._lotteries[t, k] = found.lottery(self.market, agent)
                 self._charges[t, k] = found.charges[agent]
@@ -304,16 +270,9 @@ class RegularisedReplay(AssignmentReplay):
             best = max(best, float((lottery @ true).sum()) - had)
         return best / len(self._kept)
 
-    def mean_probabilities(self, begin: int) -> Matrix:
-        """Return each agent's probability of each item or partner, averaged from round ``begin`` on.
-
-        Dummy agents pad the matrix to a square, and share each column's unassigned probability equally.
-        """
-        n, count = self.market.size, len(self.agents)
-        found = np.zeros((n, n))
-        found[:count] = self._lotteries[begin:].mean(axis=0)
-        if count < n:
-            found[count:] = (1.0 - found.sum(axis=0)) / (n - count)
+    def second_half_lotteries(self) -> Matrix:
+        """Return each agent's probability of each matrix index in the second half of the run."""
+        found: Matrix = self._lotteries[self.terms.rounds // 2 :].mean(axis=0)
         return found
 
 

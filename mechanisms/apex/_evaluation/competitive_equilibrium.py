@@ -15,6 +15,7 @@ import numpy as np
 from vicinal.mechanisms.apex._protocol.optimal_assignment import solve_assignment, vcg_prices_for_rows
 
 if TYPE_CHECKING:
+    from vicinal.mechanisms.apex._protocol.optimal_assignment import IntegerArray
     from vicinal.node.protocol.numbers import Matrix, Vector
 
 # The search for equilibrium prices multiplies all item prices by factors from 1 down towards 0, in steps of
@@ -22,15 +23,17 @@ if TYPE_CHECKING:
 PRICE_SCALE_STEP = 0.005
 
 
-def vcg_prices(weights: Matrix) -> Vector:
-    """Return the lowest item prices at which every agent demands its item in the optimal assignment."""
+def vcg_prices(weights: Matrix, places: IntegerArray | None = None) -> Vector:
+    """Return the lowest item prices at which every agent demands its item in the optimal assignment.
+    ``places`` is as in ``solve_assignment``.
+    """
     # Use the finest integer scale at which sums are still exact in float64.
     scale = math.ldexp(1.0, 51 - (len(weights) + 1).bit_length()) / (float(weights.max()) or 1.0)
-    found = solve_assignment(np.round(weights * scale).astype(np.int64))
+    found = solve_assignment(np.round(weights * scale).astype(np.int64), None, places)
     # An item's price is the loss that its owner causes the other agents.
     own = vcg_prices_for_rows(found.loss, np.zeros_like(found.loss))
     column = found.column
-    prices = np.empty(len(column))
+    prices = np.empty(weights.shape[1])
     prices[column] = own[np.arange(len(column)), column] / scale
     return prices
 

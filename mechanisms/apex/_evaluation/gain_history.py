@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
+from vicinal.mechanisms.apex._protocol.assignment_bidders import BiddingHistory
 from vicinal.mechanisms.apex._protocol.assignment_menu import AssignmentMenu
 from vicinal.mechanisms.apex._protocol.assignment_protocol import (
     build_market,
@@ -14,7 +15,6 @@ from vicinal.mechanisms.apex._protocol.assignment_protocol import (
 )
 from vicinal.mechanisms.apex._protocol.batch_certificates import ConstantBidMenus
 from vicinal.mechanisms.apex._protocol.fixed_point import UNIT
-from vicinal.mechanisms.apex._protocol.market import WEIGHT_SCALE, solve_round
 from vicinal.mechanisms.apex._protocol.regularised import RegularisedMenu
 from vicinal.mechanisms.apex._protocol.schema import list_candidates, typed_inputs, typed_rules
 from vicinal.mechanisms.apex._protocol.token_scaling import tokens_per_unit
@@ -95,7 +95,9 @@ def assignment_gain_history(
     most = MAX_REPLAYED_ROUNDS if smooth is None else MAX_REGULARISED_ROUNDS
     at = np.sort(np.random.default_rng(0).choice(at, min(most, at.size), replace=False))
     units = np.round(bids[at] * UNIT).astype(np.int64).tolist()
-    settled = [solve_round(market, tuple(said)) for said in units] if smooth is None else []
+    history = BiddingHistory.of_all_agents(market, range(at.size))
+    for said in units if smooth is None else ():
+        history.add_round(tuple(said))
     found: NDArray[np.float64] = np.full((at.size, len(agents)), np.nan)
     weights = _rounds_per_sample(record, rounds)[at]
     for k, agent in enumerate(agents):
@@ -107,7 +109,7 @@ def assignment_gain_history(
             gains = lottery @ true - costs / bid - utilities[at, k]
             found[:, k] = _running_mean(gains, weights) + income / bid
             continue
-        prices = np.array([market.prices(one, agent) for one in settled]) / WEIGHT_SCALE
+        prices = history.prices(agent)
         budget = max(income * at.size, float(charges[at, k].sum()))
         price = AssignmentMenu(prices).budget_shadow_price(true, budget)
         gains = (true - price * prices).max(axis=1) - utilities[at, k]

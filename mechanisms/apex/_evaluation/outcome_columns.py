@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from vicinal.interface.outcome import ColumnLayout
 from vicinal.mechanisms.apex._protocol.schema import TOTAL_RULE, typed_inputs, typed_rules
 from vicinal.mechanisms.apex._protocol.token_scaling import uses_current_revision
+from vicinal.runner._judge.outcome_table import UNMATCHED
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -36,10 +37,13 @@ def list_outcome_columns(game: Game, components: Sequence[Sequence[str]]) -> lis
     rank = [ColumnLayout("rank", "ranks")] if drawn.kind == "choice" else []
     if rules["rule"] == TOTAL_RULE:
         return [drawn, *rank, ColumnLayout("score", "scores")]
+    chance = replace(drawn, name="chance", key="allocation", kind="lottery")
+    if "sides" in first and "forbidden" in first:  # show the chance of staying unmatched even if it is 0
+        chance = replace(chance, own_names={i: [*names, UNMATCHED] for i, names in drawn.own_names.items()})
     return [
         drawn,
         *(rank if "stated_ranks" in first else ()),
-        replace(drawn, name="chance", key="allocation", kind="lottery"),
+        chance,
         ColumnLayout("utility", "utilities"),
         ColumnLayout("tokens_spent", "spent"),
     ]

@@ -17,6 +17,8 @@ if TYPE_CHECKING:
 
 # A line of the summary names at most this many alternatives.
 _MAX_LISTED = 20
+# The summary says so if the alternatives that every voter ranks last have a larger chance than this.
+_MAX_WASTED_CHANCE = 0.01
 
 
 def summarise_decision(run: FinishedRun) -> dict[str, object]:
@@ -31,7 +33,9 @@ def summarise_decision(run: FinishedRun) -> dict[str, object]:
     """
     private = typed_inputs(run.game.private)
     if typed_rules(run.game.rules)["mechanism"] == "apex-voting":
-        return _summarise_vote([private[i] for i in run.finished_components[0].agents])
+        part = run.finished_components[0]
+        chances = run.results[part.reported[0]]["allocation"] if part.reported else ()
+        return _summarise_vote([private[i] for i in part.agents], chances)
     labels = {i: _describe_rank(private[i], result["drawn"]) for i, result in run.results.items()}
     counts = dict(sorted(Counter(labels.values()).items(), key=lambda pair: (len(pair[0]), pair[0])))
     text = ", ".join(f"{f'rank {k}' if k.isdecimal() else k}: {count}" for k, count in counts.items())
@@ -62,7 +66,7 @@ def count_single_choices(voters: Sequence[ApexInput]) -> list[int] | None:
     return votes
 
 
-def _summarise_vote(voters: Sequence[ApexInput]) -> dict[str, object]:
+def _summarise_vote(voters: Sequence[ApexInput], chances: Sequence[float]) -> dict[str, object]:
     rows, votes = [own["scores"] for own in voters], count_single_choices(voters)
     names = voters[0].get("names") or [str(k + 1) for k in range(len(rows[0]))]
     tally: dict[str, float]
@@ -75,12 +79,29 @@ def _summarise_vote(voters: Sequence[ApexInput]) -> dict[str, object]:
         tally = {name: total for name, total in tally.items() if math.isfinite(total)}
         if all(score in (0, 1) for row in rows for score in row):
             lines = [f"approvals: {_format_tally(tally)}"]
+        elif all(set(own.get("stated_ranks", [2])) <= {0, 1} for own in voters):
+            ticks = map(sum, zip(*(own["stated_ranks"] for own in voters), strict=True))
+            lines = [f"approvals: {_format_tally(dict(zip(names, ticks, strict=True)))}"]
+            lines.append(f"total scores: {_format_tally(tally)}")
+        elif {x for row in rows for x in row} <= {0, 0.5, 1} and any(row.count(1) > 1 for row in rows):
+            lines = [f"total scores: {_format_tally(tally)}"]  # a poll, since no ranking has two first places
+            for label, mark in (("yes (1)", 1), ("maybe (0.5)", 0.5)):
+                marked = Counter(names[k] for row in rows for k, x in enumerate(row) if x == mark)
+                lines.append(f"{label}: {_format_tally(marked)}")
         else:
             first = Counter(names[row.index(max(row))] for row in rows if row.count(max(row)) == 1)
             lines = [f"total scores: {_format_tally(tally)}"]
             lines += [f"first choices: {_format_tally(first)}"] if first else []
     if excluded := [names[k] for k in voters[0].get("excluded", ())]:
         lines.append(f"excluded: {_join(excluded)}")
+    lowest = [min(row) for row in rows]
+    last = {k for k in range(len(names)) if all(row[k] == x for row, x in zip(rows, lowest, strict=True))}
+    wasted = {k: chance for k, chance in enumerate(chances) if k in last and chance}
+    if len(last) < len(names) and sum(wasted.values()) > _MAX_WASTED_CHANCE:
+        lines.append(
+            f"note: every voter ranks {_join([names[k] for k in wasted])} last, yet the lottery gives that "
+            f"{sum(wasted.values()):.1%}; environment.excluded rules alternatives out"
+        )
     return {"tally": tally, "outcome_summary": lines}
 
 

@@ -23,6 +23,7 @@ from vicinal.mechanisms.apex._protocol.highest_total import (
     create_participant,
     list_scores,
 )
+from vicinal.mechanisms.apex._protocol.optimal_assignment import solve_assignment
 from vicinal.mechanisms.apex._protocol.schema import list_candidates, typed_inputs, typed_rules
 
 if TYPE_CHECKING:
@@ -108,21 +109,25 @@ def _best_alternative_total(own: Mapping[str, ApexInput]) -> tuple[float, float]
 
 
 def _best_assignment_total(own: Mapping[str, ApexInput], rows: Aggregate) -> tuple[float, float]:
-    """Solve the assignment with the unrounded scores. Return the total and the agents' rounding error."""
-    import lap
+    """Return the highest total of the unrounded scores, and the agents' rounding error.
 
+    The solver's answer counts only if its prices confirm it: by weak duality, any prices of the columns bound
+    the total from above. Otherwise that bound is returned, which fails the check.
+    """
     market, step = build_integer_market(rows, next(iter(own.values())))
-    weights, offset = np.zeros((market.size, market.size)), 0.0
+    weights, offset = np.zeros(market.own.shape), 0.0
     for i, (side, k) in market.seats.items():
         scores = np.array(list_scores(own[i]))
-        outcomes = [market.to_outcome_index(i, j) for j in range(market.size)]
+        outcomes = [market.to_outcome_index(i, j) for j in range(len(market.places))]
         (weights.T if side else weights)[k] += scores[outcomes] - scores.min()
         offset += scores.min()
-    costs = 1.0 - weights / (weights.max() or 1.0)
     if market.allowed is not None:
-        costs[~market.allowed] = market.size + 1.0
-    best = weights[np.arange(market.size), lap.lapjv(costs)[1]].sum()
-    return float(offset + best), len(own) * step + _rounding_allowance(own)
+        weights[~market.allowed] = -np.inf
+    found = solve_assignment(market.own + market.theirs, market.allowed, market.places)
+    best, prices = math.fsum(weights[np.arange(market.size), found.column]), step * found.prices
+    bound = math.fsum([*(weights - prices).max(axis=1), *(prices * market.places)])
+    error = len(own) * step + _rounding_allowance(own)
+    return float(offset + (best if bound <= best + error else bound)), error
 
 
 def _find_infeasible(own: Mapping[str, ApexInput], drawn: Mapping[str, int], vote: bool) -> Iterator[str]:

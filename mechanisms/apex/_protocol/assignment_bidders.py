@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.apex._protocol.bidding import TokenBudget
     from vicinal.mechanisms.apex._protocol.fixed_point import FixedPointRow
     from vicinal.mechanisms.apex._protocol.market import AgentPreferences, AssignmentMarket
-    from vicinal.node.protocol.numbers import Vector
+    from vicinal.node.protocol.numbers import Matrix, Vector
 
 
 class PreferenceReporter:
@@ -60,12 +60,59 @@ class PreferenceReporter:
     is_valid_total = is_valid_partial
 
 
+class BiddingHistory:
+    """The bids of all rounds so far, and what they gave to some agents: one in its own process, or all.
+
+    Args:
+        agents: the positions of these agents in ``market.agents``.
+        true: for each of them, its true utility of each matrix index, from 0 to 1.
+        kept: the rounds that the certificates will cover.
+
+    Attributes:
+        chances: each agent's lotteries, summed over all rounds.
+    """
+
+    def __init__(self, market: AssignmentMarket, agents: slice, true: Matrix, kept: Sequence[int]) -> None:
+        self._market, self._agents, self._true = market, agents, true
+        self._names, self._kept = market.agents[agents], {t: k for k, t in enumerate(kept)}
+        self._prices = np.empty((len(kept), *true.shape))
+        self.bids: list[FixedPointRow] = []
+        self.chances = np.zeros(true.shape)
+
+    @classmethod
+    def of_all_agents(cls, market: AssignmentMarket, kept: Sequence[int]) -> BiddingHistory:
+        """Return an empty history of all agents, with the utilities that they reported."""
+        return cls(market, slice(None), np.array([market.utilities(i) for i in market.agents]) / UNIT, kept)
+
+    def add_round(self, bids: FixedPointRow) -> tuple[Sequence[float], Vector]:
+        """Settle the next round, and return each agent's charge and utility."""
+        found = solve_round(self._market, bids)
+        if (k := self._kept.get(len(self.bids))) is not None:
+            self._prices[k] = found.row_prices[self._agents] / WEIGHT_SCALE
+        self.bids.append(bids)
+        lotteries = found.lotteries[self._agents]
+        self.chances += lotteries
+        return found.charges[self._agents], (lotteries * self._true).sum(axis=1)
+
+    def mean_lottery(self, agent: str) -> Vector:
+        """Return an agent's mean probability of each item or partner."""
+        chances = self.chances[self._names.index(agent)]
+        return self._market.lottery_in_outcome_order(agent, chances) / len(self.bids)
+
+    def prices(self, agent: str) -> Matrix:
+        """Return the price in tokens that an agent faced for each matrix index, in each kept round."""
+        return self._prices[:, self._names.index(agent)]
+
+
 class AssignmentBidder:
     """One agent's role in the bidding rounds for items or partners. It implements ``WaveParticipant``.
 
     Args:
-        true: (n,) the agent's true utilities, from 0 to 1.
+        true: the agent's true utility of each matrix index, from 0 to 1.
         kept: the rounds that its certificate will cover.
+
+    Attributes:
+        history: the agent's own history. Agents that are stepped together share one instead.
     """
 
     def __init__(
@@ -79,11 +126,8 @@ class AssignmentBidder:
     ) -> None:
         self._agent, self._market, self._true, self.purse = agent, market, true, purse
         self._number, self._agents = market.agents.index(agent), len(market.agents)
-        self._most, self._kept = math.ceil(cap * UNIT), frozenset(kept)
-        self.places: list[int] = []
-        self.prices: list[Vector] = []
-        self._said: list[FixedPointRow] = []
-        self._chances = np.zeros(market.size)  # this agent's lotteries, summed over all rounds
+        self._most, self._kept = math.ceil(cap * UNIT), kept
+        self.history = BiddingHistory(market, slice(self._number, self._number + 1), true[None], kept)
 
     def next_contribution(self) -> FixedPointRow:
         """Return this agent's index and its next bid."""
@@ -100,18 +144,8 @@ class AssignmentBidder:
 
     def process_total(self, total: FixedPointRow) -> Mapping[str, float]:
         """Record this agent's assignment and charge, and the prices of its other choices."""
-        found, t = solve_round(self._market, total), len(self.places)
-        place, prices = (
-            self._market.assigned_matrix_index(found, self._agent),
-            self._market.prices(found, self._agent),
-        )
-        lottery, cost = self._market.lottery_and_charge(found, self._agent)
-        utility = float((lottery * self._true).sum())
-        self._said.append(total)
-        self._chances += lottery
-        self.places.append(place)
-        if t in self._kept:
-            self.prices.append(prices / WEIGHT_SCALE)
+        (cost,), utilities = self.history.add_round(total)
+        utility = utilities.item()
         self.purse.record_charge(cost, utility)
         unit = self.purse.unit
         return {"utility": utility, "bid": unit * total[self._number] / UNIT, "charge": unit * cost}
@@ -135,9 +169,7 @@ class AssignmentBidder:
 
     def mean_lottery(self) -> list[float]:
         """Return the agent's mean probability of each item or partner."""
-        found: list[float] = (
-            self._market.lottery_in_outcome_order(self._agent, self._chances) / len(self._said)
-        ).tolist()
+        found: list[float] = self.history.mean_lottery(self._agent).tolist()
         return found
 
     def sample_outcome(self, number: float) -> int:
@@ -146,14 +178,14 @@ class AssignmentBidder:
         All agents select the same round, so their outcomes form a valid assignment.
         """
         return self._market.to_outcome_index(
-            self._agent, self._market.draw_matrix_index(self._said, number, self._agent)
+            self._agent, self._market.draw_matrix_index(self.history.bids, number, self._agent)
         )
 
     def deviation_menu(self) -> AssignmentMenu | RegularisedMenu:
         """Return the prices that the agent faced, for computing what it could have gained by deviating. Long
         runs keep the prices of only a sample of the rounds.
         """
-        return AssignmentMenu(np.array(self.prices))
+        return AssignmentMenu(self.history.prices(self._agent))
 
 
 class RegularisedBidder(AssignmentBidder):
@@ -172,6 +204,7 @@ class RegularisedBidder(AssignmentBidder):
         super().__init__(agent, market, true, purse, cap, kept)
         self._kind, self._beta = regulariser
         self._lotteries: list[Vector] = []
+        self._said: list[FixedPointRow] = []
 
     def process_total(self, total: FixedPointRow) -> Mapping[str, float]:
         """Record this agent's lottery and charge for one round."""
@@ -204,5 +237,5 @@ class RegularisedBidder(AssignmentBidder):
 
         They cover only the rounds sampled to bound its gain from deviating.
         """
-        said = [self._said[t] for t in sorted(self._kept)]
+        said = [self._said[t] for t in self._kept]
         return RegularisedMenu(self._market, self._agent, said, self._kind, self._beta)

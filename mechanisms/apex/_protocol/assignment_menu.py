@@ -25,7 +25,7 @@ class AssignmentMenu:
     """
 
     def __init__(self, prices: Matrix) -> None:
-        self._prices = prices
+        self._prices = np.asfortranarray(prices)  # a minimum over few choices is then much faster
 
     def best_choices_and_cost(
         self, row: Vector, price: float, *, dear: bool = False
@@ -37,11 +37,13 @@ class AssignmentMenu:
         Args:
             dear: whether to break ties towards the most expensive choice instead of the cheapest.
         """
-        net = row - price * self._prices
-        best = net >= net.max(axis=1, keepdims=True) - _TIE_TOLERANCE
-        costs = np.where(best, self._prices, -np.inf if dear else np.inf)
+        costs = self._price_best_choices(row, price, -np.inf if dear else np.inf)
         places = costs.argmax(axis=1) if dear else costs.argmin(axis=1)
         return places, float(self._prices[np.arange(len(places)), places].sum())
+
+    def _price_best_choices(self, row: Vector, price: float, otherwise: float) -> Matrix:
+        net = row - price * self._prices
+        return np.where(net >= net.max(axis=1, keepdims=True) - _TIE_TOLERANCE, self._prices, otherwise)
 
     def budget_shadow_price(self, row: Vector, budget: float) -> float:
         """Return the shadow price of the agent's budget, in utility per token.
@@ -49,16 +51,18 @@ class AssignmentMenu:
         This is the lowest value of a token at which the agent's best choices cost at most ``budget`` in
         total.
         """
+
+        def is_affordable(price: float) -> bool:
+            return bool(self._price_best_choices(row, price, np.inf).min(axis=1).sum() <= budget)
+
         low, high = 0.0, 1.0
-        if self.best_choices_and_cost(row, low)[1] <= budget:
+        if is_affordable(low):
             return low
-        while self.best_choices_and_cost(row, high)[1] > budget:
+        while not is_affordable(high):
             low, high = high, 2.0 * high
         for _ in range(_HALVINGS):
             middle = 0.5 * (low + high)
-            low, high = (
-                (low, middle) if self.best_choices_and_cost(row, middle)[1] <= budget else (middle, high)
-            )
+            low, high = (low, middle) if is_affordable(middle) else (middle, high)
         return high
 
     def utility_of_report(self, row: Vector, factor: float, true: Vector, budget: float) -> float:

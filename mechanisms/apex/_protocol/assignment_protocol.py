@@ -7,7 +7,7 @@ from __future__ import annotations
 import json
 import math
 import random
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from vicinal.mechanisms.apex._protocol.agent import ApexResult, count_bidding_rounds, run_apex_agent
 from vicinal.mechanisms.apex._protocol.assignment_bidders import (
@@ -20,12 +20,14 @@ from vicinal.mechanisms.apex._protocol.fixed_point import UNIT, normalise_scores
 from vicinal.mechanisms.apex._protocol.market import get_cached_market
 from vicinal.mechanisms.apex._protocol.pipelined_aggregation import BiddingTimetable, aggregate_rounds
 from vicinal.mechanisms.apex._protocol.regularised import CERTIFICATE_SAMPLE_ROUNDS
-from vicinal.mechanisms.apex._protocol.schema import typed_input, typed_rules
+from vicinal.mechanisms.apex._protocol.schema import PUBLIC_INPUT_KEYS, typed_input, typed_rules
+from vicinal.mechanisms.apex._protocol.shared_results import reuse_last_result
 from vicinal.mechanisms.apex._protocol.token_scaling import (
     rescale_token_amounts,
     tokens_per_unit,
     uses_current_revision,
 )
+from vicinal.node.protocol.block import vectorised
 
 if TYPE_CHECKING:
     from collections.abc import Generator
@@ -86,11 +88,17 @@ def matching_sides(own: ApexInput) -> tuple[tuple[str, ...], ...] | None:
 
 def serialise_public_parameters(rules: ApexRules, own: ApexInput) -> str:
     """Serialise the parameters that all agents must share. Agents hash this text to detect disagreement."""
+    public = {key: value for key, value in own.items() if key in PUBLIC_INPUT_KEYS}
+    return _serialise(json.dumps(rescale_token_amounts(rules), sort_keys=True), public)
+
+
+@reuse_last_result
+def _serialise(rules: str, public: dict[str, Any]) -> str:
     shared = [
-        rescale_token_amounts(rules),
-        own.get("sides", own.get("capacities")),
-        *own.get("forbidden", {}).items(),
-        *([key, value] for key, value in own.items() if key in ("complete", "excluded")),
+        json.loads(rules),
+        public.get("sides", public.get("capacities")),
+        *public.get("forbidden", {}).items(),
+        *([key, value] for key, value in public.items() if key in ("complete", "excluded")),
     ]
     return json.dumps(shared, sort_keys=True)
 
@@ -109,6 +117,7 @@ def build_market(rules: ApexRules, own: ApexInput, wishes: tuple[AgentPreference
         uses_current_revision(rules),
         forbidden,
         own.get("complete", False),
+        "regulariser" in rules,
     )
 
 
@@ -166,40 +175,46 @@ class AssignmentSteps:
         )
         return summed.totals[0], summed.mark, summed.alarm
 
-    def run_bidding(
-        self, tree: ConvergecastResult, known: Exchanged, resume: AggregationSnapshot | None
-    ) -> Generator[Say, Heard, WaveTotals]:
-        """Run all bidding rounds."""
-        rules, (wishes, mark, alarm) = self._rules, known
+    def create_bidder(self, wishes: tuple[AgentPreferences, ...]) -> AssignmentBidder:
+        """Return the agent's role in the bidding, given all agents' preferences."""
+        rules = self._rules
         sides = self._sides
-        terms = self._terms = derive_bidding_parameters(rules, two_sided=sides is not None)
-        self._market = build_market(rules, self._private, wishes)
-        true = self._market.utilities(self.part.agent)
+        terms = self.terms = derive_bidding_parameters(rules, two_sided=sides is not None)
+        self.market = build_market(rules, self._private, wishes)
+        true = self.market.utilities(self.part.agent)
         if self._wish[2] != self._true:  # a misreporting agent evaluates outcomes by its true utilities
-            true = self._market.utilities_in_matrix_order(self.part.agent, self._true)
+            true = self.market.utilities_in_matrix_order(self.part.agent, self._true)
         self._worth = true / UNIT
         purse = TokenBudget(
             terms, create_bidder(rules["rule"]), lambda bid: bid, lambda tokens: tokens, *self._bend
         )
-        self._kept = select_certificate_rounds(rules, self._market.size)
-        seat = self.part.agent, self._market, self._worth, purse, terms.cap, self._kept
+        self.kept = select_certificate_rounds(rules, self.market.size)
+        seat = self.part.agent, self.market, self._worth, purse, terms.cap, self.kept
         self._regulariser = regulariser_settings(rules)
         self._seat = (
             RegularisedBidder(*seat, self._regulariser) if self._regulariser else AssignmentBidder(*seat)
         )
+        return self._seat
+
+    def run_bidding(
+        self, tree: ConvergecastResult, known: Exchanged, resume: AggregationSnapshot | None
+    ) -> Generator[Say, Heard, WaveTotals]:
+        """Run all bidding rounds."""
+        wishes, mark, alarm = known
+        bidder, terms = self.create_bidder(wishes), self.terms
         facts = {"N": float(tree.agents), "diameter": float(tree.diameter)}
         schedule = BiddingTimetable(terms.rounds, terms.lag, tree.depth, terms.warm_up_rounds)
-        return aggregate_rounds(self.part.agent, tree, schedule, mark, self._seat, facts, resume, alarm)
+        return aggregate_rounds(self.part.agent, tree, schedule, mark, bidder, facts, resume, alarm)
 
     def build_result(self, tree: ConvergecastResult, known: Exchanged, summed: WaveTotals) -> ApexResult:
         """Compute the agent's mean lottery, its sampled outcome and the bounds on its gain from deviating."""
-        terms, seat, purse = self._terms, self._seat, self._seat.purse
-        had = math.fsum(purse.utilities[t] for t in self._kept)
-        spent = math.fsum(purse.charges[t] for t in self._kept)
+        terms, seat, purse = self.terms, self._seat, self._seat.purse
+        had = math.fsum(purse.utilities[t] for t in self.kept)
+        spent = math.fsum(purse.charges[t] for t in self.kept)
         # The agent's gain from deviating may be evaluated on only a sample of the rounds. In that evaluation,
         # the agent may spend the budget of the sampled rounds, or what it actually spent in them if that is
         # more.
-        budget = max(terms.budget * len(self._kept), spent)
+        budget = max(terms.budget * len(self.kept), spent)
         found = seat.deviation_menu().bound_deviation_gain(self._worth, had, budget, terms.cap)
         return ApexResult(
             allocation=tuple(seat.mean_lottery()),
@@ -210,7 +225,7 @@ class AssignmentSteps:
             regret=found.regret,
             bound=found.bound,
             best=terms.unit * found.bid,
-            certified=len(self._kept),
+            certified=len(self.kept),
             bids=tuple(purse.bids),
             beta=terms.unit * self._regulariser[1] if self._regulariser else 0.0,
             mark=summed.mark.hex(),
@@ -222,6 +237,7 @@ class AssignmentSteps:
         )
 
 
+@vectorised("vicinal.mechanisms.apex._protocol.vectorised_assignment")
 def placing(
     part: AgentConfig, resume: ApexSnapshot[Exchanged] | None = None, strategy: ApexStrategy | None = None
 ) -> Generator[Say, Heard, ApexResult]:

@@ -5,6 +5,8 @@ from __future__ import annotations
 import hashlib
 from typing import TYPE_CHECKING
 
+from vicinal.mechanisms.apex._protocol.shared_results import reuse_last_result
+
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
@@ -35,6 +37,7 @@ def start_running_hash(rules: str) -> bytes:
     return hashlib.blake2b(rules.encode(), digest_size=16).digest()
 
 
+@reuse_last_result
 def extend_running_hash(mark: bytes, round_: int, total: tuple[object, ...]) -> bytes:
     """Return the running hash ``mark``, extended with a round's number and its aggregated bids.
 

@@ -6,8 +6,6 @@ or partners. Every agent then computes the same outcome, and breaks ties by the 
 
 from __future__ import annotations
 
-import functools
-import json
 import math
 import random
 import re
@@ -24,7 +22,14 @@ from vicinal.mechanisms.apex._protocol.assignment_protocol import (
 )
 from vicinal.mechanisms.apex._protocol.optimal_assignment import MAX_EXACT_WEIGHT, solve_assignment
 from vicinal.mechanisms.apex._protocol.pipelined_aggregation import BiddingTimetable, aggregate_rounds
-from vicinal.mechanisms.apex._protocol.schema import MAX_SCORE, list_candidates, typed_input, typed_rules
+from vicinal.mechanisms.apex._protocol.schema import (
+    MAX_SCORE,
+    PUBLIC_INPUT_KEYS,
+    list_candidates,
+    typed_input,
+    typed_rules,
+)
+from vicinal.mechanisms.apex._protocol.shared_results import reuse_last_result
 from vicinal.node.consensus.spanning_tree import tree_sum
 from vicinal.node.protocol.errors import ComponentTooSmall
 from vicinal.node.protocol.shapes import ID, integer, many, row
@@ -42,7 +47,6 @@ if TYPE_CHECKING:
 TIE_TOLERANCE = 1e-12
 # Every denominator up to 10 divides this number, so scaling by it turns the scores of ranks into integers.
 _COMMON_DENOMINATOR = 2520
-_PUBLIC_KEYS = ("sides", "capacities", "forbidden", "complete")
 _FRACTION = re.compile(r"-?[0-9]{1,500}(/[1-9][0-9]{0,400})?")
 
 
@@ -154,40 +158,38 @@ class ScoreCollector(ScoreAdder):
 
     def choose(self, total: Aggregate, draw: int) -> tuple[int, tuple[int, ...]]:
         """Return this agent's item or partner, and all that it gets in some optimal assignment."""
-        public = {key: value for key, value in self._own.items() if key in _PUBLIC_KEYS}
-        return _assign(total, json.dumps(public), draw)[self._agent]
+        public = {key: value for key, value in self._own.items() if key in PUBLIC_INPUT_KEYS}
+        return _assign(total, public, draw)[self._agent]
 
 
 def _is_score_row(scores: object) -> bool:
     return type(scores) is tuple and all(type(x) is float and abs(x) <= MAX_SCORE for x in scores)
 
 
-@functools.lru_cache(maxsize=4)
-def _assign(rows: Aggregate, public: str, draw: int) -> dict[str, tuple[int, tuple[int, ...]]]:
+@reuse_last_result
+def _assign(rows: Aggregate, public: dict[str, object], draw: int) -> dict[str, tuple[int, tuple[int, ...]]]:
     """Return each agent's outcome and its tied outcomes. The cache lets agents in a process share the solve.
 
     Args:
-        public: the public entries of the agents' inputs, as JSON.
+        public: the public entries of the agents' inputs.
     """
-    market = build_integer_market(rows, typed_input(json.loads(public)))[0]
-    # The solver breaks ties by position, so shuffle both sides. Copies of an item stay adjacent, which keeps
-    # the solver fast.
-    rng, places = random.Random(f"{draw} {rows}"), range(market.size)
+    market = build_integer_market(rows, typed_input(public))[0]
+    # The solver breaks ties by position, so shuffle both sides.
+    rng, columns = random.Random(f"{draw} {rows}"), range(len(market.places))
     keys = [rng.random() for _ in range(market.size + max(len(scores) for _, _, scores in rows))]
     first = next((i for i, side, _ in rows if side == 0), None)
-    outcomes = [j if first is None else market.to_outcome_index(first, j) for j in places]
-    down = np.argsort([rng.random() for _ in places], kind="stable")
+    outcomes = [j if first is None else market.to_outcome_index(first, j) for j in columns]
+    down = np.argsort([rng.random() for _ in range(market.size)], kind="stable")
     across = np.argsort([keys[k] for k in outcomes], kind="stable")
     shuffled = np.ix_(down, across)
     weights = (market.own + market.theirs)[shuffled]
     allowed = np.ones(weights.shape, bool) if market.allowed is None else market.allowed[shuffled]
-    best = solve_assignment(weights, allowed)
-    chosen, optimal = np.zeros((2, *weights.shape), bool)
-    chosen[down, across[best.column]] = True
+    best = solve_assignment(weights, allowed, market.places[across])
+    column, optimal = across[best.column][down.argsort()], np.zeros(weights.shape, bool)
     optimal[shuffled] = (best.loss == weights) & allowed
     return {
         i: (
-            market.to_outcome_index(i, int(chosen.take(k, side).argmax())),
+            market.to_outcome_index(i, market.assigned_matrix_index(column, i)),
             tuple(sorted({market.to_outcome_index(i, j) for j in optimal.take(k, side).nonzero()[0]})),
         )
         for i, (side, k) in market.seats.items()
@@ -202,7 +204,7 @@ def build_integer_market(rows: Aggregate, own: ApexInput) -> tuple[AssignmentMar
     """
     span = max(max(scores) - min(scores) for _, _, scores in rows)
     size = max(len(rows), sum(min(c, len(rows)) for c in own.get("capacities", [1] * len(rows[0][2]))))
-    room = MAX_EXACT_WEIGHT / (4 * (size + 1) ** 2) / _COMMON_DENOMINATOR
+    room = MAX_EXACT_WEIGHT / (4 * (size + 1) * min(size + 1, 1025)) / _COMMON_DENOMINATOR
     scale = _COMMON_DENOMINATOR * 10.0 ** math.floor(math.log10(room / max(span, 1 / MAX_SCORE)))
     wishes = []
     for agent, side, scores in rows:

@@ -1,8 +1,8 @@
 """Compute the assignment or matching for given bids, once for all agents in a process.
 
-Rows are agents. Columns are items, or the agents of the other side. The shorter side is padded with dummies
-that have no preferences; being matched to a dummy means staying unmatched. A *place* is an index on the
-opposite side: a column for a row agent, and a row for a column agent.
+Rows are agents. Columns are items, or the agents of the other side. Dummies without preferences pad the rows
+to the number of places, and the shorter side of a matching; being matched to a dummy means staying unmatched.
+An agent's *matrix index* is on the opposite side: a column for a row agent, and a row for a column agent.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.apex._protocol.fixed_point import FixedPointRow
     from vicinal.mechanisms.apex._protocol.optimal_assignment import IntegerArray
     from vicinal.node.protocol.agent_config import AgentId
-    from vicinal.node.protocol.numbers import Vector
+    from vicinal.node.protocol.numbers import Matrix, Vector
 
 # An assignment weight is a bid times a utility, shifted right by this many bits so that sums of weights are
 # exact in float64. The resulting weights are in units of 2^-30.
@@ -48,29 +48,37 @@ class AssignmentRound:
     """The assignment and prices of one round, which are bit-identical at every agent.
 
     Attributes:
-        column, row: (n,) the column of each row, and the row of each column.
-        row_prices: (n, n) the price of column j for row i, in units of 1 / WEIGHT tokens.
-        column_prices: (n, n) the price of row i for column j, at [i, j].
+        column: (size,) the column of each row.
+        row_prices: for each agent by ascending id, a row with its price for each matrix index, in units of
+            1 / WEIGHT_SCALE tokens.
+        lotteries: likewise, its probability of getting each matrix index.
+        charges: what each agent pays, in tokens.
         pools: as returned by ``AssignmentMarket.equal_treatment_groups``.
     """
 
     column: IntegerArray
-    row: IntegerArray
     row_prices: IntegerArray
-    column_prices: IntegerArray
+    lotteries: Matrix
+    charges: Sequence[float]
     pools: IntegerArray | None = None
 
 
 class AssignmentMarket:
-    """The utilities of all agents, arranged as a square assignment problem.
+    """The utilities of all agents, arranged as an assignment problem.
 
     Args:
         wishes: the preferences of all agents, by ascending id.
         sides: the ids on both sides, in the order that the utilities use; None if columns are items.
-        capacities: the number of places in each item; None means one each. Every place is a column.
+        capacities: the number of places in each item; None means one each.
         symmetric: whether identical agents share their places, and agents on both sides may stay unmatched.
         forbidden: the (row agent, index of an item or partner) pairs that must not occur.
         complete: whether every matching must have as many pairs as ``forbidden`` permits.
+        square: whether every place is a column. Otherwise every open item is.
+
+    Attributes:
+        size: the number of rows, which is also the number of places.
+        places: the number of places in each column.
+        own, theirs: (size, columns) the utilities of the row agents and of the column agents.
     """
 
     def __init__(
@@ -81,13 +89,15 @@ class AssignmentMarket:
         symmetric: bool = False,
         forbidden: tuple[tuple[str, int], ...] = (),
         complete: bool = False,
+        square: bool = False,
     ) -> None:
         self.agents = tuple(agent for agent, _, _ in wishes)
         rows = [wish for wish in wishes if wish[1] == 0]
         columns = [wish for wish in wishes if wish[1] == 1]
         if sides is None:
-            items = np.repeat(np.arange(len(rows[0][2])), [min(c, len(rows)) for c in capacities or (1,)])
-            n = len(items)
+            counts = np.minimum(capacities or [1] * len(rows[0][2]), len(rows))
+            items = np.arange(len(counts)).repeat(counts) if square else np.flatnonzero(counts)
+            n = int(counts.sum())
         elif complete:
             # Provide just enough dummies for the agents that a largest matching leaves out.
             n = len(wishes) - _count_possible_pairs(rows, columns, sides[1], forbidden)
@@ -96,7 +106,8 @@ class AssignmentMarket:
         else:
             n = max(len(rows), len(columns))
         self.size = n
-        self.own, self.theirs = np.zeros((n, n), np.int64), np.zeros((n, n), np.int64)
+        self.places: IntegerArray = counts[items] if sides is None and not square else np.ones(n, np.int64)
+        self.own, self.theirs = np.zeros((2, n, len(self.places)), np.int64)
         for i, (_, _, row) in enumerate(rows):
             self.own[i] = (
                 np.array(row)[items]
@@ -114,6 +125,9 @@ class AssignmentMarket:
             for k, (agent, _, _) in enumerate(one)
         }
         self._bidding = [self.seats[agent] for agent in self.agents]
+        self._side, self._seat = np.array(self._bidding).T
+        self._two_sided = sides is not None
+        self._latest_prices: IntegerArray | None = None
         # The assignment matrix and the agents' utility lists number the items or partners differently. Build
         # a lookup from matrix index to list index for each side of the market.
         if sides is None:
@@ -135,11 +149,12 @@ class AssignmentMarket:
 
         An entry is true if its pair occurs in some complete assignment that has no forbidden pair.
         """
-        permitted = np.ones((self.size, self.size), np.int64)
+        permitted = np.ones_like(self.own)
         for agent, index in forbidden:
             if agent in self.seats:
                 permitted[self.seats[agent][1], self._entries[0] == index] = 0
-        allowed: NDArray[np.bool_] = (permitted == 1) & (solve_assignment(permitted).loss == 1)
+        loss = solve_assignment(permitted, None, self.places).loss
+        allowed: NDArray[np.bool_] = (permitted == 1) & (loss == 1)
         return allowed
 
     def identical_groups(self) -> list[list[int]]:
@@ -173,21 +188,43 @@ class AssignmentMarket:
                 labels[side, k] = first.setdefault(bids[number], k)
         return labels
 
-    def lottery_and_charge(self, settled: AssignmentRound, agent: AgentId) -> tuple[Vector, float]:
-        """Return an agent's probability of getting each item or partner in one round, and its charge. Each
-        copy of an item has its own entry.
-        """
-        prices = self.prices(settled, agent)
-        if settled.pools is None:
-            place, certain = self.assigned_matrix_index(settled, agent), np.zeros(self.size)
-            certain[place] = 1.0
-            return certain, int(prices[place]) / WEIGHT_SCALE
-        side, k = self.seats[agent]
-        own, other = settled.pools[side], settled.pools[1 - side]
-        places = (settled.column if side == 0 else settled.row)[own == own[k]]
-        hits = np.bincount(other[places], minlength=self.size)[other]
-        lottery = hits / (np.bincount(other)[other] * len(places))
-        return lottery, int(prices[places].sum()) / (len(places) * WEIGHT_SCALE)
+    def settle(self, bids: Sequence[int]) -> AssignmentRound:
+        """Compute one round's assignment, and every agent's prices, lottery and charge."""
+        own, theirs = self.bid_weighted_utilities(bids)
+        found = solve_assignment(own + theirs, self.allowed, self.places, self._latest_prices)
+        self._latest_prices = found.prices
+        pools = self.equal_treatment_groups(bids)
+        labels = np.tile(np.arange(self.size), (2, 1)) if pools is None else pools
+        width = len(self.places)
+        prices = np.empty((len(self.agents), width), np.int64)
+        lotteries, charges = np.empty(prices.shape), np.empty(len(prices))
+        for side in range(1 + self._two_sided):
+            if self.allowed is not None:
+                menus = vcg_prices_of_allowed_pairs(
+                    found.loss, own if side else theirs, self.allowed, 1 - side
+                )
+            else:
+                menus = (
+                    vcg_prices_for_columns(found.loss, own)
+                    if side
+                    else vcg_prices_for_rows(found.loss, theirs)
+                )
+            menus, got = (menus.T, found.column.argsort()) if side else (menus, found.column)
+            # A pool shares its members' outcomes evenly, and so do the pools of the other side.
+            agents, other = self._side == side, labels[1 - side, :width]
+            seats = self._seat[agents]
+            pool = labels[side, seats]
+            held = np.bincount(pool * width + got[seats], minlength=self.size * width).reshape(-1, width)[
+                pool
+            ]
+            hits = np.bincount(pool * width + other[got[seats]], minlength=self.size * width)
+            members = np.bincount(pool)[pool]
+            prices[agents] = menus[seats]
+            lotteries[agents] = hits.reshape(-1, width)[pool][:, other] / (
+                np.bincount(other)[other] * members[:, None]
+            )
+            charges[agents] = (held * menus[seats]).sum(axis=1) / (members * WEIGHT_SCALE)
+        return AssignmentRound(found.column, prices, lotteries, charges.tolist(), pools)
 
     def draw_matrix_index(self, bids: Sequence[Sequence[int]], number: float, agent: AgentId) -> int:
         """Draw an agent's final item or partner, and return its index in the assignment matrix.
@@ -196,17 +233,20 @@ class AssignmentMarket:
         identical agents.
         """
         settled = solve_round(self, tuple(bids[int(number * len(bids))]))
-        if settled.pools is None:
-            return self.assigned_matrix_index(settled, agent)
-        rng = random.Random(int(number * 2**53))
-        shuffled = np.empty_like(settled.pools)
-        for side, labels in enumerate(settled.pools):
-            # Shuffle by sorting random keys. Unlike shuffle(), this is stable across Python versions.
-            keys = [rng.random() for _ in labels]
-            shuffled[side, np.argsort(labels, kind="stable")] = np.lexsort((keys, labels))
-        column = shuffled[1, settled.column[shuffled[0]]].tolist()
-        side, k = self.seats[agent]
-        return int(column[k] if side == 0 else column.index(k))
+        column = settled.column
+        if settled.pools is not None:
+            rng = random.Random(int(number * 2**53))
+            shuffled = np.empty_like(settled.pools)
+            for side, labels in enumerate(settled.pools):
+                # Shuffle by sorting random keys. Unlike shuffle(), this is stable across Python versions.
+                keys = [rng.random() for _ in labels]
+                shuffled[side, np.argsort(labels, kind="stable")] = np.lexsort((keys, labels))
+            column = shuffled[1, column[shuffled[0]]]
+        return self.assigned_matrix_index(column, agent)
+
+    def maximise_welfare(self) -> IntegerArray:
+        """Return the column of each row in the first assignment with the largest sum of utilities."""
+        return solve_assignment(self.own + self.theirs, self.allowed, self.places).column
 
     def to_outcome_index(self, agent: AgentId, place: int) -> int:
         """Convert an index of the assignment matrix to an index into the agent's list of items or partners.
@@ -226,35 +266,25 @@ class AssignmentMarket:
         return np.asarray(np.bincount(self._outcomes[self.seats[agent][0]], lottery, self._width), float)
 
     def bid_weighted_utilities(self, bids: Sequence[int]) -> tuple[IntegerArray, IntegerArray]:
-        """Return a square matrix of bid-weighted utilities for each of the market's two sides.
+        """Return a matrix of bid-weighted utilities for each of the market's two sides.
 
         The matrix of the row agents comes first. ``bids`` is ordered by agent id.
         """
         found = np.zeros((2, self.size), np.int64)
-        for (side, k), bid in zip(self._bidding, bids, strict=True):
-            found[side, k] = bid
-        return found[0][:, None] * self.own >> WEIGHT_SHIFT, found[1] * self.theirs >> WEIGHT_SHIFT
+        found[self._side, self._seat] = bids
+        rows, columns = found[0, :, None], found[1, : len(self.places)]
+        return rows * self.own >> WEIGHT_SHIFT, columns * self.theirs >> WEIGHT_SHIFT
 
     def utilities(self, agent: AgentId) -> IntegerArray:
-        """Return an agent's utility for each partner or item, in the order of the assignment matrix. An item
-        appears once per unit of its capacity.
-        """
+        """Return an agent's utility for each partner or item, in the order of the assignment matrix."""
         side, k = self.seats[agent]
         found: IntegerArray = self.own[k] if side == 0 else self.theirs[:, k]
         return found
 
-    def assigned_matrix_index(self, settled: AssignmentRound, agent: AgentId) -> int:
-        """Return the matrix index of the item or partner assigned to an agent."""
+    def assigned_matrix_index(self, column: IntegerArray, agent: AgentId) -> int:
+        """Return the matrix index of an agent's item or partner, given the column of each row."""
         side, k = self.seats[agent]
-        return int((settled.column if side == 0 else settled.row)[k])
-
-    def prices(self, settled: AssignmentRound, agent: AgentId) -> IntegerArray:
-        """Return the price that an agent would pay for each partner or item in one round. An item appears
-        once per unit of its capacity.
-        """
-        side, k = self.seats[agent]
-        found: IntegerArray = settled.row_prices[k] if side == 0 else settled.column_prices[:, k]
-        return found
+        return int(column[k] if side == 0 else (column == k).argmax())
 
 
 def _count_possible_pairs(
@@ -291,23 +321,13 @@ def get_cached_market(
     symmetric: bool = False,
     forbidden: tuple[tuple[str, int], ...] = (),
     complete: bool = False,
+    square: bool = False,
 ) -> AssignmentMarket:
     """Return a cached market, shared by all agents in the process that have the same preference data."""
-    return AssignmentMarket(wishes, sides, capacities, symmetric, forbidden, complete)
+    return AssignmentMarket(wishes, sides, capacities, symmetric, forbidden, complete, square)
 
 
 @functools.lru_cache(maxsize=128)
 def solve_round(market: AssignmentMarket, bids: tuple[int, ...]) -> AssignmentRound:
     """Solve one round's assignment. The cache lets all agents in a process share the solve."""
-    own, theirs = market.bid_weighted_utilities(bids)
-    found = solve_assignment(own + theirs, market.allowed)
-    row = np.empty(market.size, np.int64)
-    row[found.column] = np.arange(market.size)
-    if market.allowed is None:
-        prices = vcg_prices_for_rows(found.loss, theirs), vcg_prices_for_columns(found.loss, own)
-    else:
-        prices = (
-            vcg_prices_of_allowed_pairs(found.loss, theirs, market.allowed, 1),
-            vcg_prices_of_allowed_pairs(found.loss, own, market.allowed, 0),
-        )
-    return AssignmentRound(found.column, row, *prices, market.equal_treatment_groups(bids))
+    return market.settle(bids)

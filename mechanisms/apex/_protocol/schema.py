@@ -15,6 +15,8 @@ if TYPE_CHECKING:
 TOTAL_RULE = "total"
 # The largest magnitude of a score under that rule. Sums of such scores cannot overflow.
 MAX_SCORE = 1e100
+# The entries of an input that define the decision, and are the same for all agents.
+PUBLIC_INPUT_KEYS = ("sides", "capacities", "forbidden", "complete", "excluded")
 
 
 class ApexStopping(TypedDict):

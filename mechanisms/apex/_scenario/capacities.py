@@ -1,4 +1,4 @@
-"""Read the option ``--capacity`` of ``vicinal decide assign``: numbers of places, or a table of them."""
+"""Read the option ``--capacity`` of ``vicinal decide``: numbers of places, or a table of them."""
 
 from __future__ import annotations
 
@@ -136,6 +136,8 @@ def _read_capacity_table(path: Path, encoding: str | None, notes: list[str]) -> 
         f"{len(found)} items in column {format_for_error(header[item])}, "
         f"with {sum(found.values())} places in column {format_for_error(header[places])}"
     )
+    unread = (format_for_error(header[k] or k + 1) for k in filled if k not in (item, places))
+    remarks += [f"column {name} is not read, and does not affect the result" for name in unread]
     notes += [f"{file}: {remark}" for remark in remarks]
     return found
 

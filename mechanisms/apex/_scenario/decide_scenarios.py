@@ -6,7 +6,7 @@ arguments, append notices to ``notes``, and return the scenario's sections.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from vicinal.interface.errors import format_for_error, format_name_list, invalid
 from vicinal.interface.suggestions import did_you_mean
@@ -22,12 +22,19 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Mapping, Sequence
 
 _DEFAULT_ROUNDS = 2000
+# From this many agents, a lottery over items or partners starts with a notice that it is slow.
+_MANY_AGENTS = 100
 
 
 def build_voting_scenario(arguments: Namespace, notes: list[str]) -> dict[str, object]:
     """Return a scenario that chooses one alternative for all voters."""
     found = read_preferences(arguments.files[0], arguments, notes)
-    environment = {"kind": "alternatives", "alternatives": list(found.names)}
+    environment: dict[str, object] = {"kind": "alternatives", "alternatives": list(found.names)}
+    if found.ticked and any(len(names) < len(found.names) - 1 for names in found.unranked.values()):
+        ids = assign_agent_ids(sorted(found.scores))
+        environment["stated_ranks"] = {
+            ids[i]: [int(name not in names) for name in found.names] for i, names in found.unranked.items()
+        }
     if arguments.rule != "total" and (dominated := find_dominated(found.scores.values())):
         environment["excluded"] = names = [found.names[k] for k in dominated]
         notes.append(
@@ -52,36 +59,56 @@ def build_allocation_scenario(arguments: Namespace, notes: list[str]) -> dict[st
         ids[i]: rank_choices(dict(zip(items, row, strict=True)), found.unranked[i], items)
         for i, row in scores.items()
     }
-    placed = count_placeable(
-        scores, dict(zip(items, capacities, strict=True)), forbidden.get("forbidden", {})
-    )
-    if missing := len(scores) - placed:
-        notes.append(
-            f"there are {'permitted ' * bool(forbidden)}places for only {placed} of {len(scores)} agents"
-        )
-        stated = {i: [*ranks, 0] for i, ranks in stated.items()}
-        notes.append(f"an agent without a permitted place gets {NO_ITEM}, which ranks below every item")
-        scores = {name: [*row, _score_below_worst(row)] for name, row in scores.items()}
-        items.append(NO_ITEM)
-        capacities.append(missing)
-    environment = {
-        "kind": "items",
-        "items": items,
-        "capacities": capacities,
-        "stated_ranks": stated,
-        **forbidden,
-    }
+    nothing = {name: _score_below_worst(row) for name, row in scores.items()}
+    environment = {"items": items, "capacities": capacities, "stated_ranks": stated, **forbidden}
+    scores = _add_item_for_nothing(environment, scores, nothing, notes)
     # Double the rounds if there are more items than agents. With many items, adjacent ranks differ little in
     # utility, so bids need longer to rise to their final level.
     rounds = 2 * _DEFAULT_ROUNDS if len(found.names) > len(scores) else _DEFAULT_ROUNDS
-    return _assemble_scenario(
-        scores, environment, {"name": "apex-allocation", "rule": "hold", "rounds": rounds}
+    _announce_long_lottery(arguments, len(scores), notes)
+    mechanism = {"name": "apex-allocation", "rule": "hold", "rounds": rounds}
+    return _assemble_scenario(scores, {"kind": "items", **environment}, mechanism)
+
+
+def _add_item_for_nothing(
+    environment: dict[str, Any],
+    scores: dict[str, list[float]],
+    nothing: Mapping[str, float],
+    notes: list[str],
+    *,
+    optional: bool = False,
+) -> dict[str, list[float]]:
+    """Add ``NO_ITEM`` to the environment if some agents cannot be placed. Return the scores for all items.
+
+    Args:
+        nothing: each agent's score for getting no item.
+        optional: whether any number of agents may get no item, even if places remain.
+    """
+    forbidden = environment.get("forbidden", {})
+    placed = count_placeable(
+        scores, dict(zip(environment["items"], environment["capacities"], strict=True)), forbidden
     )
+    if placed < len(scores):
+        notes.append(
+            f"there are {'permitted ' * bool(forbidden)}places for only {placed} of {len(scores)} agents"
+        )
+    elif not optional:
+        return scores
+    if not optional:
+        notes.append(f"an agent without a permitted place gets {NO_ITEM}, which ranks below every item")
+    environment["items"].append(NO_ITEM)
+    environment["capacities"].append(len(scores) - (0 if optional else placed))
+    for ranks in environment["stated_ranks"].values():
+        ranks.append(0)
+    return {name: [*row, nothing[name]] for name, row in scores.items()}
 
 
 def build_matching_scenario(arguments: Namespace, notes: list[str]) -> dict[str, object]:
     """Return a scenario that matches two groups of agents. Each group has a file with one row per agent,
     which scores the agents of the other group.
+
+    With ``--capacity``, the agents of the first file take several partners. They become the items of an
+    allocation, in which a pair's score is the sum of both sides' scores.
     """
     first, second = (read_preferences(path, arguments, notes, named=True) for path in arguments.files)
     if both := [name for name in first.scores if name in second.scores]:
@@ -110,17 +137,78 @@ def build_matching_scenario(arguments: Namespace, notes: list[str]) -> dict[str,
             ] + absent
             rated = {name: score for name, score in given.items() if name != "alone"}
             stated[ids[agent]] = rank_choices(rated, unranked[agent], partners)
+    forbidden = _collect_forbidden_pairs(arguments, unranked, ids, ids)
+    if arguments.capacity:
+        hosts, guests = (sorted(side.scores, key=ids.__getitem__) for side in (first, second))
+        # As in a one-to-one matching, a pair must be worth more to both together than staying alone.
+        sums = {
+            j: [scores[j][a] + scores[i][b] - rates_alone * alone[ids[i]] for a, i in enumerate(hosts)]
+            for b, j in enumerate(guests)
+        }
+        ranks, nothing = {j: stated[ids[j]] for j in guests}, {j: alone[ids[j]] for j in guests}
+        pairs = forbidden.get("forbidden", {})
+        return _allocate_partners(
+            arguments, hosts, sums, ranks, nothing if rates_alone else None, pairs, notes
+        )
     environment: dict[str, object] = {
         "kind": "partners",
         "side": sorted(ids[name] for name in first.scores),
         "alone": alone,
         "stated_ranks": stated,
-        **_collect_forbidden_pairs(arguments, unranked, ids, ids),
+        **forbidden,
     }
     # If nobody rates staying alone, a forbidden pair must not leave more agents alone than necessary.
     if "forbidden" in environment and not rates_alone:
         environment["complete"] = True
+    _announce_long_lottery(arguments, len(scores), notes)
     return _assemble_scenario(scores, environment, {"name": "apex-matching"})
+
+
+def _allocate_partners(
+    arguments: Namespace,
+    hosts: list[str],
+    scores: dict[str, list[float]],
+    ranks: Mapping[str, list[int]],
+    alone: Mapping[str, float] | None,
+    forbidden: Mapping[str, list[str]],
+    notes: list[str],
+) -> dict[str, object]:
+    """Return a scenario in which the ``hosts`` are items with capacities.
+
+    Args:
+        scores, ranks: for each agent of the other side, its pair's score and its own rank for each host.
+        alone: each such agent's score for having no host; None to form as many pairs as possible.
+        forbidden: pairs of names, in either order.
+    """
+    one, other = (path.name for path in arguments.files)
+    places = parse_capacities(arguments.capacity, arguments.encoding, notes)
+    if unknown := places.find_unchosen_items(hosts, complete=True):
+        raise invalid("--capacity", f"got {format_for_error(unknown[0])}", f"the name of a row of {one}")
+    notes.append(
+        f"each row of {other} gets one partner, shown as its item, and --capacity limits how many each row "
+        f"of {one} takes; a pair's score is the sum of both sides' scores"
+    )
+    banned: dict[str, list[str]] = {}
+    for pair in ((name, partner) for name, partners in forbidden.items() for partner in partners):
+        guest, host = pair if pair[0] in scores else pair[::-1]
+        if guest not in scores or host in scores:
+            raise invalid("--forbid", f"{guest} and {host} are in the same file", "one name from each")
+        banned.setdefault(guest, []).append(host)
+    environment = {
+        "kind": "items",
+        "items": hosts,
+        "capacities": places.count_places(hosts, len(scores), notes),
+        "stated_ranks": {i: ranks[name] for name, i in assign_agent_ids(sorted(scores)).items()},
+        **({"forbidden": banned} if banned else {}),
+    }
+    nothing = alone or dict.fromkeys(scores, _score_below_worst([x for row in scores.values() for x in row]))
+    scores = _add_item_for_nothing(environment, scores, nothing, notes, optional=alone is not None)
+    return _assemble_scenario(scores, environment, {"name": "apex-allocation"})
+
+
+def _announce_long_lottery(arguments: Namespace, agents: int, notes: list[str]) -> None:
+    if arguments.rule != "total" and agents >= _MANY_AGENTS:
+        notes.append(f"a lottery of {agents} agents can take minutes; --rule total decides in seconds")
 
 
 def _assemble_scenario(

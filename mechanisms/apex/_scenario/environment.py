@@ -12,8 +12,14 @@ from vicinal.interface.errors import Invalid, Problem, format_for_error, format_
 from vicinal.interface.mechanism import lazy_method
 from vicinal.interface.suggestions import did_you_mean
 from vicinal.mechanisms.apex._protocol.fixed_point import UNIT, normalise_scores
-from vicinal.mechanisms.apex._protocol.schema import list_candidates, typed_input, typed_inputs, typed_rules
-from vicinal.mechanisms.apex._scenario import forbidden_pairs, preference_files, sections
+from vicinal.mechanisms.apex._protocol.schema import (
+    TOTAL_RULE,
+    list_candidates,
+    typed_input,
+    typed_inputs,
+    typed_rules,
+)
+from vicinal.mechanisms.apex._scenario import forbidden_pairs, preference_files, sections, size_limits
 from vicinal.mechanisms.apex._scenario.score_table import find_row_like_ranks
 from vicinal.mechanisms.apex._scenario.stated_ranks import read_stated_ranks, to_stated_ranks_setting
 from vicinal.topologies._sections.value_types import Uniform
@@ -28,10 +34,6 @@ if TYPE_CHECKING:
     from vicinal.interface.legend import Legend
     from vicinal.interface.section import Section
     from vicinal.topologies.model import Scenario
-
-# The limit on the total capacity of all items. Every round solves an assignment problem of that size, in
-# cubic time.
-_MAX_ITEM_COPIES = 1024
 
 
 class Alternatives(Environment):
@@ -54,7 +56,8 @@ class Alternatives(Environment):
             names = environment.alternatives
             rows = given_or_sampled_scores(environment.scores, agents, len(names), spec.seed)
         public = {"names": list(names), **_resolve_excluded(environment.excluded, names)}
-        return {i: {"family": "scores", "scores": row, **public} for i, row in rows.items()}
+        ranks = read_stated_ranks(environment.stated_ranks, rows)
+        return {i: {"family": "scores", "scores": row, **public, **ranks[i]} for i, row in rows.items()}
 
     def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, object]:
         """Return the environment section with every agent's scores listed explicitly."""
@@ -62,7 +65,10 @@ class Alternatives(Environment):
         names = first["names"]
         excluded = {"excluded": [names[k] for k in first["excluded"]]} if "excluded" in first else {}
         scores = {i: o["scores"] for i, o in typed_inputs(own).items()}
-        return {"environment": {"kind": self.kind, "alternatives": names, **excluded, "scores": scores}}
+        stated = to_stated_ranks_setting(typed_inputs(own))
+        return {
+            "environment": {"kind": self.kind, "alternatives": names, **excluded, **stated, "scores": scores}
+        }
 
     def optimum(self, game: Game) -> Amounts:
         """Return for every agent the lottery that always picks the alternative with the largest sum of
@@ -147,7 +153,7 @@ def _read_scores(
 
 
 def _resolve_capacities(
-    given: int | list[int] | dict[str, int] | None, items: Sequence[str], agents: int
+    given: int | list[int] | dict[str, int] | None, items: Sequence[str], agents: int, *, total: bool
 ) -> list[int]:
     """Return how many agents each item can take, and check that there is room for all agents."""
     key = "environment.capacities"
@@ -166,8 +172,8 @@ def _resolve_capacities(
     if places < agents:
         example = f"capacities = {-(-agents // len(items))}"
         raise invalid(key, got, f"a place for every agent: set {example}, or add an item for getting nothing")
-    if places > _MAX_ITEM_COPIES:
-        raise invalid(key, got, f"at most {_MAX_ITEM_COPIES} places")
+    if places > (most := size_limits.max_places(len(items), total=total)):
+        raise invalid(key, got, f"at most {most} places" + ("" if total else ', or the rule "total"'))
     return counts
 
 
@@ -250,7 +256,8 @@ class Items(Environment):
                 count = len(environment.capacities if isinstance(environment.capacities, list) else agents)
             items = environment.items or tuple(f"{k + 1}" for k in range(max(count, 2)))
             rows = given_or_sampled_scores(scores, agents, len(items), spec.seed, environment.common)
-        capacities = _resolve_capacities(environment.capacities, items, len(agents))
+        total = getattr(spec.mechanism, "rule", None) == TOTAL_RULE
+        capacities = _resolve_capacities(environment.capacities, items, len(agents), total=total)
         public = {"names": list(items), **({"capacities": capacities} if set(capacities) != {1} else {})}
         banned = forbidden_pairs.apply_forbidden_items(spec, graph, rows, items, capacities)
         ranks = read_stated_ranks(environment.stated_ranks, rows)
@@ -388,7 +395,6 @@ def _build_names_legend(each: str, game: Game) -> Legend:
 
 def _optimal_assignment(game: Game) -> Amounts:
     from vicinal.mechanisms.apex._protocol.assignment_protocol import build_market, normalised_preferences
-    from vicinal.mechanisms.apex._protocol.optimal_assignment import solve_assignment
 
     private = typed_inputs(game.private)
     agents = sorted(game.private)
@@ -397,10 +403,8 @@ def _optimal_assignment(game: Game) -> Amounts:
         private[agents[0]],
         tuple(normalised_preferences(i, private[i]) for i in agents),
     )
-    column, ones = solve_assignment(market.own + market.theirs, market.allowed).column, np.eye(market.size)
-    row = np.argsort(column)
-    seats = {i: market.seats[i] for i in agents}
+    column, ones = market.maximise_welfare(), np.eye(len(market.places))
     return {
-        i: market.lottery_in_outcome_order(i, ones[(column if side == 0 else row)[k]]).tolist()
-        for i, (side, k) in seats.items()
+        i: market.lottery_in_outcome_order(i, ones[market.assigned_matrix_index(column, i)]).tolist()
+        for i in agents
     }

@@ -49,12 +49,13 @@ def apply_forbidden_items(
         _lower_forbidden_scores(rows, dict.fromkeys(rows, closed))
     if not any(banned.values()):
         return {}
-    places = np.repeat(np.arange(len(items)), np.minimum(capacities, len(rows)))
-    permitted = np.zeros((len(places), len(places)), np.int64)
-    permitted[: len(rows)] = [~np.isin(places, list(banned[i])) for i in rows]
+    places = np.minimum(capacities, len(rows))
+    permitted = np.zeros((places.sum(), len(items)), np.int64)
+    permitted[: len(rows)] = [[k not in banned[i] for k in range(len(items))] for i in rows]
     # Check that every agent is sure to get a permitted item. If removing an agent does not shrink the maximum
     # matching of agents to permitted items, then some maximum matching leaves that agent without an item.
-    losses, labels = solve_assignment(permitted).loss.min(axis=1), graph.graph.get("labels", {})
+    losses = solve_assignment(permitted[:, places > 0], None, places[places > 0]).loss.min(axis=1)
+    labels = graph.graph.get("labels", {})
     if short := [labels.get(i, i) for k, i in enumerate(rows) if losses[k] == 0]:
         expected = "fewer forbidden pairs, larger capacities, or an item for getting nothing"
         raise invalid(_FORBIDDEN_KEY, f"leaves too few places for {format_name_list(short)}", expected)

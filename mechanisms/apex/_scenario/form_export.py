@@ -87,7 +87,7 @@ def _flatten_qualtrics(body: Rows, notes: list[str]) -> tuple[list[str], Rows]:
     kept = [
         k
         for k, (text, id_) in enumerate(zip(texts, ids, strict=False))
-        if "QID" in id_ or _is_name_header(text)
+        if "QID" in id_ or is_name_header(text)
     ]
     notes.append(f"line {line} is read as the header of a Qualtrics export; its response data is not read")
     header = [re.sub(r"^(.+?) - (.+)", r"\1 [\2]", texts[k]) for k in kept]
@@ -101,7 +101,7 @@ def pad_rows(header: Sequence[str], body: Rows) -> Rows:
 
 def can_hold_preferences(name: str, cells: Sequence[str]) -> bool:
     """Return whether a column with this header and these cells can hold preferences."""
-    if _is_name_header(name) or REMARK_COLUMN_PATTERN.fullmatch(name) or _METADATA_HEADER.fullmatch(name):
+    if is_name_header(name) or REMARK_COLUMN_PATTERN.fullmatch(name) or _METADATA_HEADER.fullmatch(name):
         return False
     return not holds_only_dates(cells)
 
@@ -118,7 +118,8 @@ def holds_only_dates(cells: Sequence[str]) -> bool:
     return any(cells) and all(DATE_PATTERN.fullmatch(cell) for cell in cells if cell)
 
 
-def _is_name_header(name: str) -> bool:
+def is_name_header(name: str) -> bool:
+    """Return whether a header announces the voters' names, ids or addresses."""
     return any(pattern.fullmatch(name) for pattern in _VOTER_NAME_HEADERS)
 
 

@@ -8,9 +8,10 @@ import math
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
-from vicinal.interface.errors import format_for_error, format_name_list, invalid
-from vicinal.mechanisms.apex._scenario import preference_files
+from vicinal.interface.errors import Invalid, format_for_error, format_name_list, invalid
+from vicinal.mechanisms.apex._scenario import preference_files, size_limits
 from vicinal.mechanisms.apex._scenario.form_export import GRID_HEADER
+from vicinal.mechanisms.apex._scenario.poll_table import parse_poll
 from vicinal.mechanisms.apex._scenario.ranking_table import parse_ranking_table
 from vicinal.mechanisms.apex._scenario.score_table import find_row_like_ranks
 from vicinal.mechanisms.apex._scenario.sections import MAX_ALTERNATIVES
@@ -24,18 +25,18 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.apex._scenario.capacities import Capacities
     from vicinal.mechanisms.apex._scenario.ranking_table import RankingTable
 
-# The maximum number of agents. It limits memory use: all agents run in one process, and each stores the sum
-# of bids of every round.
-_MAX_AGENTS = 5000
-
 
 @dataclass(frozen=True, slots=True)
 class Preferences:
-    """The alternatives' names, and for each agent its scores and the alternatives that it did not rank."""
+    """The alternatives' names, and for each agent its scores and the alternatives that it did not rank.
+
+    ``ticked`` says whether each agent only listed some alternatives, without an order.
+    """
 
     names: tuple[str, ...]
     scores: dict[str, list[float]]
     unranked: dict[str, list[str]]
+    ticked: bool = False
 
 
 def read_preferences(
@@ -52,12 +53,10 @@ def read_preferences(
         named: whether the file must name the agents. Otherwise they may be numbered in file order.
         capacities: the items' places, which can add items that nobody chose.
     """
-    table = _read_ranking_table(path, arguments)
-    options = {key: getattr(arguments, key) for key in ("decimal", "encoding", "sheet", "keep_last")}
-    found = (
-        table.ballots if table else preference_files.read_preference_file(path, arguments.columns, **options)
-    )
-    agents = _name_agents(path, found, table.voters if table else [i for i, _ in found.table], named)
+    table, found = _read_file(path, arguments)
+    given = table.voters if table else [i for i, _ in found.table]
+    _check_agent_count(path, arguments, len(given) or sum(many for many, _ in found.orders))
+    agents = _name_agents(path, found, given, named)
     _check_alternative_count(path, len(found.names), least=1)
     names, remarks = _shorten_grid_headers(found.names), list(found.notes)
     if found.table and arguments.cells == "ranks":
@@ -65,7 +64,7 @@ def read_preferences(
         found = replace(found, table=(), orders=tuple((1, order) for order in orders))
         layout = f"the numbers for {format_name_list(names)} are ranks, so 1 is best"
     elif found.table:
-        _check_scores(path, arguments, agents, names, [row for _, row in found.table])
+        remarks += _check_scores(path, arguments, agents, names, [row for _, row in found.table])
         layout = f"the numbers for {format_name_list(names)} are scores, so higher is better"
     else:
         layout = table.layout if table else "each line is a PrefLib ballot, best first"
@@ -96,16 +95,62 @@ def read_preferences(
         tuple(names[k] for k in kept),
         {i: [row[k] for k in kept] for i, row in zip(agents, rows, strict=True)},
         dict(zip(agents, unranked, strict=True)),
+        ticked=bool(found.orders) and all(len(order) <= 1 for _, order in found.orders),
     )
+
+
+def _read_file(
+    path: Path, arguments: Namespace
+) -> tuple[RankingTable | None, preference_files.PreferenceFile]:
+    """Return a file's rankings if its cells hold choices or places, and its preferences in any case."""
+    if isinstance(arguments.cells, dict):
+        if poll := _read_poll(path, arguments, arguments.cells):
+            return None, poll
+        got = f"{path.name} has fewer than 2 columns with the marks {format_name_list(list(arguments.cells))}"
+        raise invalid(
+            "--cells", got, "a table with a column for each alternative, and the words in its cells"
+        )
+    options = {key: getattr(arguments, key) for key in ("decimal", "encoding", "sheet", "keep_last")}
+    try:
+        if table := _read_ranking_table(path, arguments):
+            return table, table.ballots
+        return None, preference_files.read_preference_file(path, arguments.columns, **options)
+    except Invalid:
+        # Try a poll last, so that its words, such as "OK", cannot change how another table is read.
+        if arguments.cells in (None, "scores") and (poll := _read_poll(path, arguments, {})):
+            return None, poll
+        raise
+
+
+def _read_poll(
+    path: Path, arguments: Namespace, marks: dict[str, float]
+) -> preference_files.PreferenceFile | None:
+    if path.suffix.lower() not in preference_files.SUFFIXES or not _is_table(path):
+        return None
+    notes: list[str] = []
+    text = preference_files.read_text(path, notes, arguments.encoding, arguments.sheet)
+    return parse_poll(path.name, text, marks, arguments.columns, notes, keep_last=arguments.keep_last)
+
+
+def _check_agent_count(path: Path, arguments: Namespace, count: int) -> None:
+    kind = "alternatives" if arguments.decision == "vote" else "partners"
+    kind = "items" if arguments.decision == "assign" or arguments.capacity else kind
+    most = size_limits.max_agents(kind, total=arguments.rule == "total")
+    if count > most:
+        remedy = {
+            "alternatives": ", or a scenario file that samples them with environment.file",
+            "items": f" in a lottery, or {size_limits.MAX_AGENTS} with --rule total"
+            * (arguments.rule != "total"),
+            "partners": f" in both files, or {size_limits.MAX_AGENTS} with --rule total --capacity N",
+        }[kind]
+        got = f"has {count} {'voters' if kind == 'alternatives' else 'agents'}"
+        raise invalid(path.name, got, f"at most {most}{remedy}")
 
 
 def _name_agents(
     path: Path, found: preference_files.PreferenceFile, given: list[str], named: bool
 ) -> list[str]:
     count = len(given) or sum(many for many, _ in found.orders)
-    if count > _MAX_AGENTS:
-        expected = f"at most {_MAX_AGENTS}, or a scenario with environment.sample = true"
-        raise invalid(path.name, f"has {count} voters", expected)
     if any(given):
         return given
     if named:
@@ -131,14 +176,18 @@ def _shorten_grid_headers(names: tuple[str, ...]) -> tuple[str, ...]:
 
 def _check_scores(
     path: Path, arguments: Namespace, agents: list[str], names: tuple[str, ...], rows: list[tuple[float, ...]]
-) -> None:
-    """Raise an error if the options or the numbers suggest that a table holds ranks instead of scores."""
+) -> list[str]:
+    """Raise an error if the options or the numbers suggest that a table holds ranks instead of scores. Return
+    a notice if they would be ranks with ties.
+    """
     if arguments.ranks or arguments.only_ranked:
         raise invalid(path.name, "is read as scores", "--cells ranks, or neither --ranks nor --only-ranked")
-    if arguments.cells is None and (k := find_row_like_ranks(rows)) is not None:
+    if arguments.cells is None and (k := find_row_like_ranks(rows, ties=0)) is not None:
         example = f"{agents[k]} has 1 for {format_for_error(names[rows[k].index(1)])}"
         got = f"the rows count 1, 2, ..., so they may hold ranks or scores ({example})"
         raise invalid(path.name, got, "--cells ranks if 1 is best, or --cells scores if 1 is worst")
+    doubtful = arguments.cells is None and find_row_like_ranks(rows) is not None
+    return ["the rows could also be ranks with ties; if 1 is best, give --cells ranks"] if doubtful else []
 
 
 def _is_table(path: Path) -> bool:

@@ -90,7 +90,7 @@ def parse_score_table(
     scored = (
         _detect_score_columns(file, header, body)
         if columns is None
-        else _select_named_columns(file, header, columns)
+        else select_named_columns(file, header, columns)
     )
     names = tuple(header[k] for k in scored)
     if len(names) < 2 or len(set(names)) < len(names):
@@ -136,17 +136,17 @@ def is_score(cell: str) -> bool:
     return bool(rating) or parse_approval_mark(cell) is not None
 
 
-def find_row_like_ranks(rows: Sequence[Sequence[float]]) -> int | None:
+def find_row_like_ranks(rows: Sequence[Sequence[float]], ties: int = 1) -> int | None:
     """Return the index of a row that counts 1, 2, ..., if at least half of the rows do, and otherwise None.
 
-    Such a row may have one tie, and zeros for empty cells. Rows with nothing but a 1 say nothing.
+    Such a row may have up to ``ties`` ties, and zeros for empty cells. Rows with nothing but a 1 say nothing.
     """
     filled = {k: sorted(filter(None, row)) for k, row in enumerate(rows)}
     filled = {k: row for k, row in filled.items() if row not in ([], [1])}
     counting = [
         k
         for k, row in filled.items()
-        if len(set(row)) >= max(2, len(row) - 1)
+        if len(set(row)) >= max(2, len(row) - ties)
         and all(1 <= cell <= place and cell.is_integer() for place, cell in enumerate(row, 1))
     ]
     return counting[0] if counting and 2 * len(counting) >= len(filled) else None
@@ -169,7 +169,8 @@ def _split_csv(file: str, text: str, notes: list[str]) -> tuple[list[str], Rows,
     return header, pad_rows(header, body), separator
 
 
-def _select_named_columns(file: str, header: list[str], columns: Sequence[str]) -> list[int]:
+def select_named_columns(file: str, header: list[str], columns: Sequence[str]) -> list[int]:
+    """Return the indices of the columns with these headers, each of which must occur once."""
     for name in columns:
         if header.count(name) != 1:
             got = f"{file} has {header.count(name)} columns {format_for_error(name)}"

@@ -145,6 +145,11 @@ class AlternativesEnvironment(ScoresSection):
         description=f"the number of alternatives, 2 to {MAX_ALTERNATIVES}, or a list of distinct names",
     )
     excluded: list[str] | None = Field(default=None, description="a list of the alternatives that cannot win")
+    stated_ranks: dict[AgentId, list[int]] | None = Field(
+        default=None,
+        title="the ranks that the voters stated; if all are 0 or 1, the report counts them as approvals",
+        description=_STATED_RANKS_TEXT,
+    )
 
 
 class ItemsEnvironment(ScoresSection):

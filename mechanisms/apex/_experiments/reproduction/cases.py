@@ -143,7 +143,7 @@ def _measure_theorem5(scores: Vector, rounds: int) -> dict[str, float]:
     half = rounds // 2
     bids = np.array([r.bids[half:] for r in results.values()], float).mean(axis=1) / UNIT
     utilities = again.market.own / UNIT
-    found = refine_to_equilibrium(utilities, bids, again.mean_probabilities(half))
+    found = refine_to_equilibrium(utilities, bids, again.second_half_lotteries())
     if found is None:
         return {"found": 0.0}
     return {"found": 1.0, "residual": max(equilibrium_residuals(utilities, found).values())}
@@ -166,7 +166,7 @@ def _run_non_vcg_example() -> dict[str, float]:
     missed = best_affordable_utilities(raw, np.array([1.1, 0.9, 2.0, 0.0])) - (raw * halves).sum(axis=1)
     _, again = run_on_star("apex-allocation", raw.tolist(), 2000)
     assert again is not None
-    return {"missed": float(np.abs(missed).max()), "third": float(again.mean_probabilities(1000)[0, 2])}
+    return {"missed": float(np.abs(missed).max()), "third": float(again.second_half_lotteries()[0, 2])}
 
 
 def _run_equal_rows_example() -> dict[str, float]:

@@ -1,0 +1,30 @@
+"""Let the agents of one process share a result that each of them would compute from the same data."""
+
+from __future__ import annotations
+
+import functools
+from typing import TYPE_CHECKING, TypeVar, TypeVarTuple
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+_Arguments = TypeVarTuple("_Arguments")
+_Result = TypeVar("_Result")
+
+
+def reuse_last_result(function: Callable[[*_Arguments], _Result]) -> Callable[[*_Arguments], _Result]:
+    """Return the previous result again while the arguments stay equal. They must not be modified.
+
+    Unlike ``functools.lru_cache`` this does not hash them, so passing the same large object costs nothing.
+    """
+    last: tuple[object, _Result] | None = None
+
+    @functools.wraps(function)
+    def call(*arguments: *_Arguments) -> _Result:
+        nonlocal last
+        known = last
+        if known is None or known[0] != arguments:
+            last = known = arguments, function(*arguments)
+        return known[1]
+
+    return call

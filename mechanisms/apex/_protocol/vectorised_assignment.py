@@ -1,0 +1,94 @@
+"""A vectorised implementation of the protocol ``placing``, used when all agents run in one process.
+
+Messages, measurements and results are bit-identical to those of ``placing``. Each agent keeps its own bidding
+rule and token budget, and all share one history of the rounds.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from vicinal.mechanisms.apex._protocol.assignment_bidders import BiddingHistory
+from vicinal.mechanisms.apex._protocol.assignment_protocol import AssignmentSteps, placing
+from vicinal.mechanisms.apex._protocol.bidding import BIDDING_RULES
+from vicinal.mechanisms.apex._protocol.fixed_point import UNIT
+from vicinal.mechanisms.apex._protocol.vectorised_rounds import VectorisedRounds, holds_whole_network
+from vicinal.node.consensus.spanning_tree import tree_sum
+from vicinal.node.protocol.block import has_only_rules, step_protocols_in_turn
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from vicinal.mechanisms.apex._protocol.agent import ApexResult
+    from vicinal.mechanisms.apex._protocol.assignment_protocol import Exchanged
+    from vicinal.mechanisms.apex._protocol.fixed_point import FixedPointRow
+    from vicinal.mechanisms.apex._protocol.pipelined_aggregation import WaveTotals
+    from vicinal.node.consensus.spanning_tree import ConvergecastResult
+    from vicinal.node.protocol import AgentConfig, AgentId
+    from vicinal.node.protocol.block import Block
+    from vicinal.node.protocol.numbers import Vector
+
+_IMPLEMENTED_RULES = """
+    rounds budget cap rule draw revision lag start eta max_gain stopping.tolerance stopping.max_rounds
+"""
+
+
+def fits(part: AgentConfig) -> bool:
+    """Return whether the vectorised implementation supports this agent's rules."""
+    known = has_only_rules(part.rules, _IMPLEMENTED_RULES) and part.rules["rule"] in BIDDING_RULES
+    return known and bool(part.in_neighbours)
+
+
+def longest(part: AgentConfig, agents: int) -> None:
+    """Return None, so that a process that hosts only some of the agents runs each one separately."""
+
+
+def block(parts: Mapping[AgentId, AgentConfig]) -> Block:
+    """Run an allocation or matching for all agents in ``parts``. They are stepped together if they form the
+    whole network and agree on its public data, and one by one otherwise.
+    """
+    hears = {i: parts[i].in_neighbours for i in sorted(parts)}
+    trees = yield from step_protocols_in_turn({i: tree_sum(i, ()) for i in hears}, hears)
+    steps = {i: AssignmentSteps(parts[i]) for i in hears}
+    known = yield from step_protocols_in_turn({i: steps[i].set_up(trees[i]) for i in hears}, hears)
+    if not holds_whole_network(parts, trees) or len({(mark, alarm) for _, mark, alarm in known.values()}) > 1:
+        protocols = {i: placing(parts[i], (trees[i].pack(), known[i], None)) for i in hears}
+        return (yield from step_protocols_in_turn(protocols, hears, validate=True))
+    return (yield from _VectorisedAssignment(steps, {i: trees[i] for i in hears}, known[min(hears)]).run())
+
+
+class _VectorisedAssignment(VectorisedRounds):
+    def __init__(
+        self,
+        steps: Mapping[AgentId, AssignmentSteps],
+        trees: Mapping[AgentId, ConvergecastResult],
+        known: Exchanged,
+    ) -> None:
+        self._steps, self._known = list(steps.values()), known
+        bidders = [one.create_bidder(known[0]) for one in self._steps]
+        first, tree = self._steps[0], next(iter(trees.values()))
+        self._history = BiddingHistory.of_all_agents(first.market, first.kept)
+        for bidder in bidders:
+            bidder.history = self._history
+        self._purses = [bidder.purse for bidder in bidders]
+        facts = {"N": float(tree.agents), "diameter": float(tree.diameter)}
+        super().__init__(trees, first.terms, known[1], facts)
+
+    def _start_round(self) -> FixedPointRow:
+        return tuple([purse.next_bid() for purse in self._purses])
+
+    def _settle_round(self, t: int) -> dict[str, Vector]:
+        bids, unit = self._totals[t], self._terms.unit
+        charges, utilities = self._history.add_round(bids)
+        for purse, charge, utility in zip(self._purses, charges, utilities.tolist(), strict=True):
+            purse.record_charge(charge, utility)
+        return {"utility": utilities, "bid": unit * np.array(bids) / UNIT, "charge": unit * np.array(charges)}
+
+    def _aggregate_subtree(self, t: int, members: list[int]) -> FixedPointRow:
+        return tuple(number for k in members for number in (k, self._totals[t][k]))
+
+    def _build_results(self, summed: WaveTotals) -> list[ApexResult]:
+        pairs = zip(self._steps, self._trees, strict=True)
+        return [steps.build_result(tree, self._known, summed) for steps, tree in pairs]

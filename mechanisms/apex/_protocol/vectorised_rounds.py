@@ -1,0 +1,118 @@
+"""The bidding rounds of all agents in one process, without the messages that would aggregate their bids.
+
+A total does not depend on the spanning tree, so a subtree's part of it is computed only if an observer reads
+the message that carries it.
+"""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from functools import partial
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from vicinal.mechanisms.apex._protocol.fixed_point import extend_running_hash
+from vicinal.mechanisms.apex._protocol.pipelined_aggregation import BiddingTimetable, WaveTotals
+from vicinal.node.protocol import Say
+from vicinal.node.protocol.block import BlockMessages, MemberMessages
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from vicinal.mechanisms.apex._protocol.agent import ApexResult
+    from vicinal.mechanisms.apex._protocol.bidding import BiddingParameters
+    from vicinal.mechanisms.apex._protocol.fixed_point import FixedPointRow
+    from vicinal.node.consensus.spanning_tree import ConvergecastResult
+    from vicinal.node.protocol import AgentConfig, AgentId
+    from vicinal.node.protocol.block import Block, MeasureAgents
+    from vicinal.node.protocol.numbers import Vector
+
+
+def holds_whole_network(
+    parts: Mapping[AgentId, AgentConfig], trees: Mapping[AgentId, ConvergecastResult]
+) -> bool:
+    """Return whether two or more agents form a connected network without neighbours outside ``parts``."""
+    return all(
+        trees[i].agents == len(parts) > 1 and all(j in parts for j in part.in_neighbours)
+        for i, part in parts.items()
+    )
+
+
+class VectorisedRounds(ABC):
+    """The bidding of all agents, in the same message rounds as ``aggregate_rounds`` takes for each.
+
+    Args:
+        trees: each agent's view of the spanning tree, by ascending id. Arrays have the same order.
+        mark: the initial hash.
+        facts: measurements to record with the first step.
+    """
+
+    def __init__(
+        self,
+        trees: Mapping[AgentId, ConvergecastResult],
+        terms: BiddingParameters,
+        mark: bytes,
+        facts: Mapping[str, float],
+    ) -> None:
+        self._index, self._trees = {i: k for k, i in enumerate(trees)}, list(trees.values())
+        self._terms, self._mark, self._facts = terms, mark, facts
+        self._totals: list[FixedPointRow] = []
+        self._schedule = BiddingTimetable(terms.rounds, terms.lag, self._trees[0].depth, terms.warm_up_rounds)
+
+    @abstractmethod
+    def _start_round(self) -> FixedPointRow:
+        """Compute the bids of the next round, and return their total."""
+
+    @abstractmethod
+    def _settle_round(self, t: int) -> dict[str, Vector]:
+        """Charge all agents for a round, and return their measurements."""
+
+    @abstractmethod
+    def _aggregate_subtree(self, t: int, members: list[int]) -> FixedPointRow:
+        """Return the part of a round's total that comes from a subtree, whose members are in preorder."""
+
+    @abstractmethod
+    def _build_results(self, summed: WaveTotals) -> list[ApexResult]:
+        """Return every agent's result."""
+
+    def run(self) -> Block:
+        """Yield the agents' messages for every message round, and return each agent's result."""
+        schedule, depth, count = self._schedule, self._schedule.depth, len(self._index)
+        levels: list[list[AgentId]] = [[] for _ in range(depth + 1)]
+        for i, k in self._index.items():
+            levels[self._trees[k].hops].append(i)
+        for step in range(schedule.total_steps):
+            measured = None if step else {name: np.full(count, x) for name, x in self._facts.items()}
+            if (t := schedule.round_started_before(step, 2 * depth)) is not None:
+                self._mark = extend_running_hash(self._mark, t, self._totals[t])
+                measured = self._settle_round(t)
+            if schedule.round_started_before(step, 0) is not None:
+                self._totals.append(self._start_round())
+            senders: list[AgentId] = []
+            for hops in range(1, depth + 1):
+                if schedule.round_started_before(step, depth - hops) is not None:
+                    senders += levels[hops]
+            says = MemberMessages(self._index, partial(self._build_message, step, measured))
+            measure: MeasureAgents = dict if measured is None else measured.copy
+            # In the first message round (step 0), pass no separate measurements. The progress display reads
+            # that round's constants from the messages instead.
+            yield BlockMessages("apex", says, senders, _measure=measure if step else None)
+        results = self._build_results(WaveTotals(self._totals, self._mark, None))
+        return dict(zip(self._index, results, strict=True))
+
+    def _build_message(self, step: int, measured: Mapping[str, Vector] | None, k: int) -> Say:
+        tree, to = self._trees[k], {}
+        up, down = (
+            self._schedule.round_started_before(step, tree.depth + hops) for hops in (-tree.hops, tree.hops)
+        )
+        if up is not None and tree.parent is not None:
+            members, waiting = [], [k]
+            while waiting:
+                members.append(waiting.pop())
+                waiting += (self._index[j] for j in reversed(self._trees[members[-1]].children))
+            to[tree.parent] = self._aggregate_subtree(up, members)
+        record = None if measured is None else {name: column.item(k) for name, column in measured.items()}
+        return Say(
+            (None if down is None else self._totals[down], self._mark, None), to, "apex", record=record
+        )
