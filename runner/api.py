@@ -292,12 +292,15 @@ def _uses_lockstep(loaded: LoadedScenario, chosen: Options) -> bool:
     """Return whether to run in lockstep, which steps all agents in turn without a network.
 
     Raises:
-        UserError: if lockstep was requested for a scenario with faults or in asynchronous mode.
+        UserError: if lockstep was requested for a scenario with faults or in asynchronous mode, or
+            processes for one with drift.
     """
     spec = loaded.spec
     calm = spec.faults is None and spec.synchrony.mode == "rounds"
     if chosen.lockstep and loaded._has_async_agents:
         raise UserError(f"--lockstep: the async agents of {loaded.path} have no rounds; expected --virtual")
+    if spec.faults is not None and spec.faults.drift and not chosen.virtual:
+        raise UserError(f"{loaded.path}: faults.drift: processes use the machine's clock; expected --virtual")
     if chosen.lockstep and not calm:
         why = "[faults]" if spec.faults is not None else f'synchrony.mode = "{spec.synchrony.mode}"'
         raise UserError(f"--lockstep: there is no network for {why} of {loaded.path}; expected --virtual")

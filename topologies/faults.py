@@ -16,6 +16,7 @@ from pydantic_core import PydanticCustomError
 
 from vicinal.interface.errors import Invalid, Problem, did_you_mean, format_for_error, format_name_list
 from vicinal.interface.section import Section
+from vicinal.topologies._sections.derived_settings import omit_false_from_dumps
 from vicinal.topologies._sections.value_types import AgentId, Edge, Seed
 
 if TYPE_CHECKING:
@@ -50,6 +51,7 @@ Seconds = Annotated[
 ]
 Count = Annotated[int, Field(ge=0, le=10_000, description="a whole number from 0 to 10000")]
 
+DRIFT_NEEDS_SIMULATION = "expected no such key, because only the clocks of simulated async agents can drift"
 _AGENTS = "a list of agent ids, at least one"
 _LINKS = "a list of pairs [i, j] of neighbours, at least one; each is the link from i to j"
 
@@ -220,6 +222,13 @@ class FaultsSection(Section):
         title="the slowdown factor by agent",
         description="a table: agent id -> how many times slower it is, >= 1",
     )
+    drift: float = Field(
+        default=0.0,
+        ge=0,
+        lt=1,
+        title="the fraction by which each async agent's clock runs fast or slow, in a simulation",
+        description="a fraction in [0, 1), such as 0.05",
+    )
     link: Annotated[tuple[LinkFaults, ...], Field(strict=False)] = Field(
         default=(),
         title="fault rates for individual links",
@@ -233,6 +242,8 @@ class FaultsSection(Section):
     storm: RandomFaultSchedule | None = Field(
         default=None, title="a random fault schedule", description="a table with `between` and counts by kind"
     )
+
+    _omit_unused_keys = omit_false_from_dumps("drift")
 
     @property
     def has_random_link_faults(self) -> bool:

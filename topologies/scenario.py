@@ -430,6 +430,9 @@ def resolve_public(data: Mapping[str, object], folder: Path) -> tuple[Scenario, 
         _privacy_checks.check_masked_graph(spec, graph, directed)
     if spec.faults is not None:
         faults.check_fault_targets(spec.faults, tuple(graph), graph.edges)
+        if spec.faults.drift and spec.mechanism.name != "async":
+            expected = faults.DRIFT_NEEDS_SIMULATION.removeprefix("expected ")
+            raise invalid("faults.drift", f"got {spec.faults.drift:g}", expected)
     membership.check_rejoining(spec, bundled=type(family).__module__.startswith("vicinal.mechanisms."))
     membership.check_membership_changes(spec, tuple(graph), directed, family.leaving)
     if ":" in spec.learning.dynamics:

@@ -17,25 +17,58 @@ from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     from vicinal.node._async.conditions import Snapshot as Snapshot
+    from vicinal.node._async.history import KeyValue as KeyValue
+    from vicinal.node._async.history import Operation as Operation
+    from vicinal.node._async.history import Register as Register
+    from vicinal.node._async.linearizability import Undecided as Undecided
+    from vicinal.node._async.linearizability import check_linearizable as check_linearizable
+    from vicinal.node._async.linearizability import linearizable as linearizable
     from vicinal.node._async.node import Message as Message
     from vicinal.node._async.node import Node as Node
     from vicinal.runner._agents.errors import Failure as Failure
     from vicinal.runner._agents.errors import Nondeterministic as Nondeterministic
+    from vicinal.runner._agents.exploration import Exploration as Exploration
+    from vicinal.runner._agents.exploration import explore as explore
     from vicinal.runner._agents.simulation import Simulation as Simulation
     from vicinal.runner._agents.simulation import search as search
     from vicinal.runner._async_runs.launching import launch as launch
 
 _MODULES = {
+    "Exploration": "vicinal.runner._agents.exploration",
     "Failure": "vicinal.runner._agents.errors",
+    "KeyValue": "vicinal.node._async.history",
     "Message": "vicinal.node._async.node",
     "Node": "vicinal.node._async.node",
     "Nondeterministic": "vicinal.runner._agents.errors",
+    "Operation": "vicinal.node._async.history",
+    "Register": "vicinal.node._async.history",
     "Simulation": "vicinal.runner._agents.simulation",
     "Snapshot": "vicinal.node._async.conditions",
+    "Undecided": "vicinal.node._async.linearizability",
+    "check_linearizable": "vicinal.node._async.linearizability",
+    "explore": "vicinal.runner._agents.exploration",
     "launch": "vicinal.runner._async_runs.launching",
+    "linearizable": "vicinal.node._async.linearizability",
     "search": "vicinal.runner._agents.simulation",
 }
-__all__ = ["Failure", "Message", "Node", "Nondeterministic", "Simulation", "Snapshot", "launch", "search"]
+__all__ = [
+    "Exploration",
+    "Failure",
+    "KeyValue",
+    "Message",
+    "Node",
+    "Nondeterministic",
+    "Operation",
+    "Register",
+    "Simulation",
+    "Snapshot",
+    "Undecided",
+    "check_linearizable",
+    "explore",
+    "launch",
+    "linearizable",
+    "search",
+]
 
 
 def __getattr__(name: str) -> Any:

@@ -2,16 +2,14 @@
 
 from __future__ import annotations
 
-import enum
 import inspect
 import json
 import math
-from collections import deque
-from collections.abc import Callable, Coroutine, Mapping
-from dataclasses import fields, is_dataclass
+from collections.abc import Callable, Coroutine
 from typing import Any
 
 from vicinal.node._async.node import Node
+from vicinal.node._async.plain_values import to_plain_type
 from vicinal.node.protocol._user_code import format_user_error_location
 
 Agent = Callable[[Node], Coroutine[Any, Any, object]]
@@ -57,32 +55,11 @@ def to_json_data(value: object, what: str) -> Any:
         ValueError: if that is impossible. The message starts with ``what``.
     """
     try:
-        return json.loads(json.dumps(value, allow_nan=False, default=_to_json_type))
+        return json.loads(json.dumps(value, allow_nan=False, default=to_plain_type))
     except (TypeError, ValueError, RecursionError) as error:
         raise ValueError(
             f"{what} is {value!r:.100} ({error}); expected finite JSON data, sets, arrays or dataclasses"
         ) from None
-
-
-def _to_json_type(value: Any) -> object:
-    if isinstance(value, set | frozenset):
-        try:
-            return sorted(value)
-        except TypeError:
-            return sorted(value, key=repr)
-    if is_dataclass(value):
-        return {field.name: getattr(value, field.name) for field in fields(value)}
-    if isinstance(value, enum.Enum):
-        return value.value
-    if isinstance(value, Mapping):
-        return dict(value)
-    if isinstance(value, deque):
-        return list(value)
-    if hasattr(value, "model_dump"):
-        return value.model_dump(mode="json")
-    if hasattr(value, "tolist"):
-        return value.tolist()
-    raise TypeError(f"it holds a value of type {type(value).__name__}")
 
 
 def first_exception(error: BaseException) -> BaseException:

@@ -7,7 +7,7 @@ import contextlib
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Iterable, Iterator
 
 get_running_loop_or_none = asyncio._get_running_loop
 set_running_loop = asyncio._set_running_loop
@@ -16,6 +16,16 @@ set_running_loop = asyncio._set_running_loop
 def has_unretrieved_exception(task: asyncio.Future[object]) -> bool:
     """Return whether a task has raised an exception that nobody has awaited or asked for yet."""
     return task._log_traceback
+
+
+def find_outer_futures(callbacks: Iterable[object]) -> Iterator[asyncio.Future[object]]:
+    """Yield the pending futures that ``gather`` and ``shield`` complete in these callbacks, at any depth."""
+    for callback in callbacks:
+        if getattr(callback, "__module__", None) == asyncio.tasks.__name__:
+            for cell in getattr(callback, "__closure__", None) or ():
+                if isinstance(outer := cell.cell_contents, asyncio.Future) and not outer.done():
+                    yield outer
+                    yield from find_outer_futures(function for function, _ in outer._callbacks or ())
 
 
 @contextlib.contextmanager

@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import copy
 import inspect
-from collections.abc import Awaitable, Callable, Iterable, Iterator
-from dataclasses import dataclass, field
-from typing import Any
+from collections.abc import Awaitable, Callable, Hashable, Iterable, Iterator
+from dataclasses import dataclass, field, replace
+from typing import TYPE_CHECKING, Any
 
 from vicinal.node._async.agent_function import function_name
+
+if TYPE_CHECKING:
+    from vicinal.node._async.history import Operation
 
 
 @dataclass
@@ -15,6 +19,7 @@ class Snapshot:
     """The network as conditions see it, and the outcome of a run.
 
     At the end of a run, ``states`` and ``results`` are JSON data: tuples, sets and arrays have become lists.
+    Under ``explore`` and ``live_states``, conditions see ``states`` unconverted.
 
     Attributes:
         now: seconds since the run began.
@@ -25,6 +30,8 @@ class Snapshot:
         dropped: reason -> the number of messages that agents refused, such as ``inbox-full`` or ``body``.
             It is set at the end of the run.
         digest: a hash of everything that happened, set at the end of a simulated run.
+        history: the operations that agents have marked with ``node.operation``, or None outside a simulation.
+        clock_rates: agent id -> the rate of its clock, under the fault ``drift``.
     """
 
     now: float = 0.0
@@ -34,6 +41,12 @@ class Snapshot:
     delivered: int = 0
     dropped: dict[str, int] = field(default_factory=dict)
     digest: str | None = None
+    history: list[Operation] | None = field(default=None, repr=False, compare=False)
+    clock_rates: dict[str, float] = field(default_factory=dict, repr=False, compare=False)
+
+    def time(self, agent: str) -> float:
+        """Return what an agent's ``node.time()`` shows now. It differs from ``now`` only under ``drift``."""
+        return self.now * self.clock_rates.get(agent, 1.0)
 
 
 Condition = Callable[[Snapshot], object]
@@ -84,6 +97,28 @@ def find_violation(condition: Condition, snapshot: Snapshot, *, explain: bool = 
         return ""
     results = f" and the results {snapshot.results!r:.600}" if snapshot.results else ""
     return f"it does not hold for the states {snapshot.states!r:.600}{results}"
+
+
+def is_misled_by_json(condition: Condition, converted: Snapshot, live: Snapshot) -> bool:
+    """Return whether a condition holds for only one of the converted and the live states.
+
+    This takes extra calls, so it is False for a condition that may keep notes outside ``memory``.
+    """
+    function = inspect.unwrap(condition)
+    if not inspect.isfunction(function):
+        return False
+    outside = inspect.getclosurevars(function)
+    if not all(callable(value) or inspect.ismodule(value) for value in outside.nonlocals.values()):
+        return False
+    if not all(isinstance(value, Hashable) for value in outside.globals.values()):
+        return False
+    try:
+        if repr(converted.states) == repr(live.states):
+            return False
+        copies = [copy.deepcopy(replace(net, history=None)) for net in (converted, live)]
+        return len({find_violation(function, net, explain=False) is None for net in copies}) > 1
+    except Exception:  # there is no verdict to compare; the real check reports the condition's exceptions
+        return False
 
 
 def _hides_verdict(result: object) -> bool:

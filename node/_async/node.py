@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
+import contextlib
 import copy
 import math
 from random import Random
 from typing import TYPE_CHECKING, Any, NamedTuple, Never, SupportsFloat
 
+from vicinal.node._async.history import History, Operation
 from vicinal.node._async.store import Store
 from vicinal.node.protocol._measurement_names import MAX_COLUMNS, MEASUREMENT_NAME_RULE, is_measurement_name
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, MutableMapping
+    from collections.abc import Callable, Iterator, Mapping, MutableMapping
 
     from vicinal.node._async.port import Port
 
@@ -43,8 +45,10 @@ class Node:
         state: a dict that conditions and the final report see. It is empty after a restart.
     """
 
-    def __init__(self, port: Port, seed: int, clock: Callable[[], float]) -> None:
-        config = port.config
+    def __init__(
+        self, port: Port, seed: int, clock: Callable[[], float], history: History | None = None
+    ) -> None:
+        config, self._history = port.config, history
         self.id: str = config.agent
         self.neighbours: tuple[str, ...] = config.out_neighbours
         self.in_neighbours: tuple[str, ...] = config.in_neighbours
@@ -78,11 +82,12 @@ class Node:
         Args:
             to: the neighbour's id.
             body: None, a bool, number, string, bytes or float64 array; tuples, lists and dicts with string
-                keys of these; or an object with ``model_dump``, such as a pydantic model.
+                keys of these. Sets and other arrays arrive as tuples, dataclasses and pydantic models as
+                dicts, and enums and NumPy scalars as their values.
 
         Raises:
             ValueError: if ``to`` is not a neighbour, a number is not finite, or the message exceeds 1 MiB.
-            TypeError: if the body holds another type, such as a set.
+            TypeError: if the body holds another type, or a dict with other keys.
         """
         if not isinstance(to, str) or to not in self._receivers:
             raise ValueError(
@@ -113,6 +118,26 @@ class Node:
         return self
 
     __anext__ = receive
+
+    @contextlib.contextmanager
+    def operation(self, name: str, *args: object) -> Iterator[Operation]:
+        """Mark a client's call and return for ``linearizable``. Set ``result`` inside the ``with`` block.
+
+        If an exception, a cancellation or a crash ends the block, the operation stays open. Therefore catch
+        ``TimeoutError`` outside the block. In a process, nothing is recorded.
+        """
+        if not isinstance(name, str):
+            raise TypeError(f"operation: got {name!r:.100}; expected a name, such as 'read'")
+        history, op = self._history, Operation(self.id, name, args, self.time())
+        if history is None or self._port.closed:
+            yield op
+            return
+        # The history has its own copy, which the agent cannot change afterwards.
+        kept = Operation(self.id, name, copy.deepcopy(args), history.next_timestamp())
+        history.operations.append(kept)
+        yield op
+        if not self._port.closed:
+            kept.returned, kept.result = history.next_timestamp(), copy.deepcopy(op.result)
 
     def record(self, **numbers: SupportsFloat) -> None:
         """Set measurements. A recorded run samples their latest values every ``synchrony.tick`` seconds.

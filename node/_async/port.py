@@ -7,6 +7,7 @@ from collections import Counter, deque
 from typing import TYPE_CHECKING
 
 from vicinal.broker import codec
+from vicinal.node._async.plain_values import to_encodable
 from vicinal.node._driver.traffic import MessageCounters
 
 if TYPE_CHECKING:
@@ -97,10 +98,13 @@ class Port:
 
     def send(self, receiver: AgentId | None, body: object) -> None:
         """Encode a message and pass it to the driver."""
-        if hasattr(body, "model_dump"):  # a pydantic model; agents start faster without importing pydantic
+        if hasattr(body, "model_dump"):  # also a model that the codec would accept, such as a dict's subclass
             body = body.model_dump(mode="json")
         traffic = self.traffic
-        payload = codec.encode(self._prefix, 0, traffic.sent, MESSAGE_KIND, body)
+        try:
+            payload = codec.encode(self._prefix, 0, traffic.sent, MESSAGE_KIND, body)
+        except TypeError:
+            payload = codec.encode(self._prefix, 0, traffic.sent, MESSAGE_KIND, to_encodable(body))
         if not self.closed:
             traffic.sent += 1
             traffic.sent_bytes += len(payload)

@@ -6,6 +6,7 @@ from collections.abc import MutableMapping
 from typing import TYPE_CHECKING, Any
 
 from vicinal.broker import codec
+from vicinal.node._async.plain_values import to_encodable
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -32,9 +33,10 @@ class Store(MutableMapping[str, Any]):
         if not isinstance(key, str):
             raise TypeError(f"store key: got {key!r:.100}; expected a string")
         try:
-            if not codec.is_all_finite(value):
-                raise ValueError("a number is not finite")
-            data = codec.pack(value)
+            try:
+                data = _encode(value)
+            except TypeError:
+                data = _encode(to_encodable(value))
         except (TypeError, ValueError) as error:
             error.args = (f"store[{key!r:.100}]: {error}",)
             raise
@@ -61,3 +63,9 @@ class Store(MutableMapping[str, Any]):
 
     def __repr__(self) -> str:
         return f"Store({dict(self)!r})"
+
+
+def _encode(value: object) -> bytes:
+    if not codec.is_all_finite(value):
+        raise ValueError("a number is not finite")
+    return codec.pack(value)

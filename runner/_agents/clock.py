@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import heapq
 import itertools
+import sys
 from typing import TYPE_CHECKING, Any
 
 from vicinal.runner._agents.errors import is_verdict
@@ -40,6 +41,10 @@ class VirtualClock:
         event = [when if when > self.now else self.now, next(self._serial), action, args]
         heapq.heappush(self._queue, event)
         return event
+
+    def call_first_at(self, when: float, action: Callable[..., object], *args: object) -> None:
+        """Schedule an action that precedes those of ``call_at`` at the same time, which must not be past."""
+        heapq.heappush(self._queue, [when, next(self._serial) - sys.maxsize, action, args])
 
     def cancel(self, event: ScheduledEvent) -> None:
         """Cancel an event that has not happened yet."""

@@ -13,6 +13,8 @@ if TYPE_CHECKING:
     import asyncio
     from collections.abc import Mapping
 
+    from vicinal.node._async.conditions import Snapshot
+    from vicinal.node._async.history import History
     from vicinal.node.protocol.agent_config import AgentConfig, AgentId
     from vicinal.runner._agents.clock import VirtualClock
 
@@ -22,6 +24,8 @@ class Surroundings(Protocol):
 
     seed: int
     clock: VirtualClock
+    history: History
+    snapshot: Snapshot
 
     def transmit(self, sender: AgentId, receiver: AgentId, payload: bytes) -> None:
         """Put a message on a link."""
@@ -52,8 +56,9 @@ class Incarnation:
             stored,
             on_flood=lambda sender: world.report_flood(sender, self.id),
         )
-        self.node = Node(self.port, world.seed, world.clock.time)
-        self.loop = VirtualLoop(world.clock, lambda: world.run_agent(self))
+        rate = world.snapshot.clock_rates.get(self.id, 1.0)
+        self.loop = VirtualLoop(world.clock, lambda: world.run_agent(self), rate)
+        self.node = Node(self.port, world.seed, self.loop.time, world.history)
         self.task: asyncio.Task[object] | None = None
         self.paused_until = 0.0
         self._world, self._neighbours = world, config.out_neighbours

@@ -15,6 +15,7 @@ from collections import deque
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from vicinal.node._async.asyncio_internals import (
+    find_outer_futures,
     get_running_loop_or_none,
     has_unretrieved_exception,
     outside_running_loop,
@@ -37,6 +38,7 @@ else:
 __tracebackhide__ = is_verdict
 
 _CANCEL_ATTEMPTS = 20
+_MAX_EMPTY_WAITS = 100
 _REFUSED_METHODS = {
     "a thread": "run_in_executor call_soon_threadsafe",
     "a subprocess": "subprocess_exec subprocess_shell",
@@ -108,32 +110,33 @@ class VirtualLoop(_BaseLoop):
     Args:
         clock: the simulation's clock.
         on_timer: called when a timer has made a callback ready.
+        rate: the seconds that the loop's own clock counts in one second of the simulation.
     Attributes:
         ready: the callbacks that can run now.
         callbacks_run: the number of callbacks so far.
         error: the first exception that escaped from a callback or was passed to ``interrupt``.
     """
 
-    def __init__(self, clock: VirtualClock, on_timer: Callable[[], None]) -> None:
+    def __init__(self, clock: VirtualClock, on_timer: Callable[[], None], rate: float = 1.0) -> None:
         self.ready: deque[_Handle] = deque()
         self.callbacks_run = 0
         self.error: BaseException | None = None
-        self._clock, self._on_timer = clock, on_timer
+        self._clock, self._on_timer, self._rate = clock, on_timer, rate
         self._numbers = itertools.count()
         self._tasks: dict[_Task, None] = {}
-        self._failed_tasks: list[tuple[float, _Task]] = []
+        self._failed_tasks: list[tuple[float, asyncio.Future[object]]] = []
         self._prune_failed_at = 64
         self._timers: dict[_Timer, ScheduledEvent] = {}
-        self._instant, self._callback_limit = -1.0, 0
+        self._instant, self._first_callback = -1.0, 0
+        self._empty_waits, self._least_time = 0, 0.0
 
     # Called by the simulation
 
     def run_ready(self, after_each: Callable[[], None] | None = None) -> None:
         """Run callbacks, each followed by ``after_each``, until none is ready or ``error`` is set."""
         if self._instant != self._clock.now:
-            self._instant = self._clock.now
-            self._callback_limit = self.callbacks_run + MAX_CALLBACKS_PER_INSTANT
-        ready = self.ready
+            self._instant, self._first_callback, self._empty_waits = self._clock.now, self.callbacks_run, 0
+        ready, busy_after = self.ready, self._first_callback + _MAX_EMPTY_WAITS
         set_running_loop(self)  # type: ignore[arg-type]
         try:
             while ready and self.error is None:
@@ -142,8 +145,8 @@ class VirtualLoop(_BaseLoop):
                     continue
                 self.callbacks_run += 1
                 try:
-                    if self.callbacks_run > self._callback_limit:
-                        raise Spinning(f"ran {MAX_CALLBACKS_PER_INSTANT:,} callbacks")
+                    if self.callbacks_run > busy_after:
+                        self._check_for_spin(handle)
                     handle.context.run(handle.callback, *handle.args)
                 except KeyboardInterrupt:
                     raise
@@ -153,6 +156,24 @@ class VirtualLoop(_BaseLoop):
                     after_each()
         finally:
             set_running_loop(None)
+
+    def _check_for_spin(self, handle: _Handle) -> None:
+        if self.callbacks_run > self._first_callback + MAX_CALLBACKS_PER_INSTANT:
+            raise Spinning(f"ran {MAX_CALLBACKS_PER_INSTANT:,} callbacks")
+        # `asyncio.timeout` sets no timer if its delay is lost in rounding.
+        if type(handle) is _Handle and isinstance(
+            getattr(handle.callback, "__self__", None), asyncio.Timeout
+        ):
+            self._count_empty_wait()
+
+    def _count_empty_wait(self) -> None:
+        """Note a wait too short to move the clock. After many, move the loop's own time by the least amount.
+
+        A loop that sleeps for the time that is left would otherwise never get past a remainder of 1e-16 s.
+        """
+        self._empty_waits += 1
+        if self._empty_waits % _MAX_EMPTY_WAITS == 0:
+            self._least_time = math.nextafter(self.time(), math.inf)
 
     def interrupt(self, error: BaseException) -> NoReturn:
         """Raise an exception in the running agent, and keep it in ``error`` even if the agent catches it."""
@@ -189,7 +210,8 @@ class VirtualLoop(_BaseLoop):
     # The interface of asyncio.AbstractEventLoop
 
     def time(self) -> float:
-        return self._clock.now
+        time = self._clock.now * self._rate
+        return time if time > self._least_time else self._least_time
 
     def call_soon(
         self, callback: Callable[..., object], *args: object, context: contextvars.Context | None = None
@@ -205,7 +227,10 @@ class VirtualLoop(_BaseLoop):
         *args: object,
         context: contextvars.Context | None = None,
     ) -> _Timer:
-        return self.call_at(self._clock.now + delay, callback, *args, context=context)
+        now = self.time()
+        if now + delay == now and delay > 0:
+            self._count_empty_wait()
+        return self.call_at(now + delay, callback, *args, context=context)
 
     def call_at(
         self,
@@ -218,7 +243,12 @@ class VirtualLoop(_BaseLoop):
             raise ValueError("a delay is NaN; expected a number of seconds")
         timer = _Timer(callback, args, context)
         timer.deadline, timer.loop = when, self
-        self._timers[timer] = self._clock.call_at(float(when), self._expire, timer)
+        due = float(when) / self._rate
+        while due * self._rate < when:  # rounding must not wake an agent before its deadline
+            due = math.nextafter(due, math.inf)
+        if when <= self._least_time:
+            due = self._clock.now
+        self._timers[timer] = self._clock.call_at(due, self._expire, timer)
         return timer
 
     def create_future(self) -> asyncio.Future[object]:
@@ -244,6 +274,15 @@ class VirtualLoop(_BaseLoop):
     def get_debug(self) -> bool:
         return False
 
+    def set_debug(self, enabled: bool) -> None:
+        """Do nothing. The debug mode measures real time, which a simulation does not have."""
+
+    def get_task_factory(self) -> None:
+        return None
+
+    def get_exception_handler(self) -> None:
+        return None
+
     def is_running(self) -> bool:
         return True
 
@@ -258,9 +297,15 @@ class VirtualLoop(_BaseLoop):
     def _forget_task(self, task: _Task) -> None:
         del self._tasks[task]
         if has_unretrieved_exception(task):
-            self._failed_tasks.append((self._clock.now, task))
+            # `gather` and `shield` are about to move the exception to a future of their own.
+            callbacks = [handle.callback for handle in self.ready if handle.args and handle.args[0] is task]
+            self._failed_tasks += [(self._clock.now, each) for each in (task, *find_outer_futures(callbacks))]
             if len(self._failed_tasks) >= self._prune_failed_at:
-                self._failed_tasks = [row for row in self._failed_tasks if has_unretrieved_exception(row[1])]
+                self._failed_tasks = [
+                    row
+                    for row in self._failed_tasks
+                    if has_unretrieved_exception(row[1]) or not row[1].done()
+                ]
                 self._prune_failed_at = 2 * len(self._failed_tasks) + 64
 
 
@@ -271,6 +316,16 @@ def _refusing_method(what: str, name: str) -> Callable[..., NoReturn]:
     return refuse
 
 
+def _unsupported_method(name: str) -> Callable[..., NoReturn]:
+    def refuse(*args: object, **kwargs: object) -> NoReturn:
+        raise NotImplementedError(f"loop.{name} is not supported in a simulation, which runs the loop itself")
+
+    return refuse
+
+
+for _name, _method in vars(asyncio.AbstractEventLoop).items():
+    if callable(_method) and not _name.startswith("_") and _name not in vars(VirtualLoop):
+        setattr(VirtualLoop, _name, _unsupported_method(_name))
 for _what, _names in _REFUSED_METHODS.items():
     for _name in _names.split():
         setattr(VirtualLoop, _name, _refusing_method(_what, _name))

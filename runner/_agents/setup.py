@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import logging
 import warnings
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
 from pydantic import BaseModel, ValidationError
@@ -28,6 +29,11 @@ def _warn(text: str) -> None:
     warnings.warn(text, RuntimeWarning, stacklevel=1)
 
 
+def log_notice(text: str) -> None:
+    """Give a notice as a warning of the logger ``vicinal``, which no filter turns into an exception."""
+    logging.getLogger("vicinal").warning(text)
+
+
 @dataclass(frozen=True)
 class Setup:
     """A network of async agents, and the conditions that it must meet.
@@ -36,6 +42,8 @@ class Setup:
         configs: each agent's configuration, with the user's own ``private`` and ``rules``.
         describe_replay: returns the line that reproduces a run, given its seed and its faults as JSON data.
         warn: receives warnings, such as that of a flooded inbox.
+        fifo, live_states: as for ``Simulation``.
+        noticed: the conditions about which a notice has been given, so that a search gives it once.
     """
 
     configs: Mapping[AgentId, AgentConfig]
@@ -45,6 +53,9 @@ class Setup:
     eventually: tuple[Condition, ...] = ()
     describe_replay: Callable[[int, dict[str, Any]], str] = _describe_seed_and_faults
     warn: Callable[[str], None] = _warn
+    fifo: bool = False
+    live_states: bool = False
+    noticed: set[str] = field(default_factory=set)
 
 
 def list_edges(configs: Mapping[AgentId, AgentConfig]) -> list[tuple[AgentId, AgentId]]:

@@ -13,7 +13,7 @@ from vicinal.runner._agents.world import World
 from vicinal.topologies.faults import FaultsSection
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Callable, Sequence
 
 Event = dict[str, Any]
 Rates = dict[str, Any]
@@ -21,16 +21,16 @@ Rates = dict[str, Any]
 # The work allowed for each optional phase. It is counted in trace events, because a time limit would make the
 # result depend on the machine. A run costs _RUN_COST more than its events.
 _BUDGET, _BUDGET_IN_RUNS, _RUN_COST = 300_000, 200, 50
-_RATES = ("reorder", "duplicate", "delay", "loss", "link", "slow")
+_RATES = ("reorder", "duplicate", "delay", "loss", "link", "slow", "drift")
 _LOSSES_TRIED, _LOSSES_KEPT = 500, 3
 _INSTANT = 1e-9  # the length of a cut that loses one message
 
 
-def shrink_failure(failed: World) -> World:
+def shrink_failure(failed: World, on_run: Callable[[], None] = lambda: None) -> World:
     """Return a run that fails the same check as ``failed``, and from whose faults no single event or rate
-    can be removed. Its seed may differ.
+    can be removed. Its seed may differ. ``on_run`` is called after each attempt.
     """
-    shrinker = _Shrinker(failed)
+    shrinker = _Shrinker(failed, on_run)
     shrinker.delete()
     shrinker.try_other_seeds()
     shrinker.replace_loss_by_cuts()
@@ -40,9 +40,9 @@ def shrink_failure(failed: World) -> World:
 
 
 class _Shrinker:
-    def __init__(self, failed: World) -> None:
+    def __init__(self, failed: World, on_run: Callable[[], None]) -> None:
         assert failed.failure is not None
-        self.best, self._failure = failed, failed.failure
+        self.best, self._failure, self._on_run = failed, failed.failure, on_run
         self._setup = replace(failed.setup, warn=lambda text: None)
         self._work, self._budget = 0, max(_BUDGET, _BUDGET_IN_RUNS * failed.trace.length)
         self._rates: Rates = {
@@ -55,8 +55,9 @@ class _Shrinker:
         self, rates: Rates, events: Sequence[Event], seed: int | None = None, seconds: float | None = None
     ) -> bool:
         """Run a candidate, for at most ``seconds``. Keep it and return True if the same check fails."""
-        if rates.keys() == {"until"}:
-            rates = {}  # `until` goes only with the last rate, since without it the faults would be worse
+        # `until` goes only with the last link rate, since without it the faults would be worse.
+        if rates.keys() <= {"until", "drift"}:
+            rates = {key: rate for key, rate in rates.items() if key != "until"}
         faults = FaultsSection.model_validate({**rates, "event": list(events)})
         world = World(self._setup, self.best.seed if seed is None else seed, faults)
         with contextlib.closing(world), contextlib.suppress(Failure):  # the world keeps its failure
@@ -64,6 +65,7 @@ class _Shrinker:
                 world.run()
             else:
                 world.advance(seconds)
+        self._on_run()
         self._work += _RUN_COST + world.trace.length
         if world.failure is not None and world.failure.check == "spin":
             self._work += MAX_CALLBACKS_PER_INSTANT // 4

@@ -48,6 +48,8 @@ class Simulation:
             and fails by ``assert`` or by returning a false value other than None.
         eventually: conditions that are checked at the end of ``run``.
         directed: whether a list or dict describes directed edges.
+        fifo: whether each link keeps the order of its messages. By default they can overtake each other.
+        live_states: whether ``eventually`` sees the states as ``always`` does, and not as JSON data.
         audit: whether to raise ``Nondeterministic`` when an agent uses a real clock, global random numbers
             or a thread. This slows the run.
 
@@ -69,10 +71,14 @@ class Simulation:
         always: Iterable[Condition] = (),
         eventually: Iterable[Condition] = (),
         directed: bool = False,
+        fifo: bool = False,
+        live_states: bool = False,
         audit: bool = False,
     ) -> None:
-        setup, self._ids = build_setup(graph, agent, duration, rules, private, always, eventually, directed)
-        self._world = World(setup, _to_seed(seed), parse_faults(faults, setup.configs), audit=audit)
+        setup, self._ids = build_setup(
+            graph, agent, duration, rules, private, always, eventually, directed, fifo, live_states
+        )
+        self._world = World(setup, to_seed(seed), parse_faults(faults, setup.configs), audit=audit)
 
     def __enter__(self) -> Self:
         return self
@@ -200,7 +206,8 @@ def search(
         graph: as for ``Simulation``.
         agent: as for ``Simulation``.
         seeds: the seeds to try, in order.
-        faults: as for ``Simulation``. Each seed draws its own losses, delays and storm.
+        faults: as for ``Simulation``. Each seed draws its own losses, delays and storm. Without a table no
+            fault is injected, whereas ``explore`` chooses faults by itself.
         shrink: whether to reduce the faults of a failure until none can be removed. The same check then
             fails, but possibly with another seed.
         **options: further arguments of ``Simulation``, such as ``duration`` and ``always``.
@@ -223,7 +230,7 @@ def search(
         nonlocal count
         for seed in seeds:
             count += 1
-            yield _to_seed(seed)
+            yield to_seed(seed)
 
     table = parse_faults(faults, setup.configs)
     failed = find_failing_run(setup, count_seeds(), table, shrink=shrink, audit=audit)
@@ -243,6 +250,8 @@ def build_setup(
     always: Iterable[Condition] = (),
     eventually: Iterable[Condition] = (),
     directed: bool = False,
+    fifo: bool = False,
+    live_states: bool = False,
 ) -> tuple[Setup, dict[Hashable, str]]:
     """Validate the arguments of ``Simulation``. Return its setup, and the agent id of each graph node."""
     require_agent(agent)
@@ -262,21 +271,27 @@ def build_setup(
 
     def describe_replay(seed: int, faults: dict[str, Any]) -> str:
         arguments = [f"graph, {function_name(agent)}, seed={seed}, faults={faults!r}, duration={duration!r}"]
-        for name, given in (("rules", rules), ("private", private), ("directed", directed)):
+        flags = {"directed": directed, "fifo": fifo, "live_states": live_states and bool(eventually)}
+        for name, given in {"rules": rules, "private": private, **flags}.items():
             if given:
                 arguments.append(
                     f"{name}={text if len(text := repr(given)) <= _QUOTED_INPUT_CHARS else name}"
                 )
         for name, conditions in (("always", always), ("eventually", eventually)):
             if names := [getattr(condition, "__name__", "") for condition in conditions]:
-                listed = f"[{', '.join(names)}]" if all(map(str.isidentifier, names)) else name
+                spelt = all(text.isidentifier() or text.startswith("linearizable(") for text in names)
+                listed = f"[{', '.join(names)}]" if spelt else name
                 arguments.append(f"{name}={listed}")
         return f"Simulation({', '.join(arguments)}).run()"
 
-    return Setup(configs, agent, duration, always, eventually, describe_replay), ids
+    setup = Setup(
+        configs, agent, duration, always, eventually, describe_replay, fifo=fifo, live_states=live_states
+    )
+    return setup, ids
 
 
-def _to_seed(seed: Any) -> int:
+def to_seed(seed: Any) -> int:
+    """Return the argument ``seed`` as an int, or raise ``ValueError``."""
     try:
         return operator.index(seed)
     except TypeError:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+import re
 from collections import deque
 from typing import NamedTuple
 
@@ -11,10 +12,13 @@ from vicinal.broker import codec
 DELIVERED, LOST = "delivered", "lost"
 KEPT_EVENTS = 1000  # at the start of the run, and again at its end
 _KEPT_PAYLOAD_BYTES = 16 << 10  # a larger message is kept only as its description
-_DESCRIPTION_CHARS = 60
+_DESCRIPTION_CHARS = 160
+_LATE_SECONDS = 0.025  # longer than any delay without faults
+_SHOWN_FAULTS, _EVENTS_BEFORE_FAULT = 60, 2
+_NUMBERS = re.compile(r"[\d.]+")
 
-# The fields of a TraceEvent. A message stays encoded, because few are ever shown.
-_Entry = tuple[float, str, str | None, str | None, bytes | str]
+# The fields of a TraceEvent, and the time of sending. A message stays encoded, because few are ever shown.
+_Entry = tuple[float, str, str | None, str | None, bytes | str, float | None]
 
 
 class TraceEvent(NamedTuple):
@@ -43,14 +47,33 @@ class Trace:
         self._hash = hashlib.sha256()
         self._first: list[_Entry] = []
         self._last: deque[_Entry] = deque(maxlen=KEPT_EVENTS)
+        self._faults: dict[int, _Entry] = {}  # the first faults and the events just before them, by number
+        self._fault_count = 0
 
-    def add(self, time: float, kind: str, agent: str | None, sender: str | None, data: bytes | str) -> None:
+    def add(
+        self,
+        time: float,
+        kind: str,
+        agent: str | None,
+        sender: str | None,
+        data: bytes | str,
+        sent: float | None = None,
+    ) -> None:
         """Append an event. ``data`` is an encoded message, or the text of another event."""
-        entry = (time, kind, agent, sender, data)
-        self._hash.update(codec.pack(entry))
-        if len(data) > _KEPT_PAYLOAD_BYTES:
-            entry = (time, kind, agent, sender, _describe(data))
+        self._hash.update(codec.pack((time, kind, agent, sender, data)))
+        entry = (
+            time,
+            kind,
+            agent,
+            sender,
+            _describe(data) if len(data) > _KEPT_PAYLOAD_BYTES else data,
+            sent,
+        )
         self._last.append(entry)
+        if sender is None and kind not in ("return", "flood") and self._fault_count < _SHOWN_FAULTS:
+            self._fault_count += kind != "drift"
+            for back in range(1 if kind == "restart" else min(_EVENTS_BEFORE_FAULT + 1, len(self._last))):
+                self._faults[self.length - back] = self._last[-1 - back]
         if self.length < KEPT_EVENTS:
             self._first.append(entry)
         self.length += 1
@@ -67,6 +90,36 @@ class Trace:
         """Return the latest ``count`` events, but at most ``KEPT_EVENTS``, oldest first."""
         return [_to_event(entry) for entry in list(self._last)[max(0, len(self._last) - count) :]]
 
+    def summarise(self, rows: int) -> list[TraceEvent]:
+        """Return the faults with the events just before them, and the latest ``rows`` different events.
+
+        A message that repeats between two faults stands once, with a count. Lost messages count as repeats
+        even if their numbers differ.
+        """
+        groups: dict[object, list[TraceEvent]] = {}  # each group and the groups are in reverse order of time
+        start, stretch = self.length, 0
+        for entry in reversed(self._last):
+            event = _to_event(entry)
+            # The last event and all but messages stand alone.
+            stretch += event.sender is None or start == self.length - 1
+            key = (stretch, *event[1:4], _NUMBERS.sub("", event.text) if event.kind == LOST else event.text)
+            if key not in groups and len(groups) == rows:
+                break
+            groups.setdefault(key, []).append(event)
+            start -= 1
+        latest = [group[-1] if len(group) == 1 else _fold(group) for group in reversed(groups.values())]
+        shown = [*((k, _to_event(self._faults[k])) for k in sorted(self._faults) if k < start)]
+        shown += enumerate(sorted(latest, key=lambda event: event.time), start)
+        events, expected = [], 0
+        for number, event in shown:
+            if number > expected:
+                events.append(
+                    TraceEvent(event.time, "omitted", None, None, f"{number - expected:,} earlier events")
+                )
+            events.append(event)
+            expected = number + 1
+        return events
+
     def first_difference(self, other: Trace) -> tuple[TraceEvent, TraceEvent] | None:
         """Return the first pair of events in which two runs differ, if it is among those that are kept."""
         pairs = zip(self._first, other._first, strict=False)
@@ -74,7 +127,14 @@ class Trace:
 
 
 def _to_event(entry: _Entry) -> TraceEvent:
-    return TraceEvent(*entry[:4], _describe(entry[4]))
+    time, kind, agent, sender, data, sent = entry
+    late = f" (sent at {sent:.3f})" if sent is not None and time - sent > _LATE_SECONDS else ""
+    return TraceEvent(time, kind, agent, sender, _describe(data) + late)
+
+
+def _fold(latest_first: list[TraceEvent]) -> TraceEvent:
+    first, count = latest_first[-1], len(latest_first)
+    return first._replace(text=f"{first.text} ({count} times until {latest_first[0].time:.3f})")
 
 
 def _describe(data: bytes | str) -> str:

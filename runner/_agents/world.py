@@ -8,7 +8,7 @@ import json
 import math
 import random
 from dataclasses import replace
-from typing import TYPE_CHECKING, NoReturn, assert_never
+from typing import TYPE_CHECKING, Any, NoReturn, assert_never
 
 from vicinal.broker import codec
 from vicinal.node._async.agent_function import (
@@ -17,7 +17,9 @@ from vicinal.node._async.agent_function import (
     function_name,
     to_json_data,
 )
-from vicinal.node._async.conditions import Snapshot, find_violation
+from vicinal.node._async.conditions import Snapshot, find_violation, is_misled_by_json
+from vicinal.node._async.history import History
+from vicinal.node._async.linearizability import Undecided
 from vicinal.node._async.port import describe_flood
 from vicinal.runner._agents.audit import run_audited
 from vicinal.runner._agents.clock import VirtualClock
@@ -27,8 +29,8 @@ from vicinal.runner._agents.incarnation import Incarnation
 from vicinal.runner._agents.links import Links
 from vicinal.runner._agents.loop import OutsideSimulation, Spinning, virtual_loops
 from vicinal.runner._agents.member import Member
-from vicinal.runner._agents.setup import list_edges
-from vicinal.runner._agents.trace import DELIVERED, KEPT_EVENTS, LOST, Trace
+from vicinal.runner._agents.setup import list_edges, log_notice
+from vicinal.runner._agents.trace import DELIVERED, KEPT_EVENTS, LOST, Trace, TraceEvent, shorten
 from vicinal.runner._agents.watchdog import watch_for_endless_steps
 from vicinal.runner._garbage import collect_garbage_rarely
 from vicinal.topologies.faults import schedule
@@ -73,6 +75,8 @@ class World:
     ) -> None:
         self.setup, self.seed, self.faults = setup, seed, faults
         self.clock, self.trace, self.snapshot = VirtualClock(), Trace(), Snapshot()
+        self.history = History(self.clock.time)
+        self.snapshot.history = self.history.operations
         self.events = schedule(faults, list(setup.configs), list_edges(setup.configs), seed)
         self.links = Links(seed, faults, self.events)
         # Messages carry the run's id, which must not affect the digest.
@@ -83,6 +87,11 @@ class World:
         self._audit, self._on_note = audit, on_note
         self._delivered, self._unfinished = 0, set(self.members)
         self._floods: set[tuple[AgentId, AgentId]] = set()
+        self._last_arrivals: dict[tuple[AgentId, AgentId], float] = {}
+        for name in self.members if faults.drift else ():
+            rate = 1 + faults.drift * random.Random(f"drift {seed} {name}").choice((-1, 1))
+            self.snapshot.clock_rates[name] = rate
+            self.note("drift", name, f"rate {rate:g}")
         for event in self.events:
             self.clock.call_at(event.at, self._inject, event)
             if event.kind == "join":
@@ -103,7 +112,11 @@ class World:
         with self.running():
             self.clock.run(self.setup.duration, lambda: not self._unfinished)
             self.check_background_tasks()
-            final = self.snapshot = self._final_snapshot()
+            final = self._final_snapshot()
+            live = replace(final, states={name: self.snapshot.states[name] for name in final.states})
+            self.snapshot = live if self.setup.live_states else final
+            if not self.setup.live_states:
+                self._compare_verdicts(final, live)
             self._check(self.setup.eventually)
         self.close()
         return final
@@ -230,15 +243,20 @@ class World:
         delays = self.links.sample_delays(sender, receiver, now)
         if delays and member.incarnation is not None:
             for delay in delays:
-                self.clock.call_at(now + delay, self._deliver, sender, member, payload)
+                arrival = now + delay
+                if self.setup.fifo:
+                    link = (sender, receiver)
+                    arrival = self._last_arrivals[link] = max(arrival, self._last_arrivals.get(link, 0.0))
+                self.clock.call_at(arrival, self._deliver, sender, member, payload, now)
             return
         self.trace.add(now, LOST, receiver, sender, payload)
         if not delays and len(self.first_losses) < KEPT_EVENTS:
             self.first_losses.append((now, sender, receiver))
 
-    def _deliver(self, sender: AgentId, member: Member, payload: bytes) -> None:
+    def _deliver(self, sender: AgentId, member: Member, payload: bytes, sent: float) -> None:
         incarnation = member.incarnation
-        self.trace.add(self.clock.now, LOST if incarnation is None else DELIVERED, member.id, sender, payload)
+        kind = LOST if incarnation is None else DELIVERED
+        self.trace.add(self.clock.now, kind, member.id, sender, payload, sent)
         if incarnation is not None:
             self._delivered += 1
             incarnation.port.deliver(codec.decode(payload))
@@ -319,6 +337,17 @@ class World:
         """Return the latest events as a Mermaid sequence diagram."""
         return draw_diagram(self.trace.last_events(last), list(self.members))
 
+    def summarise(self) -> list[TraceEvent]:
+        """Return the events that explain a failure: the rates, the faults and the last messages."""
+        rates = self.faults.model_dump(
+            mode="json", exclude_defaults=True, exclude={"seed", "event", "storm", "drift"}
+        )
+        text = ", ".join(f"{key} {value}" for key, value in rates.items())
+        heading = (
+            [TraceEvent(0.0, "rates", None, None, shorten(text, 200))] if rates.keys() - {"until"} else []
+        )
+        return heading + self.trace.summarise(DIAGRAM_EVENTS)
+
     def check_background_tasks(self, members: Iterable[Member] | None = None) -> None:
         """Fail if a task has raised an exception that its agent has not retrieved."""
         for member in self.members.values() if members is None else members:
@@ -337,16 +366,30 @@ class World:
                 dropped[reason] = dropped.get(reason, 0) + count
         self.trace.add_to_digest(json.dumps(states, sort_keys=True))
         results = dict(sorted(self.snapshot.results.items()))
-        memory = self.snapshot.memory
-        return Snapshot(
-            self.clock.now, states, results, memory, self._delivered, dropped, self.trace.digest()
-        )
+        totals: dict[str, Any] = {
+            "delivered": self._delivered,
+            "dropped": dropped,
+            "digest": self.trace.digest(),
+        }
+        return replace(self.snapshot, now=self.clock.now, states=states, results=results, **totals)
+
+    def _compare_verdicts(self, final: Snapshot, live: Snapshot) -> None:
+        for condition in self.setup.eventually:
+            name = function_name(condition)
+            if name not in self.setup.noticed and is_misled_by_json(condition, final, live):
+                self.setup.noticed.add(name)
+                log_notice(
+                    f"{name} sees the final states as JSON data, and would give another verdict on the live "
+                    "ones; set live_states, or use explore"
+                )
 
     def _check(self, conditions: Iterable[Condition]) -> None:
         self.snapshot.now = self.clock.now
         for condition in conditions:
             try:
                 reason = find_violation(condition, self.snapshot)
+            except Undecided as error:
+                self._fail("undecided", str(error))
             except Exception as error:
                 name = function_name(condition)
                 error.add_note(
@@ -376,7 +419,7 @@ class World:
         self._fail(type(error).__name__, f"agent {name}{where} raised {describe_exception(error)}", error)
 
     def _fail(self, check: str, reason: str, cause: BaseException | None = None) -> NoReturn:
-        now, diagram = self.clock.now, self.diagram()
+        now, diagram = self.clock.now, draw_diagram(self.summarise(), list(self.members))
         self.failure = Failure(
             f"{check} at {now:.3f} s: {reason}\n\n{self._replay()}\n\n{diagram}",
             check=check,

@@ -17,6 +17,7 @@ from vicinal.interface._generic.async_agents import build_snapshot
 from vicinal.interface._importable import find_import_root, import_path_of
 from vicinal.node._async.agent_function import function_name
 from vicinal.node._async.conditions import find_violation
+from vicinal.node._async.linearizability import NEEDS_SIMULATION, Linearizable
 from vicinal.runner._agents.diagram import draw_diagram
 from vicinal.runner._agents.errors import Failure
 from vicinal.runner._agents.setup import list_edges, parse_faults
@@ -28,6 +29,7 @@ from vicinal.runner._launch.broker_run import LaunchSettings, run_processes
 from vicinal.runner._launch.platform_support import require_fork_support
 from vicinal.runner._record.message_diagram import merge_deliveries
 from vicinal.runner.testing import RUN
+from vicinal.topologies.faults import DRIFT_NEEDS_SIMULATION
 from vicinal.topologies.model import Scenario
 from vicinal.topologies.scenario import LoadedScenario
 
@@ -56,9 +58,10 @@ def launch(
     """Run an agent in real processes over the embedded broker, and return the final snapshot.
 
     The call blocks until all agents have returned or ``duration`` seconds have passed. The arguments are
-    those of ``Simulation``, except that there is no ``always``. ``agent`` must be defined at the top level of
-    a module other than the main script, and ``rules`` and ``private`` must be JSON data. Crashes are real:
-    they kill the agent's process, with any other agents in it.
+    those of ``Simulation``, except that ``always``, ``linearizable``, ``fifo``, ``live_states`` and drift
+    need a simulation. ``agent`` must be defined at the top level of a module other than the main script, and
+    ``rules`` and ``private`` must be JSON data. Crashes are real: they kill the agent's process, with any
+    other agents in it.
 
     Args:
         hosts: the number of processes that share the agents; by default one per agent.
@@ -67,7 +70,12 @@ def launch(
         vicinal.RunFailed: if an agent raises an exception or spins, or its store cannot be written.
     """
     setup, _ = build_setup(graph, agent, duration, rules, private, (), eventually, directed)
-    table, function = parse_faults(faults, setup.configs), import_path_of(agent)
+    table = parse_faults(faults, setup.configs)
+    if table.drift:
+        raise ValueError(f"faults.drift: got {table.drift:g}; {DRIFT_NEEDS_SIMULATION}")
+    if any(isinstance(condition, Linearizable) for condition in setup.eventually):
+        raise ValueError(f"eventually: {NEEDS_SIMULATION}; omit it, or use Simulation")
+    function = import_path_of(agent)
     if function.startswith("__main__:"):
         raise ValueError(
             f"agent: {function_name(agent)} is defined in the main script or a notebook, which the agents' "

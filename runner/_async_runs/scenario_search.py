@@ -7,20 +7,23 @@ one run. The search calls it to repeat a seed in a process whose strings have ot
 from __future__ import annotations
 
 import contextlib
+import functools
 import os
 import subprocess
 import sys
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
 from vicinal.runner._agents.errors import Failure, Nondeterministic
+from vicinal.runner._agents.exploration import Exploration, Explorer
 from vicinal.runner._agents.seed_search import find_failing_run
 from vicinal.runner._agents.watchdog import StepTooLong
 from vicinal.runner._agents.world import World
 from vicinal.runner._async_runs.virtual_run import build_scenario_setup
 from vicinal.runner._judge import precheck
 from vicinal.runner._load_scenario import load_user_scenario
-from vicinal.runner.errors import RunFailed
+from vicinal.runner.errors import RunFailed, UserError
+from vicinal.topologies._authoring.toml_format import format_value
 from vicinal.topologies.faults import FaultsSection
 
 if TYPE_CHECKING:
@@ -43,16 +46,16 @@ class SearchOutcome:
 
     def as_dict(self) -> dict[str, Any]:
         """Return the outcome as JSON data."""
-        if self.failure is None:
-            return {"seeds": len(self.tried), "failed": [], "failure": None}
-        names = ("reason", "time", "seed", "faults", "digest", "diagram")
-        found = {"check": self.check, **{name: getattr(self.failure, name) for name in names}}
-        return {"seeds": len(self.tried), "failed": [self.tried[-1]], "failure": found}
+        failed = [] if self.failure is None else [self.tried[-1]]
+        return {"seeds": len(self.tried), "failed": failed, "failure": failure_to_dict(self.failure)}
 
-    @property
-    def check(self) -> str | None:
-        """The name of the check that failed, without the module of a condition."""
-        return None if self.failure is None else self.failure.check.rpartition(":")[2]
+
+def failure_to_dict(failure: Failure | None) -> dict[str, Any] | None:
+    """Return a failure as JSON data, with the name of its check stripped of the module."""
+    if failure is None:
+        return None
+    names = ("reason", "time", "seed", "faults", "digest", "diagram")
+    return {"check": failure.check.rpartition(":")[2], **{name: getattr(failure, name) for name in names}}
 
 
 def search_scenario(
@@ -72,13 +75,6 @@ def search_scenario(
         RunFailed: if the runs are not deterministic.
     """
     precheck.require_solvable(loaded, warn)
-    warned: set[str] = set()
-
-    def warn_once(text: str) -> None:
-        if text not in warned:
-            warned.add(text)
-            warn(text)
-
     count = 0
 
     def count_seeds() -> Iterator[int]:
@@ -88,7 +84,7 @@ def search_scenario(
             yield seed
             advance()
 
-    setup = build_scenario_setup(loaded.parts("simulate"), warn_once)
+    setup = build_scenario_setup(loaded.parts("simulate"), functools.cache(warn))  # each warning once
     try:
         world = find_failing_run(setup, count_seeds(), loaded.spec.faults or FaultsSection())
     except Nondeterministic as error:
@@ -99,9 +95,42 @@ def search_scenario(
     return SearchOutcome(seeds[:count], failure)
 
 
+def explore_scenario(
+    loaded: LoadedScenario,
+    arguments: Sequence[str],
+    warn: Callable[[str], None],
+    *,
+    progress: bool,
+    **options: Any,
+) -> tuple[Exploration, Failure | None]:
+    """Explore a scenario, and return what was tried and the shrunk failure, if any.
+
+    Of the scenario's faults only ``drift`` applies. The ``options`` are the other arguments of ``Explorer``,
+    and the rest is as for ``search_scenario``.
+    """
+    precheck.require_solvable(loaded, warn)
+    faults = loaded.spec.faults or FaultsSection()
+    setup = replace(build_scenario_setup(loaded.parts("simulate"), functools.cache(warn)), live_states=True)
+    try:
+        explorer = Explorer(setup, drift=faults.drift, **options)
+    except ValueError as error:
+        raise UserError("--" + str(error).replace("quiet:", "quiet-period:", 1)) from None
+    if faults.model_dump(exclude_defaults=True, exclude={"drift"}):
+        warn("--explore draws its own faults, and uses only `drift` from [faults]")
+    try:
+        failure = explorer.find_failure(shrink=True, progress=progress)
+    except Nondeterministic as error:
+        raise RunFailed(str(error)) from error
+    if failure is None or not isinstance(failure.__cause__, StepTooLong):
+        seed, table = (failure.seed, failure.faults) if failure else (options["seed"], {})
+        source, *overrides = [*arguments, f"faults={format_value(table)}"]
+        _require_same_under_other_hashes(load_user_scenario(source, overrides), [source, *overrides], seed)
+    return explorer.tried, failure
+
+
 def _run_for_digest(loaded: LoadedScenario, seed: int) -> str:
     setup = build_scenario_setup(loaded.parts("simulate"), lambda text: None)
-    world = World(setup, seed, loaded.spec.faults or FaultsSection())
+    world = World(replace(setup, eventually=()), seed, loaded.spec.faults or FaultsSection())
     with contextlib.suppress(Failure):  # a run that fails has a digest too
         world.run()
     return world.trace.digest()

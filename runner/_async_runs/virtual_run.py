@@ -11,6 +11,7 @@ from vicinal.interface._default_evaluation import REPLAY_CHECK
 from vicinal.interface._generic.async_agents import Verdicts, judge_conditions
 from vicinal.interface.checks import measured, unchecked
 from vicinal.node._async.agent_function import describe_exception, to_json_data
+from vicinal.node._async.linearizability import Undecided
 from vicinal.node._driver.states import GONE, PLAYING
 from vicinal.node._driver.telemetry import TelemetryBuffer
 from vicinal.node._process.async_agents.reports import (
@@ -26,7 +27,7 @@ from vicinal.runner._agents.setup import Setup
 from vicinal.runner._agents.world import World
 from vicinal.runner._judge.components import MembershipLog
 from vicinal.runner._record.events import RunEventLog
-from vicinal.runner._record.message_diagram import SHOWN_EVENTS, AsyncRunFailed, write_diagram
+from vicinal.runner._record.message_diagram import AsyncRunFailed, write_diagram
 from vicinal.runner._virtual.virtual_time import TELEMETRY_EVERY, WATCH_EVERY, DirectRecorder
 from vicinal.runner.errors import Interrupted, RunFailed
 from vicinal.topologies.faults import FaultsSection
@@ -61,7 +62,8 @@ def build_scenario_setup(parts: Mapping[str, AgentConfig], warn: Callable[[str],
     rules = next(iter(parts.values())).rules
     always, eventually = (tuple(map(_import_condition, rules[kind])) for kind in ("always", "eventually"))
     configs = {i: to_user_config(part) for i, part in parts.items()}
-    return Setup(configs, import_object(rules["function"]), rules["duration"], always, eventually, warn=warn)
+    setup = Setup(configs, import_object(rules["function"]), rules["duration"], always, eventually, warn=warn)
+    return replace(setup, fifo=bool(rules.get("fifo")), live_states=bool(rules.get("live_states")))
 
 
 def _import_condition(name: str) -> Condition:
@@ -70,12 +72,12 @@ def _import_condition(name: str) -> Condition:
     def condition(snapshot: Snapshot) -> object:
         try:
             return function(snapshot)
-        except AssertionError:
+        except (AssertionError, Undecided):
             raise
         except Exception as error:
             raise AssertionError(f"it raised {describe_exception(error)}") from error
 
-    condition.__name__ = name
+    condition.__name__, vars(condition)["__wrapped__"] = name, function
     return condition
 
 
@@ -111,16 +113,22 @@ def run_async_agents_virtually(
         if stopped():
             raise Interrupted("stopped")
 
-    world = World(replace(setup, eventually=()), rules["seed"], faults or FaultsSection(), on_note=note)
+    final_verdicts: dict[str, str | None] = {}
+
+    def judge_all(snapshot: Snapshot) -> None:
+        final_verdicts.update(judge_conditions(rules["eventually"], snapshot))
+
+    setup = replace(setup, eventually=(judge_all,))
+    world = World(setup, rules["seed"], faults or FaultsSection(), on_note=note)
     world.call_every(max(STOP_CHECK_SECONDS, rules["duration"] / 100_000), stop_if_asked)
     recording = _Recording(world, parts, output) if output else None
     try:
-        verdicts = _run_and_judge(world, rules)
+        verdicts: Verdicts = {"always": _run_and_judge_always(world, rules), "eventually": final_verdicts}
     finally:
         if recording is not None:
             recording.close()
     if output and any(flaw for kind in verdicts.values() for flaw in kind.values()):
-        write_diagram(output.directory, world.trace.last_events(SHOWN_EVENTS), output.warn)
+        write_diagram(output.directory, world.summarise(), output.warn)
     snapshot, now, reports = world.snapshot, world.clock.now, dict[str, dict[str, Any]]()
     for name, member in world.members.items():
         counters = build_async_counters(0, member.count_traffic(), member.count_dropped())
@@ -138,18 +146,17 @@ def run_async_agents_virtually(
     return reports, now
 
 
-def _run_and_judge(world: World, rules: Mapping[str, Any]) -> Verdicts:
+def _run_and_judge_always(world: World, rules: Mapping[str, Any]) -> dict[str, str | None]:
     try:
-        snapshot = world.run()
+        world.run()
     except Nondeterministic as error:
-        raise AsyncRunFailed(str(error), world.trace.last_events(SHOWN_EVENTS)) from error
+        raise AsyncRunFailed(str(error), world.summarise()) from error
     except Failure as failure:
         text = f"at {failure.time:.3f} s: {failure.reason}"
         if failure.check in rules["always"]:
-            return {"always": {failure.check: text}, "eventually": {}}
-        raise AsyncRunFailed(f"{failure.check} {text}", world.trace.last_events(SHOWN_EVENTS)) from failure
-    eventually = judge_conditions(rules["eventually"], snapshot)
-    return {"always": dict.fromkeys(rules["always"]), "eventually": eventually}
+            return {failure.check: text}
+        raise AsyncRunFailed(f"{failure.check} {text}", world.summarise()) from failure
+    return dict.fromkeys(rules["always"])
 
 
 def _describe_state(state: object) -> object:

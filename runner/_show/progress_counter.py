@@ -77,8 +77,13 @@ class ProgressCounter:
         Args:
             more: status text to show next to the count.
         """
-        self._done, self._more = self._done + 1, more
-        self._bar.update(self._task, advance=1, more=more)
+        self._done += 1
+        self.show(more)
+
+    def show(self, more: str) -> None:
+        """Show a status text next to the count, without counting a step."""
+        self._more = more
+        self._bar.update(self._task, completed=self._done, more=more)
         if self._lines and self._clock() - self._said >= LINE_EVERY:
             self._said = self._clock()
             seconds = self._said - self._began

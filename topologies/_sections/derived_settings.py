@@ -38,6 +38,15 @@ def omit_absent_from_dumps(*keys: str) -> Any:
     return model_serializer(mode="wrap")(serialise)
 
 
+def omit_false_from_dumps(*keys: str) -> Any:
+    """Return a serializer like that of ``omit_absent_from_dumps``, for keys whose default is 0 or False."""
+
+    def serialise(self: BaseModel, handler: SerializerFunctionWrapHandler) -> Any:
+        return {key: x for key, x in handler(self).items() if x or key not in keys}
+
+    return model_serializer(mode="wrap")(serialise)
+
+
 def add_derived_settings(plain: dict[str, Any], sections: dict[str, BaseModel]) -> dict[str, Any]:
     """Return a resolved scenario with the former defaults of the settings that its sections leave out."""
     plain, derived = dict(plain), {}

@@ -170,7 +170,10 @@ def _build_parser() -> argparse.ArgumentParser:
         "scenario", metavar="SCENARIO", nargs="*", help="scenarios to simulate (default: random instances)"
     )
     simulate.add_argument(
-        "--seeds", default="0-99", metavar="A-B", help="inclusive range of seeds (default: 0-99)"
+        "--seeds",
+        "--seed",
+        metavar="A-B",
+        help="inclusive range of seeds (default: 0-99), or the one seed of --explore (default: 0)",
     )
     simulate.add_argument("--jobs", type=int, default=1, metavar="J", help="worker processes (default: 1)")
     simulate.add_argument(
@@ -184,6 +187,26 @@ def _build_parser() -> argparse.ArgumentParser:
     simulate.add_argument("--json", action="store_true", help="print one JSON object")
     simulate.add_argument("--quiet", action="store_true", help="do not show progress")
     simulate.add_argument("--trace", action="store_true", help="print each seed's case and trace hash")
+    exploring = simulate.add_argument_group("async agents")
+    exploring.add_argument(
+        "--explore", action="store_true", help="choose the faults, instead of using [faults]"
+    )
+    exploring.add_argument(
+        "--steps", type=int, metavar="N", help="the budget, in steps of agents (default: 300000)"
+    )
+    exploring.add_argument(
+        "--without",
+        action="append",
+        metavar="A,B",
+        help="leave out some of loss, duplicate, delay, crash and pause",
+    )
+    exploring.add_argument(
+        "--quiet-period",
+        type=float,
+        metavar="SECONDS",
+        help="the time without faults at the end of each run (default: half of the duration if "
+        "mechanism.eventually needs it, otherwise a tenth)",
+    )
     simulate.set_defaults(command=_run_simulate)
 
     reproduce = commands.add_parser(

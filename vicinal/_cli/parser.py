@@ -45,6 +45,7 @@ EXAMPLES: Mapping[str, str] = {
   vicinal simulate --seeds 0-99 --jobs 2      # 100 random networks, each with random faults
   vicinal simulate --seeds 42-42 --trace      # replay one seed and print its case
   vicinal simulate star-9 --seeds 0-9         # one scenario under ten fault schedules
+  vicinal simulate raft.toml --explore        # async agents, under faults that the search chooses
 """,
     "reproduce": """examples:
   vicinal reproduce chapter4 --quick                            # without the longest run

@@ -30,7 +30,15 @@ def main(arguments: argparse.Namespace) -> int:
     Raises:
         UserError: if the seeds, job count or scenarios are invalid.
     """
-    seeds = parse_seed_range(arguments.seeds)
+    default = "0" if arguments.explore else "0-99"
+    seeds = parse_seed_range(default if arguments.seeds is None else arguments.seeds)
+    if arguments.explore and len(seeds) > 1:
+        raise UserError(
+            f"--seeds {arguments.seeds}: --explore takes one seed; raise --steps to search longer"
+        )
+    for option in ("steps", "without", "quiet_period"):
+        if getattr(arguments, option) is not None and not arguments.explore:
+            raise UserError(f"--{option.replace('_', '-')}: needs --explore")
     if not 1 <= arguments.jobs <= MAX_JOBS:
         raise UserError(f"--jobs {arguments.jobs}: expected 1 to {MAX_JOBS}")
     scenarios = [_load_scenario(source, arguments.overrides) for source in arguments.scenario]
@@ -40,6 +48,8 @@ def main(arguments: argparse.Namespace) -> int:
         from vicinal._cli.simulate_async import simulate_async_agents
 
         return simulate_async_agents(timed[0], seeds, arguments)
+    if arguments.explore:
+        raise UserError('--explore: needs a scenario of async agents, with mechanism.name = "async"')
     started, tally = time.monotonic(), SeedTally()
     with ProgressCounter(
         Console(stderr=True, emoji=False), "seeds", len(seeds), quiet=arguments.quiet

@@ -55,6 +55,8 @@ def find_fault_targets(loaded: LoadedScenario, shares: Sequence[Sequence[str]]) 
     """
     if (wanted := loaded.spec.faults) is None:
         return None
+    if wanted.drift:
+        raise UserError("faults.drift: containers use the machine's clock; remove it, or use --virtual")
     for k, event in enumerate(wanted.event):
         if isinstance(event, LeaveEvent) or (isinstance(event, CrashEvent) and event.downtime == math.inf):
             raise UserError(

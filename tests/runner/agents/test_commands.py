@@ -169,6 +169,21 @@ def test_simulate_prints_shrunk_faults_and_a_command_that_replays_them(command, 
     assert printed.splitlines()[1] in command(*replay, code=1)
 
 
+def test_explore_prints_a_command_that_replays_its_failure(command, scenario):
+    printed = command("simulate", scenario, "--explore", "--quiet", code=1, settings=["mechanism.fifo=true"])
+    assert "FAILED; shrunk" in printed.splitlines()[0]
+    replay = shlex.split(printed.partition("replay: vicinal ")[2])
+    assert printed.splitlines()[1] in command(*replay, code=1)
+
+
+def test_a_pass_says_what_was_not_tried(command, scenario):
+    words = ["--explore", "--seed", 3, "--steps", 1500, "--without", "loss,delay", "--without", "crash,pause"]
+    data = json.loads(command("simulate", scenario, *words, "--quiet-period", 0.5, "--json", "--quiet"))
+    assert (data["failure"], data["faults"], data["quiet"]) == (None, {}, 0.5)
+    assert data["not_tried"][:4] == ["loss", "delay", "crash", "pause"]
+    assert "no fault was injected" in command("simulate", scenario, "--seeds", 0)
+
+
 def test_simulate_notices_the_order_of_a_set(command, scenario):
     settings = [*MISBEHAVE, "mechanism.function=async_examples:send_in_set_order"]
     assert "PYTHONHASHSEED" in command("simulate", scenario, "--seeds", "0-1", code=1, settings=settings)
@@ -181,6 +196,13 @@ def test_simulate_notices_the_order_of_a_set(command, scenario):
         ("sweep --lockstep", "no rounds"),
         ("run --quiet --workers dask://127.0.0.1:1", "vicinal compose"),
         ("deviate --agent a --strategy overstate", "no payoffs"),
+        ("simulate --explore --without crashes", "--without: got 'crashes'; expected some of loss"),
+        ("simulate --explore --quiet-period 3", "--quiet-period: got 3 s"),
+        ("simulate --explore --steps 0", "--steps: got 0"),
+        ("simulate --explore --seeds 0-9", "takes one seed"),
+        ("simulate --steps 9", "needs --explore"),
+        ("run --quiet --set faults.drift=0.1", "expected --virtual"),
+        ("compose --out x --set faults.drift=0.1", "the machine's clock"),
         ("simulate --jobs 2", "seed by seed"),
         ("run --quiet --set stopping.tolerance=1e-6", "set mechanism.duration"),
         ("run --quiet --set recovery.restart=false", "always restart"),
@@ -197,6 +219,13 @@ def test_what_does_not_apply_is_refused_in_one_line(command, scenario, words, te
     printed = command(name, scenario, *options, code=2)
     assert text in printed
     assert printed.count("\n") == 1
+
+
+def test_other_mechanisms_refuse_drift_and_explore(command):
+    assert "only the clocks of simulated async" in command(
+        "show", "star-9", code=2, settings=["faults.drift=0.1"]
+    )
+    assert "needs a scenario of async agents" in command("simulate", "star-9", "--explore", code=2)
 
 
 def test_standing_networks_refuse_async_agents(command, scenario):

@@ -173,6 +173,91 @@ def test_an_agent_that_lets_no_time_pass_is_named(delay, monkeypatch):
     assert sim.states["b"] == {"kept": True}
 
 
+async def wait_under_timeout(seconds):
+    with contextlib.suppress(TimeoutError):
+        async with asyncio.timeout(seconds):
+            await asyncio.Event().wait()
+
+
+@pytest.mark.parametrize("drift", [0, 0.3])
+@pytest.mark.parametrize("wait", [asyncio.sleep, wait_under_timeout])
+def test_a_loop_that_waits_for_the_time_that_is_left_ends(wait, drift):
+    async def agent(node):
+        began = node.time()
+        for _ in range(10):
+            start = node.time()
+            while (left := 0.3 - (node.time() - start)) > 0:
+                await wait(left)
+        return node.time() - began
+
+    assert Simulation(PAIR, agent, faults={"drift": drift}).run().results["a"] == pytest.approx(3, abs=1e-12)
+
+
+def test_timers_follow_a_drifting_clock_and_are_never_early():
+    async def agent(node):
+        for _ in range(300):
+            deadline = node.time() + (delay := node.random.random())
+            await asyncio.sleep(delay)
+            assert deadline <= node.time() == asyncio.get_running_loop().time() < deadline + 1e-9
+            node.state["clock"] = node.time()
+
+    def rates(net):
+        for name, state in net.states.items():
+            if state.pop("clock", None) == net.time(name):
+                net.memory.setdefault(name, set()).add(round(net.time(name) / net.now, 9))
+
+    faults = {"drift": 0.3, "event": [{"kind": "crash", "at": 9, "agents": list("012345")}]}
+    end = Simulation(nx.path_graph(6), agent, faults=faults, always=[rates]).run()
+    assert {tuple(found) for found in end.memory.values()} == {(0.7,), (1.3,)}
+
+
+@pytest.mark.parametrize("retrieve", [False, True])
+@pytest.mark.parametrize(
+    "wrap", [asyncio.gather, asyncio.shield, lambda task: asyncio.gather(asyncio.gather(task))]
+)
+def test_an_exception_under_gather_or_shield_fails_unless_it_is_retrieved(wrap, retrieve):
+    async def fail():
+        raise KeyError("term")
+
+    async def agent(node):
+        background = wrap(fail())
+        await asyncio.sleep(2)
+        if retrieve:
+            with contextlib.suppress(KeyError):
+                await background
+
+    with (
+        contextlib.nullcontext() if retrieve else pytest.raises(Failure, match=r"background task .* KeyError")
+    ):
+        Simulation(ALONE, agent).run()
+
+
+def test_every_method_of_the_loop_works_or_says_that_it_does_not():
+    async def agent(node):
+        running = asyncio.get_running_loop()
+        running.set_debug(True)
+        assert running.get_task_factory() is running.get_exception_handler() is None
+        for name in ("set_task_factory", "set_exception_handler", "run_forever", "shutdown_asyncgens"):
+            with pytest.raises(NotImplementedError, match=f"loop.{name} is not supported in a simulation"):
+                getattr(running, name)(None)
+        return "checked"
+
+    assert Simulation(ALONE, agent).run().results == {"a": "checked"}
+
+
+def test_an_anyio_task_group_runs():
+    anyio = pytest.importorskip("anyio")
+
+    async def agent(node):
+        async with anyio.create_task_group() as tasks:
+            tasks.start_soon(anyio.sleep, 1)
+            with anyio.move_on_after(0.5):
+                await anyio.sleep(9)
+        return round(node.time())
+
+    assert Simulation(ALONE, agent).run().results == {"a": 1}
+
+
 @pytest.mark.parametrize(("limit", "body"), [("MESSAGES", 0), ("BYTES", bytes(500))], ids=["count", "size"])
 def test_an_agent_that_sends_without_end_is_named(limit, body, monkeypatch):
     monkeypatch.setattr(incarnation, f"MAX_{limit}_PER_INSTANT", 1000)

@@ -1,6 +1,8 @@
 """Test what an agent can do with its node, and how its mistakes are reported."""
 
 import asyncio
+import dataclasses
+import enum
 import math
 import subprocess
 import sys
@@ -20,7 +22,7 @@ def test_a_node_has_exactly_the_documented_members():
         return {name for name in dir(node) if not name.startswith("_")}
 
     members = "id neighbours in_neighbours private rules send broadcast receive parse time random store state"
-    assert Simulation(PAIR, agent).run().results["a"] == sorted([*members.split(), "record"])
+    assert Simulation(PAIR, agent).run().results["a"] == sorted([*members.split(), "record", "operation"])
 
 
 def test_importing_the_node_loads_no_heavy_library():
@@ -71,6 +73,44 @@ def test_parse_converts_models_and_drops_invalid_bodies():
     assert (end.results, end.dropped) == ({"a": 7, "b": 7}, {"body": 2})
 
 
+class Role(enum.Enum):
+    LEADER = "leader"
+
+
+class Point(BaseModel):
+    x: int
+
+
+@dataclasses.dataclass
+class Vote:
+    term: object
+    voters: frozenset = frozenset("ba")
+
+
+@pytest.mark.parametrize(
+    ("value", "arrives"),
+    [
+        (Role.LEADER, "leader"),
+        (np.int64(1), 1),
+        (np.arange(2), (0, 1)),
+        ({2, 1}, (1, 2)),
+        ({"at": [Point(x=1)]}, {"at": ({"x": 1},)}),
+        (Vote(Role.LEADER), {"term": "leader", "voters": ("a", "b")}),
+    ],
+)
+def test_what_a_state_may_hold_can_be_sent_and_stored(value, arrives):
+    async def agent(node):
+        node.state["value"] = node.store["value"] = value
+        node.broadcast((value, b"raw", np.array([0.1])))
+        body, raw, array = (await node.receive()).body
+        assert repr(body) == repr(node.store["value"]) == repr(arrives)
+        assert (raw, array.dtype, array[0]) == (b"raw", float, 0.1)
+        return body
+
+    end = Simulation(PAIR, agent).run()
+    assert end.results["a"] == end.states["a"]["value"]
+
+
 def test_each_message_goes_to_one_reader_and_cancellation_loses_none():
     async def agent(node):
         got = node.state["got"] = []
@@ -113,10 +153,12 @@ def test_the_store_returns_copies_and_frees_deleted_space():
         ),
         (lambda node: node.send("b", [math.nan]), "ValueError", "not finite"),
         (lambda node: node.send("b", bytes(1 << 20)), "ValueError", "exceeds the limit of 1048576"),
-        (lambda node: node.broadcast({1}), "TypeError", "cannot encode set"),
+        (lambda node: node.broadcast({1j}), "TypeError", "cannot encode complex"),
         (lambda node: node.broadcast({1: 2}), "TypeError", "the key 1"),
         (lambda node: node.store.update(x=math.nan), "ValueError", "store['x']: a number is not finite"),
-        (lambda node: node.store.update(x={1}), "TypeError", "store['x']: cannot encode set"),
+        (lambda node: node.store.update(x={1j}), "TypeError", "store['x']: cannot encode complex"),
+        (lambda node: node.broadcast({math.inf}), "ValueError", "not finite"),
+        (lambda node: node.store.update(x=np.float32("nan")), "ValueError", "not finite"),
         (lambda node: node.store.update({1: 2}), "TypeError", "store key: got 1"),
         (
             lambda node: node.store.update(x=bytes(600_000), y=bytes(600_000)),

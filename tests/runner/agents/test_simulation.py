@@ -213,6 +213,42 @@ def test_the_diagram_shows_deliveries_and_losses_and_keeps_text_as_text():
     assert sim.diagram(last=1).count("\n") == 2
 
 
+def test_a_failure_shows_early_faults_folds_repeats_and_dates_late_messages():
+    async def agent(node):
+        async def read():
+            async for _ in node:
+                pass
+
+        node.state["reads"] = bool(asyncio.create_task(read()))
+        for number in range(1500):
+            node.broadcast(number if number < 1400 else "beat " * 20 + "end")
+            await asyncio.sleep(0.01)
+        raise KeyError
+
+    pause = {"kind": "pause", "at": 0.5, "agents": ["b"], "lasts": 0.125}
+    cut = {"kind": "cut", "at": 13, "links": [["b", "a"]], "lasts": 9}
+    with pytest.raises(Failure) as caught:
+        Simulation(PAIR, agent, faults={"delay": [0.1, 0.1], "until": 1, "event": [pause, cut]}).run()
+    diagram = caught.value.diagram
+    assert "0.000 rates delay [0.1, 0.1], until 1.0" in diagram
+    assert re.search(r"0\.4\d\d \d+ \(sent at 0\.3\d\d\)\n  Note over b: 0.500 pause for 0.125 s", diagram)
+    assert "13.000 cut b to a for 9 s" in diagram
+    assert re.search(r"omitted 2,\d{3} earlier events", diagram)
+    assert re.search(r"a->>b: 14\.0\d\d '(beat ){20}end' \(9\d times until 1[45]\.\d+\)", diagram)
+    assert diagram.count("\n") < 60
+
+
+@pytest.mark.parametrize("fifo", [False, True])
+def test_fifo_links_keep_the_order_under_delays(fifo):
+    async def agent(node):
+        for number in range(30):
+            node.broadcast(number)
+        return [(await node.receive()).body for _ in range(30)]
+
+    got = Simulation(PAIR, agent, faults={"reorder": 0.3}, fifo=fifo).run().results["a"]
+    assert (got == list(range(30))) == fifo
+
+
 def generator(node):
     yield
 

@@ -14,6 +14,7 @@ from vicinal.interface.game import Precheck
 from vicinal.interface.outcome import Column, OutcomeSpec
 from vicinal.node._async.agent_function import describe_exception, require_agent
 from vicinal.node._async.conditions import Snapshot, find_violation, require_conditions
+from vicinal.node._async.linearizability import Linearizable
 from vicinal.node.protocol._async_rules import ASYNC_AGENT_SETTINGS, ASYNC_DRIVER
 from vicinal.node.protocol.imports import import_object
 
@@ -58,6 +59,16 @@ class AsyncAgentsSection(BareProtocolSection):
         ge=0,
         title="the seed of `node.random` and of the simulation; it leaves a random graph unchanged",
         description="a whole number >= 0; without it the scenario's",
+    )
+    fifo: bool | None = Field(
+        default=None,
+        title="whether each simulated link keeps the order of its messages",
+        description="true or false; without it messages can overtake each other",
+    )
+    live_states: bool | None = Field(
+        default=None,
+        title="whether `eventually` sees the states as `always` does, in a simulation",
+        description="true or false; without it they are JSON data, except under `--explore`",
     )
 
 
@@ -110,7 +121,8 @@ class AsyncAgents(BareProtocol):
         # Only the simulator sees every step and keeps the conditions' memory, so it supplies the verdicts.
         verdicts = next(iter(run.results.values())).get("verdicts")
         if verdicts is None:
-            verdicts = {"always": {}, "eventually": judge_conditions(rules["eventually"], snapshot)}
+            names = [name for name in rules["eventually"] if not _needs_history(name)]
+            verdicts = {"always": {}, "eventually": judge_conditions(names, snapshot)}
         conditions = [
             {"name": name, "kind": kind, "checked": name in verdicts[kind], "flaw": verdicts[kind].get(name)}
             for kind in ("always", "eventually")
@@ -140,6 +152,13 @@ class AsyncAgents(BareProtocol):
 
     def verify(self, evidence: RecordedRun) -> Iterator[Check]:
         return self.checks(evidence.judged())
+
+
+def _needs_history(name: str) -> bool:
+    try:
+        return isinstance(import_object(name), Linearizable)
+    except ValueError:  # `judge_conditions` reports this
+        return False
 
 
 def build_snapshot(results: Results) -> Snapshot:

@@ -1,0 +1,171 @@
+"""Measure how well ``explore`` finds planted bugs: ``python -m benchmarks.explore [PART ...]``.
+
+The parts are ``finds``, ``correct``, ``shrinking`` and ``memory``; by default all run. In ``finds``,
+``search`` with a general table gets the CPU time of ``explore``'s whole budget on the correct protocol.
+
+``--module`` names another module or file in the form of ``benchmarks/planted_bugs.py``. Its ``PROTOCOLS``
+maps a name to the graph, the agent and the options of ``explore``. Its ``BUGS`` lists pairs of a name and a
+bug, which the agent gets as ``node.rules["bug"]``. The table follows ``without``, ``quiet`` and ``drift``.
+"""
+
+from __future__ import annotations
+
+import argparse
+import importlib
+import itertools
+import resource
+import subprocess
+import sys
+import time
+from pathlib import Path
+from statistics import median
+
+from vicinal.agents import Failure, explore, search
+from vicinal.runner._agents.exploration import DEFAULT_STEPS
+
+PARTS = ("finds", "correct", "shrinking", "memory")
+
+
+def load_module(name):
+    if name.endswith(".py"):
+        sys.path.insert(0, str(Path(name).resolve().parent))
+        name = Path(name).stem
+    return importlib.import_module(name)
+
+
+def build_general_table(duration, until, without, drift):
+    """Return a table with every class of fault. Its times are those of the guide, unless the run is short."""
+    scale = min(1.0, until / 4.5)
+    rates = {"loss": "loss", "duplicate": "duplicate", "reorder": "delay"}
+    events = {"crash": ("crash", 4), "partition": ("loss", 2), "cut": ("loss", 2), "pause": ("pause", 2)}
+    # Outages may outlast a run that is only checked for safety, but must end before a quiet period.
+    longest = 3 * scale if until == duration else min(3, until / 2)
+    latest = 3 * scale if until == duration else min(3, until - longest)
+    counts = {kind: count for kind, (name, count) in events.items() if name not in without}
+    return {
+        **{key: 0.1 for key, name in rates.items() if name not in without},
+        "until": until if until == duration else max(0, until - 0.5),
+        "drift": drift,
+        "storm": {"between": [0, latest], "lasts": [longest / 30, longest], **counts},
+    }
+
+
+def time_call(function, *arguments, **options):
+    """Return the result or the ``Failure``, and the CPU seconds."""
+    began = time.process_time()
+    try:
+        outcome = function(*arguments, **options)
+    except Failure as failure:
+        outcome = failure
+    return outcome, time.process_time() - began
+
+
+class Trials:
+    """Searches in the protocols of one module."""
+
+    def __init__(self, module, steps):
+        self.module, self.steps, self._correct = module, steps, {}
+
+    def unpack(self, name, bug):
+        graph, agent, options = self.module.PROTOCOLS[name]
+        return graph, agent, {**options, "rules": {**options.get("rules", {}), "bug": bug}}
+
+    def explore(self, name, bug, seed=0, *, shrink=False):
+        graph, agent, options = self.unpack(name, bug)
+        return time_call(
+            explore, graph, agent, seed=seed, steps=self.steps, shrink=shrink, progress=False, **options
+        )
+
+    def explore_correct(self, name):
+        if name not in self._correct:
+            self._correct[name] = self.explore(name, None)
+        return self._correct[name]
+
+    def search(self, name, bug, seed=0):
+        """Try seeds under the general table, for as long as ``explore`` takes for its budget."""
+        graph, agent, options = self.unpack(name, bug)
+        duration = options.get("duration", 60)
+        until = duration - options.pop("quiet", duration / 2 if options.get("eventually") else 0)
+        table = build_general_table(duration, until, options.pop("without", ()), options.pop("drift", 0.0))
+        allowed = self.explore_correct(name)[1]
+        end = time.process_time() + allowed
+        seeds = itertools.takewhile(lambda _: time.process_time() < end, itertools.count(seed * 10**6))
+        return time_call(search, graph, agent, seeds=seeds, faults=table, shrink=False, **options)
+
+
+def report_finds(trials, bugs, seeds, *, with_table):
+    methods = {"explore": trials.explore, **({"table": trials.search} if with_table else {})}
+    totals = dict.fromkeys(methods, 0)
+    for name, bug in bugs:
+        cells = []
+        for method, run in methods.items():
+            outcomes = [run(name, bug, seed) for seed in range(seeds)]
+            found, seconds = sum(isinstance(x, Failure) for x, _ in outcomes), [each for _, each in outcomes]
+            totals[method] += found
+            cells.append(
+                f"{method} {found}/{seeds}, median {median(seconds):4.1f} s, most {max(seconds):4.1f} s"
+            )
+        print(f"{name:12}{bug:28}{'   '.join(cells)}", flush=True)
+    print("; ".join(f"{method} found {count} of {seeds * len(bugs)}" for method, count in totals.items()))
+
+
+def report_correct(trials, names):
+    for name in names:
+        outcome, seconds = trials.explore_correct(name)
+        verdict = (
+            f"FAILS {outcome.check}" if isinstance(outcome, Failure) else f"passes {outcome.runs:,} runs"
+        )
+        print(f"{name:12}{verdict} in {seconds:.1f} s", flush=True)
+
+
+def report_shrinking(trials, bugs):
+    sizes = []
+    for name, bug in bugs:
+        outcome, seconds = trials.explore(name, bug, shrink=True)
+        if isinstance(outcome, Failure):
+            sizes.append(len(outcome.faults.get("event", ())))
+            rates = sorted(outcome.faults.keys() - {"event", "until"})
+            print(
+                f"{name:12}{bug:28}{sizes[-1]} events, rates {rates}, {seconds:.1f} s with the search",
+                flush=True,
+            )
+    print(f"{sum(size <= 5 for size in sizes)} of {len(sizes)} failures have at most five events")
+
+
+def print_peak_memory(module, name, steps):
+    outcome, _ = Trials(load_module(module), steps).explore(name, None)
+    peak = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss / 1024
+    print(f"{name}: {outcome.steps:,} steps, at most {peak:.1f} MiB")
+
+
+def main():
+    parser = argparse.ArgumentParser(
+        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
+    parser.add_argument("parts", nargs="*", metavar="PART")
+    parser.add_argument("--module", default="benchmarks.planted_bugs")
+    parser.add_argument("--only", nargs="+", metavar="NAME", help="protocols or bugs (default: all)")
+    parser.add_argument("--seeds", type=int, default=5, help="the searches for each bug (default: 5)")
+    parser.add_argument("--steps", type=int, default=DEFAULT_STEPS, help="the budget of explore")
+    parser.add_argument("--no-table", action="store_true", help="leave out the comparison with search")
+    arguments = parser.parse_args()
+    if unknown := set(arguments.parts) - set(PARTS):
+        parser.error(f"unknown part {min(unknown)!r}; expected {', '.join(PARTS)}")
+    parts, trials = arguments.parts or PARTS, Trials(load_module(arguments.module), arguments.steps)
+    bugs = [row for row in trials.module.BUGS if not arguments.only or set(row) & set(arguments.only)]
+    if not bugs:
+        parser.error(f"--only: no protocol or bug of {arguments.module} has one of these names")
+    names = list(dict.fromkeys(name for name, _ in bugs))
+    if "correct" in parts:
+        report_correct(trials, names)
+    if "finds" in parts:
+        report_finds(trials, bugs, arguments.seeds, with_table=not arguments.no_table)
+    if "shrinking" in parts:
+        report_shrinking(trials, bugs)
+    for steps in (arguments.steps, 10 * arguments.steps) if "memory" in parts else ():
+        call = f"print_peak_memory({arguments.module!r}, {names[-1]!r}, {steps})"
+        subprocess.run([sys.executable, "-c", f"from {__spec__.name} import *; {call}"], check=True)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,81 @@
+"""The operations that agents mark with ``Node.operation``, and two models of what they should return."""
+
+from __future__ import annotations
+
+import math
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any, ClassVar
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+
+@dataclass
+class Operation:
+    """One call by a client. It precedes another if its ``returned`` is less than the other's ``called``.
+
+    Attributes:
+        agent: the id of the client.
+        name: the name of a method of the model.
+        args: the arguments of that method, after the state.
+        called: the time of the call.
+        returned: the time of the return. While it is None the operation is *open*: it may take effect at any
+            time after ``called``, or never.
+        result: what the client was told.
+    """
+
+    agent: str
+    name: str
+    args: tuple[Any, ...]
+    called: float
+    returned: float | None = None
+    result: Any = None
+
+    def __str__(self) -> str:
+        call = f"{self.agent} {self.name}({', '.join(f'{arg!r:.60}' for arg in self.args)})"
+        if self.returned is None:
+            return f"{self.called:.3f} to open: {call}"
+        return f"{self.called:.3f} to {self.returned:.3f}: {call} -> {self.result!r:.200}"
+
+
+class History:
+    """The operations of one simulation, in true time."""
+
+    def __init__(self, clock: Callable[[], float]) -> None:
+        self.operations: list[Operation] = []
+        self._clock, self._last = clock, -1.0
+
+    def next_timestamp(self) -> float:
+        """Return the time. Steps take none, so each stamp is made later than the last to keep their order."""
+        self._last = max(self._clock(), math.nextafter(self._last, math.inf))
+        return self._last
+
+
+@dataclass(frozen=True)
+class Register:
+    """The model of one value. Each method takes the state first, and returns the next state and a result."""
+
+    initial: Any = None
+    read_only: ClassVar[tuple[str, ...]] = ("read",)
+
+    def read(self, state: Any) -> tuple[Any, Any]:
+        """Give the value."""
+        return state, state
+
+    def write(self, state: Any, value: Any) -> tuple[Any, None]:
+        """Replace the value, and give None."""
+        return value, None
+
+    def cas(self, state: Any, old: Any, new: Any) -> tuple[Any, bool]:
+        """Replace the value if it equals ``old``, and give whether it did."""
+        return (new, True) if state == old else (state, False)
+
+
+class KeyValue(Register):
+    """The model of one ``Register`` for each key. The key is the first argument of every operation."""
+
+    per_key: ClassVar[bool] = True
+
+    def append(self, state: Any, suffix: Any) -> tuple[Any, None]:
+        """Add a suffix to the value, and give None."""
+        return suffix if state is None else state + suffix, None

@@ -1,0 +1,52 @@
+"""The one rule by which sets, dataclasses and the like become plain data in messages, stores and states."""
+
+from __future__ import annotations
+
+import enum
+from collections import deque
+from collections.abc import Mapping
+from dataclasses import fields, is_dataclass
+from typing import Any
+
+from vicinal.broker import codec
+
+
+def to_plain_type(value: Any) -> object:
+    """Convert the outermost level of a value that is not plain data, or raise ``TypeError``."""
+    if isinstance(value, set | frozenset):
+        try:
+            return sorted(value)
+        except TypeError:
+            return sorted(value, key=repr)
+    if is_dataclass(value):
+        return {field.name: getattr(value, field.name) for field in fields(value)}
+    if isinstance(value, enum.Enum):
+        return value.value
+    if isinstance(value, Mapping):
+        return dict(value)
+    if isinstance(value, deque):
+        return list(value)
+    if hasattr(value, "model_dump"):  # a pydantic model; agents start faster without importing pydantic
+        return value.model_dump(mode="json")
+    if hasattr(value, "tolist"):
+        return value.tolist()
+    raise TypeError(f"it holds a value of type {type(value).__name__}")
+
+
+def to_encodable(value: object, depth: int = codec.NEST_LIMIT) -> object:
+    """Apply ``to_plain_type`` to those parts of a value that the codec refuses, and keep all others."""
+    if not depth:
+        raise ValueError(f"values nested deeper than {codec.NEST_LIMIT}")
+    if isinstance(value, dict):
+        return {key: to_encodable(item, depth - 1) for key, item in value.items()}
+    if isinstance(value, list | tuple):
+        return [to_encodable(item, depth - 1) for item in value]
+    try:
+        codec.pack(value)
+    except TypeError as refusal:
+        try:
+            plain = to_plain_type(value)
+        except TypeError:
+            raise refusal from None
+        return to_encodable(plain, depth - 1)
+    return value

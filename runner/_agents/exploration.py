@@ -1,0 +1,252 @@
+"""``explore``: a search that needs no table of faults, because it draws a small plan for each run."""
+
+from __future__ import annotations
+
+import inspect
+import math
+import random
+from collections import Counter
+from collections.abc import Collection
+from dataclasses import dataclass, field, replace
+from typing import TYPE_CHECKING, Any
+
+from rich.console import Console
+
+from vicinal.node._async.agent_function import require_seconds
+from vicinal.node._async.linearizability import Linearizable
+from vicinal.runner._agents.errors import Nondeterministic, is_verdict
+from vicinal.runner._agents.plans import FAULT_CLASSES, Plan, Planner
+from vicinal.runner._agents.seed_search import find_failing_run
+from vicinal.runner._agents.setup import log_notice
+from vicinal.runner._agents.shrinking import shrink_failure
+from vicinal.runner._agents.simulation import build_setup, to_seed
+from vicinal.runner._agents.step_kinds import StepClassifier, StepKind
+from vicinal.runner._agents.strikes import StruckWorld
+from vicinal.runner._agents.watchdog import StepTooLong
+from vicinal.runner._show.progress_counter import ProgressCounter
+from vicinal.topologies.faults import FaultsSection
+
+if TYPE_CHECKING:
+    from vicinal.node._async.agent_function import Agent
+    from vicinal.runner._agents.errors import Failure
+    from vicinal.runner._agents.setup import Setup
+
+__tracebackhide__ = is_verdict
+
+DEFAULT_STEPS = 300_000
+_RUN_COST = 50  # the steps that starting a run counts as
+_FEW_RUNS = 100
+_RETURNED = "restarting agents that have returned"
+# Duplicates of duplicates can multiply without end. A run is abandoned when it has taken this many times the
+# steps of the run without faults, and at least this many steps.
+_MAX_GROWTH, _MIN_STEP_LIMIT = 20, 10_000
+
+
+@dataclass
+class Exploration:
+    """What ``explore`` tried without finding a failure. Printing it gives a summary.
+
+    Attributes:
+        runs: the number of runs.
+        steps: the part of the budget that they used.
+        faults: a kind of event -> how many were injected.
+        rates: ``loss``, ``drift`` or another rate -> the number of runs that had it.
+        step_kinds: how many kinds of step the agents took.
+        step_kinds_struck: how many of these a fault was aimed at.
+        abandoned: the runs that were given up without a verdict, because their steps kept multiplying.
+        quiet: the seconds without faults at the end of each run.
+        not_tried: the faults that were left out.
+    """
+
+    runs: int = 0
+    steps: int = 0
+    faults: dict[str, int] = field(default_factory=dict)
+    rates: dict[str, int] = field(default_factory=dict)
+    step_kinds: int = 0
+    step_kinds_struck: int = 0
+    abandoned: int = 0
+    quiet: float = 0.0
+    not_tried: tuple[str, ...] = ()
+
+    def __str__(self) -> str:
+        def describe(counts: dict[str, int]) -> str:
+            return ", ".join(f"{name} {count:,}" for name, count in counts.items()) or "none"
+
+        struck = f"{self.step_kinds_struck} of {self.step_kinds}"
+        lines = [
+            f"No failure in {self.runs:,} runs ({self.steps:,} steps).",
+            f"Events: {describe(self.faults)}.",
+            f"Runs with rates: {describe(self.rates)}.",
+            f"Faults struck {struck} kinds of step, and spared the last {self.quiet:g} s.",
+            f"Not tried: {', '.join(self.not_tried)}.",
+        ]
+        if self.abandoned:
+            lines.append(f"{self.abandoned} runs have no verdict, because their steps kept multiplying.")
+        if self.runs < _FEW_RUNS:
+            lines.append("So few runs show little. Shorten the duration, or allow more steps.")
+        return "\n".join(lines)
+
+
+def explore(
+    graph: object,
+    agent: Agent,
+    *,
+    steps: int = DEFAULT_STEPS,
+    seed: int = 0,
+    without: Collection[str] = (),
+    quiet: float | None = None,
+    drift: float = 0.0,
+    shrink: bool = True,
+    progress: bool = True,
+    **options: Any,
+) -> Exploration:
+    """Look for faults under which a condition fails. The same arguments give the same result on any machine.
+
+    Some runs have a storm of random faults. In the others, faults follow chosen kinds of step, such as those
+    that change the store and send a reply. Conditions in ``eventually`` see the live states.
+
+    Args:
+        graph: as for ``Simulation``.
+        agent: as for ``Simulation``.
+        steps: the budget, in steps of agents plus 50 for each run. The run that exceeds it is the last.
+        seed: determines every run.
+        without: the classes of fault to leave out, of ``loss`` (with cuts and partitions), ``duplicate``,
+            ``delay`` (with reordering), ``crash`` and ``pause``. A crash keeps the store.
+        quiet: the seconds at the end of each run in which no fault is in force and no message is late. By
+            default half of ``duration`` if ``eventually`` has a condition other than ``linearizable``, and
+            otherwise a tenth.
+        drift: the fraction by which an agent's clock may run fast or slow, such as 0.05.
+        shrink: as for ``search``.
+        progress: whether a long search shows its progress on standard error.
+        **options: further arguments of ``Simulation``, except ``faults``, ``audit`` and ``live_states``.
+
+    Raises:
+        Failure: for the first run that fails.
+        Nondeterministic: if the agents do not behave the same way twice.
+        ValueError: if an argument is invalid.
+    """
+    known = inspect.signature(build_setup).parameters.keys() - {"live_states"}
+    if unknown := sorted(options.keys() - known):
+        expected = sorted({*known, *inspect.signature(explore).parameters} - {"graph", "agent", "options"})
+        remedy = "; explore draws its own faults, and search takes a table" * ("faults" in unknown)
+        raise TypeError(
+            f"explore: unknown argument {unknown[0]!r}; expected one of {', '.join(expected)}{remedy}"
+        )
+    setup, _ = build_setup(graph, agent, live_states=True, **options)
+    explorer = Explorer(
+        replace(setup, warn=log_notice), steps=steps, seed=seed, without=without, quiet=quiet, drift=drift
+    )
+    if (failure := explorer.find_failure(shrink=shrink, progress=progress)) is not None:
+        raise failure.with_traceback(None)
+    return explorer.tried
+
+
+class Explorer:
+    """One exploration of ``setup``. It validates the other arguments, which are those of ``explore``.
+
+    Attributes:
+        tried: what has been tried so far.
+    """
+
+    def __init__(
+        self,
+        setup: Setup,
+        *,
+        steps: int,
+        seed: int,
+        without: Collection[str],
+        quiet: float | None,
+        drift: float,
+    ) -> None:
+        if isinstance(steps, bool) or not isinstance(steps, int) or steps < 1:
+            raise ValueError(f"steps: got {steps!r:.100}; expected a whole number >= 1")
+        if isinstance(without, str) or not isinstance(without, Collection):
+            raise ValueError(f"without: got {without!r:.100}; expected a list, such as ['crash']")
+        for name in without:
+            if not isinstance(name, str) or name not in FAULT_CLASSES:
+                raise ValueError(f"without: got {name!r:.100}; expected some of {', '.join(FAULT_CLASSES)}")
+        if isinstance(drift, bool) or not isinstance(drift, int | float) or not 0 <= drift < 1:
+            raise ValueError(f"drift: got {drift!r:.100}; expected a fraction in [0, 1), such as 0.05")
+        # A history that is not linearizable stays so, and therefore needs neither calm nor the whole run.
+        only_safety = all(isinstance(inspect.unwrap(each), Linearizable) for each in setup.eventually)
+        if quiet is None:
+            quiet = setup.duration / (10 if only_safety else 2)
+        require_seconds("quiet", quiet, zero=True)
+        if quiet >= setup.duration:
+            raise ValueError(
+                f"quiet: got {quiet:g} s, which leaves no time for faults; expected less than the duration, "
+                f"{setup.duration:g} s"
+            )
+        self._setup, self._steps, self._seed = setup, steps, to_seed(seed)
+        self._rng, self._until = random.Random(f"explore {self._seed}"), setup.duration - quiet
+        classes = [name for name in FAULT_CLASSES if name not in without]
+        self._planner = Planner(
+            setup, self._rng, classes, drift=float(drift), until=self._until, may_end_early=only_safety
+        )
+        self._classifier, self._struck = StepClassifier(setup.configs), set[StepKind]()
+        left_out = [name for name in FAULT_CLASSES if name in without]
+        left_out += (
+            ["reordering"] * setup.fifo + ["clock drift"] * (not drift) + ["amnesia", "permanent crashes"]
+        )
+        self.tried = Exploration(quiet=quiet, not_tried=tuple(left_out))
+
+    def find_failure(self, *, shrink: bool, progress: bool) -> Failure | None:
+        """Run plans until one fails or the budget is spent.
+
+        Raises:
+            Nondeterministic: if the agents do not behave the same way twice.
+        """
+        if (failed := find_failing_run(self._setup, [self._seed], FaultsSection(), shrink=False)) is not None:
+            self.tried.runs = 1
+            return failed.failure
+        silent = replace(self._setup, warn=lambda text: None)
+        plan, max_steps, tried = Plan(self._seed, FaultsSection(), self._until), math.inf, self.tried
+        console, total = Console(stderr=True, emoji=False), math.ceil(self._steps / 1000)
+        with ProgressCounter(console, "thousand steps", total, quiet=not progress) as counter:
+            while tried.steps < self._steps:
+                world, shown = StruckWorld(silent, plan, self._classifier, self._rng), tried.steps // 1000
+                world.run_plan(max_steps)
+                self._count(world, abandoned=world.steps > max_steps and world.snapshot.digest is None)
+                if world.failure is not None:
+                    return self._confirm(world, world.failure, counter, shrink=shrink)
+                for _ in range(shown, min(total, tried.steps // 1000)):
+                    counter.advance(f"{tried.runs:,} runs")
+                if tried.runs == 1:
+                    max_steps = max(_MAX_GROWTH * world.steps, _MIN_STEP_LIMIT)
+                plan = self._planner.draw(tried.runs, self._classifier.counts)
+        return None
+
+    def _count(self, world: StruckWorld, *, abandoned: bool) -> None:
+        tried = self.tried
+        self._classifier.count_run(world.seen)
+        kinds = self._classifier.counts.keys()
+        self._struck |= world.struck & kinds
+        tried.step_kinds, tried.step_kinds_struck = len(kinds), len(self._struck)
+        tried.runs += 1
+        tried.steps += world.steps + _RUN_COST
+        tried.abandoned += abandoned
+        if world.snapshot.results and _RETURNED not in tried.not_tried:
+            tried.not_tried += (_RETURNED,)
+        events = Counter[str](event.kind for event in world.events if event.at <= world.clock.now)
+        rates = Counter(world.faults.model_fields_set - {"event", "storm", "until"})
+        tried.faults = dict(sorted((Counter(tried.faults) + events).items()))
+        tried.rates = dict(sorted((Counter(tried.rates) + rates).items()))
+
+    def _confirm(
+        self, world: StruckWorld, found: Failure, counter: ProgressCounter, *, shrink: bool
+    ) -> Failure:
+        """Repeat a failure from its table of faults alone, under the audit, and shrink it."""
+        if isinstance(found.__cause__, StepTooLong):
+            return found  # each repetition would take as long again
+        failed = find_failing_run(self._setup, [world.seed], world.faults, shrink=False)
+        if failed is None or failed.failure is None:
+            raise Nondeterministic(
+                f"run {self.tried.runs} failed {found.check} ({found.reason}), but passes when it is "
+                "repeated. Look for state that is kept in a module or a closure"
+            ) from found
+        if shrink:
+            failed = shrink_failure(
+                failed, lambda: counter.show(f"shrinking the failure of run {self.tried.runs}")
+            )
+        assert failed.failure is not None
+        return failed.failure

@@ -1,0 +1,119 @@
+"""Sort the steps of agents into kinds, without knowing their protocol.
+
+A step's *kind* consists of the kinds of message that it received and sent, and the keys of ``state`` and
+``store`` that it changed. A message's kind is what remains of it without numbers, ids and nested data.
+"""
+
+from __future__ import annotations
+
+import enum
+import re
+from typing import TYPE_CHECKING, NamedTuple
+
+from vicinal.broker import codec
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Hashable, Iterable, Mapping
+
+    from vicinal.runner._agents.incarnation import Incarnation
+
+_SCALARS = frozenset({int, float, str, bool, type(None)})
+_CONTAINERS = (list, tuple, dict, set, frozenset)
+_DIGITS = re.compile(r"\d+")
+_MAX_WORDS, _MAX_KEYS, _MAX_ITEMS, _MAX_CACHED = 16, 64, 8, 2000
+
+
+class StepKind(NamedTuple):
+    """What a step did: the kinds of message received and sent, and the keys changed, with telling values."""
+
+    received: tuple[Hashable, ...]
+    sent: tuple[Hashable, ...]
+    changed: tuple[Hashable, ...]
+
+
+class StepClassifier:
+    """Finds the kind of a step. Over many runs, it learns which strings name a kind and which are data.
+
+    Attributes:
+        counts: a kind -> the number of its steps, and of the runs in which they occurred.
+    """
+
+    def __init__(self, agents: Collection[str]) -> None:
+        self.counts: dict[StepKind, tuple[int, int]] = {}
+        self._agents = agents
+        self._words: dict[Hashable, set[str]] = {}
+        self._keys: set[str] = set()
+        self._message_kinds: dict[bytes, Hashable] = {}
+        self._views: dict[str, tuple[Incarnation, dict[tuple[str, object], object]]] = {}
+
+    def count_run(self, seen: Mapping[StepKind, int]) -> None:
+        """Add the steps of one run to ``counts``."""
+        for kind, count in seen.items():
+            if kind in self.counts or len(self.counts) < _MAX_CACHED:
+                steps, runs = self.counts.get(kind, (0, 0))
+                self.counts[kind] = steps + count, runs + 1
+
+    def classify(self, agent: Incarnation, received: bytes | None, sent: Iterable[bytes]) -> StepKind:
+        """Return the kind of the step that has just ended."""
+        view: dict[tuple[str, object], object] = {("stored", k): v for k, v in agent.port.stored.items()}
+        if isinstance(state := agent.node.state, dict):
+            for key, value in state.items():
+                view["set", key] = value if type(value) in _SCALARS else _summarise(value)
+        earlier, old = self._views.get(agent.id, (None, {}))
+        self._views[agent.id] = agent, view
+        changed: dict[Hashable, None] = {}
+        if earlier is not agent:
+            changed["restart" if agent.port.incarnation else "start"] = None
+        elif view != old:
+            for place, value in view.items():
+                if place not in old or old[place] != value:
+                    key = self._reduce_key(place[1])
+                    changed[place[0], key, self._reduce_value(("set", key), value)] = None
+        got = () if received is None else (self._classify_message(received),)
+        return StepKind(got, tuple(dict.fromkeys(map(self._classify_message, sent))), tuple(changed))
+
+    def _classify_message(self, payload: bytes) -> Hashable:
+        if payload not in self._message_kinds:
+            if len(self._message_kinds) >= _MAX_CACHED or len(payload) > _MAX_CACHED:
+                self._message_kinds.clear()
+            self._message_kinds[payload] = self._reduce_body(codec.decode(payload).body)
+        return self._message_kinds[payload]
+
+    def _reduce_body(self, body: object) -> Hashable:
+        if isinstance(body, dict):
+            items = [(self._reduce_key(key), value) for key, value in body.items()]
+            return tuple({(key, self._reduce_value(key, value)): None for key, value in items})
+        if isinstance(body, tuple):
+            return tuple([self._reduce_value(place, value) for place, value in enumerate(body[:4])])
+        return self._reduce_value(None, body)
+
+    def _reduce_key(self, key: object) -> str:
+        """Return a key without the ids and numbers in it, or "" if there are too many different ones."""
+        if key in self._keys:
+            return str(key)
+        name = _DIGITS.sub("", key) if isinstance(key, str) and key not in self._agents else ""
+        if len(self._keys) < _MAX_KEYS:
+            self._keys.add(name)
+        return name if name in self._keys else ""
+
+    def _reduce_value(self, place: Hashable, value: object) -> Hashable:
+        """Return a value if it names a kind, and otherwise "". Where many strings occur, they are data."""
+        if not isinstance(value, str):
+            return value if value is None or isinstance(value, bool) else ""
+        words = self._words.setdefault(place, set())
+        if value in self._agents or len(words) > _MAX_WORDS:
+            return ""
+        words.add(value)
+        return value
+
+
+def _summarise(value: object) -> object:
+    """Return a cheap sign of change for a value that the agent may modify in place."""
+    if isinstance(value, enum.Enum):
+        return value.name
+    if not isinstance(value, _CONTAINERS):
+        return None
+    if len(value) > _MAX_ITEMS or isinstance(value, set | frozenset):
+        return len(value)
+    items = value.values() if isinstance(value, dict) else value
+    return [item if type(item) in _SCALARS else None for item in items]

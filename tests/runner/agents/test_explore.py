@@ -1,0 +1,232 @@
+"""Test the search that chooses its own faults."""
+
+import asyncio
+import contextlib
+import enum
+import itertools
+import random
+from dataclasses import replace
+
+import pytest
+
+from benchmarks.planted_bugs import PROTOCOLS
+from vicinal.agents import Failure, Nondeterministic, Simulation, explore, search
+from vicinal.runner._agents.plans import FAULT_CLASSES, Planner
+from vicinal.runner._agents.simulation import build_setup
+from vicinal.runner._agents.step_kinds import StepClassifier
+from vicinal.runner._agents.strikes import StruckWorld
+from vicinal.runner._agents.world import World
+from vicinal.runner._show import progress_counter
+
+PAIR = [("a", "b")]
+
+
+async def metronome(node):
+    """Take steps at whole milliseconds, so that they tie with faults and with each other."""
+    for number in itertools.count(1):
+        await asyncio.sleep(round(node.time() + 0.1, 1) - node.time() if number % 2 else 0.001)
+        node.store["number"] = number
+        node.broadcast(("tick", number))
+
+
+async def witness(node):
+    """Note in the state each class of fault that it observes, and when."""
+
+    async def talk():
+        while True:
+            node.store["sent"] = node.store.get("sent", 0) + 1
+            node.broadcast((node.store["sent"], before := node.time()))
+            await asyncio.sleep(0.1)
+            if node.time() > before + 0.1001:
+                node.state["pause"] = node.time()
+
+    if "sent" in node.store:
+        node.state["crash"] = node.time()
+    seen = set()
+    async with asyncio.TaskGroup() as tasks:
+        tasks.create_task(talk())
+        async for _, (number, sent) in node:
+            if number in seen:
+                node.state["duplicate"] = sent
+            if node.time() > sent + 0.0201:
+                node.state["delay"] = node.time() - 0.0201
+            if number > max(seen, default=number) + 1:
+                node.state["gap"] = sent - 0.1
+            seen.add(number)
+
+
+def list_messages(world):
+    return [entry for entry in world.trace._last if entry[3] is not None and entry[1] == "delivered"]
+
+
+@pytest.mark.parametrize("fifo", [False, True])
+@pytest.mark.parametrize("name", ["metronome", "2pc"])
+def test_every_run_is_repeated_by_its_table_of_faults(name, fifo):
+    graph, agent, _ = PROTOCOLS.get(name, ([("a", "b"), ("b", "c")], metronome, {}))
+    setup, rng = build_setup(graph, agent, duration=1.2, fifo=fifo)[0], random.Random(0)
+    planner = Planner(setup, rng, list(FAULT_CLASSES), drift=0.1 * fifo, until=1.1, may_end_early=False)
+    classifier, strikes = StepClassifier(setup.configs), 0
+    for number in range(20):
+        struck = StruckWorld(setup, planner.draw(number, classifier.counts), classifier, rng)
+        struck.run_plan(10**6)
+        classifier.count_run(struck.seen)
+        plain = World(setup, struck.seed, struck.faults)
+        assert replace(plain.run(), digest=None) == replace(struck.snapshot, digest=None)
+        assert list_messages(plain) == list_messages(struck)
+        strikes += len(struck.faults.event)
+    assert strikes > 20
+
+
+@pytest.mark.parametrize(("name", "bug"), [("2pc", "send-before-log"), ("push-sum", "lost-mass")])
+def test_a_planted_bug_is_found_shrunk_and_reproduced_by_the_printed_line(name, bug):
+    graph, agent, options = PROTOCOLS[name]
+    with pytest.raises(Failure) as caught:
+        explore(graph, agent, rules={"bug": bug}, **options)
+    found = caught.value
+    assert len(found.faults.get("event", ())) <= 3
+    assert all(event["kind"] in found.diagram for event in found.faults.get("event", ()))
+    names = {
+        each.__name__: each for each in (agent, *options.get("always", ()), *options.get("eventually", ()))
+    }
+    with pytest.raises(Failure) as again:
+        eval(
+            str(found).partition("To reproduce: ")[2].splitlines()[0], {**globals(), **names, "graph": graph}
+        )
+    assert (again.value.digest, str(again.value)) == (found.digest, str(found))
+
+
+@pytest.mark.parametrize(
+    ("only", "observed"),
+    [
+        ("loss", {"gap"}),
+        ("duplicate", {"duplicate"}),
+        ("delay", {"delay", "gap"}),
+        ("crash", {"crash", "gap"}),
+        ("pause", {"pause", "delay"}),
+    ],
+)
+def test_only_the_chosen_class_is_injected_and_it_ends_before_the_quiet_period(only, observed):
+    latest = {}
+
+    def note(net):
+        for state in net.states.values():
+            latest.update({key: max(time, latest.get(key, 0)) for key, time in state.items()})
+
+    without = [name for name in FAULT_CLASSES if name != only]
+    tried = explore(PAIR, witness, steps=4000, duration=2, quiet=0.6, without=without, eventually=[note])
+    assert latest.keys() == observed
+    assert max(latest.values()) <= 1.401
+    assert f"Not tried: {', '.join(without)}, clock drift, amnesia" in str(tried)
+
+
+def test_a_pass_is_reproducible_and_a_long_search_shows_progress(monkeypatch, capsys):
+    monkeypatch.setattr(progress_counter, "LINE_EVERY", 0)
+    first = explore(PAIR, metronome, steps=3000, duration=1)
+    assert "2 of 3 thousand steps" in capsys.readouterr().err
+    assert first == explore(PAIR, metronome, steps=3000, duration=1, progress=False)
+    assert capsys.readouterr().err == ""
+    assert first != explore(PAIR, metronome, steps=3000, duration=1, seed=1)
+    assert 3000 <= first.steps < 3200
+    assert 0 < first.step_kinds_struck <= first.step_kinds
+    assert "So few runs show little" in str(first)
+
+
+def test_messages_that_multiply_do_not_stall_the_search():
+    async def echo(node):
+        node.broadcast(0)
+        async for sender, _ in node:
+            node.send(sender, 0)
+
+    tried = explore(PAIR, echo, steps=10_000, duration=3, without=["loss", "delay", "crash", "pause"])
+    assert tried.abandoned == 1
+    assert "have no verdict" in str(tried)
+
+
+def test_drift_breaks_a_lease_without_a_margin():
+    async def lease(node):
+        if node.id == "server":
+            async for sender, asked in node:
+                if node.time() >= node.store.get("until", 0):
+                    node.store["until"] = node.time() + 1
+                    node.send(sender, asked)
+        while True:
+            node.send("server", node.time())
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(0.05):
+                    async for _, asked in node:
+                        node.state["until"] = asked + 1 - node.rules["margin"]
+
+    def one_holder(net):
+        return sum(state.get("until", 0) > net.time(name) for name, state in net.states.items()) <= 1
+
+    graph, options = {"server": ["a", "b"]}, {"duration": 3, "always": [one_holder]}
+    explore(graph, lease, steps=4000, rules={"margin": 0}, **options)
+    assert explore(graph, lease, steps=4000, drift=0.05, rules={"margin": 0.1}, **options).rates["drift"]
+    with pytest.raises(Failure) as caught:
+        explore(graph, lease, drift=0.05, rules={"margin": 0}, **options)
+    assert caught.value.faults == {"drift": 0.05}
+    assert "drift rate 1.05" in caught.value.diagram
+
+
+class Role(enum.Enum):
+    LEADER = "leader"
+
+
+async def usurper(node):
+    node.state["role"] = Role.LEADER
+
+
+def one_leader(net):
+    return sum(state["role"] == Role.LEADER for state in net.states.values()) <= 1
+
+
+def test_eventually_sees_live_states_and_search_gives_one_notice(caplog):
+    with pytest.raises(Failure, match="live_states=True"):
+        explore(PAIR, usurper, eventually=[one_leader])
+    with pytest.raises(Failure):
+        Simulation(PAIR, usurper, eventually=[one_leader], live_states=True).run()
+    assert search(PAIR, usurper, seeds=range(3), eventually=[lambda net: len(net.states) == 2]) == 3
+    assert not caplog.records
+    assert search(PAIR, usurper, seeds=range(3), eventually=[one_leader]) == 3
+    assert ["one_leader sees the final states as JSON" in each.message for each in caplog.records] == [True]
+
+
+def test_an_exception_in_the_background_is_found_in_a_run_that_would_end_early():
+    async def fail():
+        raise KeyError
+
+    async def agent(node):
+        if node.store.setdefault("began", node.time()) < node.time():
+            node.state["task"] = bool(asyncio.create_task(fail()))
+        while True:  # noqa: ASYNC110
+            await asyncio.sleep(0.5)
+
+    with pytest.raises(Failure, match=r"background task .* KeyError"):
+        explore({"a": []}, agent, steps=3000, duration=9)
+
+
+def test_a_failure_that_does_not_repeat_is_not_dropped():
+    runs = itertools.count()
+
+    async def agent(node):
+        assert next(runs) != 5
+
+    with pytest.raises(Nondeterministic, match=r"(?s)failed AssertionError .* passes when it is repeated"):
+        explore({"a": []}, agent)
+
+
+@pytest.mark.parametrize(
+    ("options", "text"),
+    [
+        ({"without": ["crashes"]}, "without: got 'crashes'; expected some of loss, duplicate"),
+        ({"without": "crash"}, r"expected a list, such as \['crash'\]"),
+        ({"quiet": 61}, "quiet: got 61 s, .* less than the duration, 60 s"),
+        ({"quiet": True}, "quiet: got True; expected a finite number of seconds"),
+        ({"steps": 0}, "steps: got 0"),
+        ({"drift": 5}, r"drift: got 5; expected a fraction in \[0, 1\)"),
+        ({"faults": {}}, "unknown argument 'faults'.* search takes a table"),
+    ],
+)
+def test_invalid_arguments_are_refused(options, text):
+    with pytest.raises((ValueError, TypeError), match=text):
+        explore(PAIR, metronome, **options)
