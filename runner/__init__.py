@@ -18,6 +18,7 @@ if TYPE_CHECKING:
     from vicinal._standing.service.api import StandingAgent as StandingAgent
     from vicinal._standing.service.api import join as join
     from vicinal.runner._compare import compare as compare
+    from vicinal.runner._deviate.input_search import search_false_inputs as search_false_inputs
     from vicinal.runner._judge.result import Result as Result
     from vicinal.runner._show.figures.python_api import plot as plot
     from vicinal.runner._sweep.python_api import plot_sweep as plot_sweep
@@ -45,6 +46,7 @@ _HOME = {
     "UserError": "vicinal.runner.errors",
     "open_run": "vicinal.runner.api",
     "compare": "vicinal.runner._compare",
+    "search_false_inputs": "vicinal.runner._deviate.input_search",
     "sweep": "vicinal.runner._sweep.python_api",
     "plot_sweep": "vicinal.runner._sweep.python_api",
     "plot": "vicinal.runner._show.figures.python_api",
@@ -67,6 +69,7 @@ __all__ = [
     "plot_sweep",
     "run",
     "run_async",
+    "search_false_inputs",
     "sweep",
 ]
 

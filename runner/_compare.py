@@ -5,7 +5,6 @@ from __future__ import annotations
 import contextlib
 import logging
 import math
-import tempfile
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -14,18 +13,20 @@ import pyarrow as pa
 
 from vicinal.interface import plugins
 from vicinal.interface._hints import suggest_mechanism
+from vicinal.interface.mechanism import PRIVATE_INPUTS
+from vicinal.runner import _limits
+from vicinal.runner._compare_direct import find_direct_class, is_scenario, pose_to_direct_class
 from vicinal.runner._show.frame_libraries import arrow_to_frame, choose_frame_library
 from vicinal.runner._show.python_progress import show_finished_runs
-from vicinal.runner.api import run
+from vicinal.runner._sweep.measurement import list_payments, measure_scenario
+from vicinal.runner.api import LOCKSTEP_FROM
 from vicinal.runner.errors import RunFailed, UserError
 from vicinal.topologies import LoadedScenario, ScenarioError
 from vicinal.topologies._python_api import from_python
 from vicinal.topologies._sections.overrides import to_builtin_types
-from vicinal.topologies.model import Scenario
 
 if TYPE_CHECKING:
     from vicinal.interface.environment import Environment
-    from vicinal.runner._judge.result import Result
     from vicinal.runner._show.data_frame import FrameLibrary
     from vicinal.topologies._sections.overrides import Overrides
 
@@ -48,6 +49,7 @@ def compare(
     utilities: Any = None,
     capacities: Any = None,
     environment: Mapping[str, Any] | None = None,
+    private: Mapping[Any, Any] | None = None,
     overrides: Overrides = (),
     seed: int | None = None,
     lockstep: bool = False,
@@ -60,7 +62,9 @@ def compare(
     per mechanism.
 
     A graph with ``utilities`` and one capacity is offered to every environment that can share a capacity.
-    Any other problem keeps its environment, and only the mechanism changes.
+    Any other problem keeps its environment, and only the mechanism changes. Beside a bundled mechanism, a
+    ``DirectMechanism`` gets ``private``, or else each agent's utility parameters. Its attribute ``capacity``
+    or ``capacities`` is set to the problem's.
 
     Args:
         source: a scenario or a graph. It and the arguments not listed here are those of ``run``.
@@ -68,7 +72,7 @@ def compare(
             By default all installed mechanisms, those that apply first.
         lockstep: run without a network, which is faster but counts no bytes.
         gain: add a column ``gain``, the most that ``vicinal deviate --search`` finds an agent to gain with
-            a false input. It takes up to 120 more runs for each mechanism.
+            a false input. It is missing if no false input could be tested.
         out: a folder in which to keep each run under its label. By default the runs are discarded.
         library: the data frame library, as for ``Result.to_frame``.
     Returns:
@@ -80,13 +84,22 @@ def compare(
     chosen_library, entries = choose_frame_library(library), _label_mechanisms(mechanisms)
     given = {"utilities": utilities, "capacities": capacities, "environment": environment}
     given |= {"overrides": overrides, "seed": seed}
-    translate = _shares_one_capacity(source, given) and any(map(_reads_utilities, entries.values()))
-    base = None
+    direct = {label: kind for label, entry in entries.items() if (kind := find_direct_class(entry, source))}
+    if private is not None and not direct:
+        raise UserError("private: given without a DirectMechanism; expected utilities instead")
+    apart = not is_scenario(source) and (capacities is not None or private is not None)
+    common = {label: entry for label, entry in entries.items() if not (apart and label in direct)}
+    translate = _shares_one_capacity(source, given) and any(map(_reads_utilities, common.values()))
+    base, problems = None, _Problems()
     if translate:
-        problems = {label: _build_capacity_scenario(source, entry, given) for label, entry in entries.items()}
+        problems = {label: _build_capacity_scenario(source, entry, given) for label, entry in common.items()}
         problems |= _refuse_ignored_bounds(problems)
-    else:
-        base, problems = _copy_scenario_per_mechanism(source, entries, given, named=mechanisms is not None)
+    elif common:
+        base, problems = _copy_scenario_per_mechanism(source, common, given, named=mechanisms is not None)
+    if apart or private is not None or (base and base.spec.environment.kind != PRIVATE_INPUTS):
+        for label, kind in direct.items():
+            posed = pose_to_direct_class(kind, entries[label], source, base, {**given, "private": private})
+            problems[label] = _load_source(**posed)
     accepted = {label: found for label, found in problems.items() if not isinstance(found, str)}
     informed = [
         found
@@ -94,7 +107,9 @@ def compare(
         if not (translate and found.environment.allocates_without_utilities)
     ]
     if not informed:
-        relevant = [label for label in entries if not translate or _reads_utilities(entries[label])]
+        relevant = [
+            label for label in entries if not translate or label in direct or _reads_utilities(entries[label])
+        ]
         reasons = [f"  {label}: {problems[label]}" for label in relevant]
         raise UserError("\n".join(["no mechanism accepts this problem:", *reasons]))
     for note in dict.fromkeys(note for found in informed for note in found.notes):
@@ -106,18 +121,13 @@ def compare(
         if out is not None and (Path(out) / _folder_name(label)).exists():
             raise UserError(f"{out}: contains a run of {label} already; choose another folder")
     rows: dict[str, dict[str, Any]] = {label: {"reason": found} for label, found in problems.items()}
-    with (
-        tempfile.TemporaryDirectory() as scratch,
-        show_finished_runs(len(accepted), progress=progress) as advance,
-    ):
+    with show_finished_runs(len(accepted), progress=progress) as advance:
         for label, loaded in accepted.items():
             valued = (base or informed[0]) if loaded.environment.allocates_without_utilities else loaded
-            run_dir = Path(out or scratch) / _folder_name(label)
-            rows[label] = _run_mechanism(label, loaded, valued, run_dir, lockstep=lockstep)
-            if gain and rows[label].get("passed"):
-                rows[label]["gain"] = _search_gain(label, loaded)
+            run_dir = None if out is None else Path(out) / _folder_name(label)
+            rows[label] = _measure_row(label, loaded, valued, run_dir, lockstep=lockstep, gain=gain)
             advance(label)
-    order = sorted(rows, key=lambda label: mechanisms is None and "passed" not in rows[label])
+    order = sorted(entries, key=lambda label: mechanisms is None and "passed" not in rows[label])
     columns = _COLUMNS | ({"gain": pa.float64()} if gain else {})
     table = pa.Table.from_pylist([{"mechanism": label, **rows[label]} for label in order], pa.schema(columns))
     return arrow_to_frame(table, chosen_library)
@@ -128,7 +138,8 @@ def _folder_name(label: str) -> str:
 
 
 def _mechanism_name(entry: object) -> str:
-    return str(entry.get("name") if isinstance(entry, Mapping) else getattr(entry, "__name__", entry))
+    name = entry.get("name") if isinstance(entry, Mapping) else entry
+    return str(getattr(name, "__name__", name))
 
 
 def _label_mechanisms(mechanisms: Sequence[object] | Mapping[str, object] | None) -> dict[str, object]:
@@ -144,8 +155,8 @@ def _label_mechanisms(mechanisms: Sequence[object] | Mapping[str, object] | None
     if not entries:
         raise UserError("mechanisms: empty; expected at least one, or None for all")
     for entry in entries.values():
-        name = _mechanism_name(entry)
-        if isinstance(entry, str | Mapping) and ":" not in name and name not in plugins.mechanism_names():
+        name = entry.get("name", "") if isinstance(entry, Mapping) else entry
+        if isinstance(name, str) and ":" not in name and name not in plugins.mechanism_names():
             known = ", ".join(plugins.mechanism_names())
             raise UserError(f"mechanisms: got {name!r}; expected one of {known}{suggest_mechanism(name)}")
     return entries
@@ -170,14 +181,8 @@ def _reads_utilities(entry: object) -> bool:
     return kind.capacity_sharing_settings is not None and not kind.allocates_without_utilities
 
 
-def _is_scenario(source: object) -> bool:
-    if isinstance(source, Mapping):
-        return bool(from_python.SECTIONS & set(source))
-    return isinstance(source, str | Path | Scenario | LoadedScenario)
-
-
 def _shares_one_capacity(source: object, given: Mapping[str, object]) -> bool:
-    if _is_scenario(source) or given["environment"] or given["utilities"] is None:
+    if is_scenario(source) or given["environment"] or given["utilities"] is None:
         return False
     amounts = to_builtin_types(given["capacities"])
     return amounts is not None and (not isinstance(amounts, list | dict) or len(amounts) == 1)
@@ -238,7 +243,7 @@ def _copy_scenario_per_mechanism(
     copies. The scenario is loaded only once, so that all mechanisms get the same inputs.
     """
     arguments = {key: value for key, value in given.items() if value is not None}
-    if named and not _is_scenario(source):
+    if named and not is_scenario(source):
         arguments["mechanism"] = next(iter(entries.values()))
     base = from_python.scenario_from_arguments(source, **arguments)
     kind = base.spec.environment.kind
@@ -258,45 +263,36 @@ def _copy_scenario_per_mechanism(
     return base, problems
 
 
-def _run_mechanism(
-    label: str, loaded: LoadedScenario, valued: LoadedScenario, out: Path, *, lockstep: bool
+def _measure_row(
+    label: str,
+    loaded: LoadedScenario,
+    valued: LoadedScenario,
+    out: Path | None,
+    *,
+    lockstep: bool,
+    gain: bool,
 ) -> dict[str, object]:
+    """Run one mechanism and return its row. If its own scenario defines no utilities, the welfare uses those
+    of the scenario ``valued``.
+    """
+
     def warn(text: str) -> None:
         logging.getLogger("vicinal").warning("%s: %s", label, text)
 
+    is_calm = loaded.spec.faults is None and loaded.spec.synchrony.mode == "rounds"
+    lockstep |= is_calm and len(loaded.agents) >= LOCKSTEP_FROM
     try:
-        result = run(
-            loaded, virtual=not lockstep, lockstep=lockstep, out=out, plot=False, progress=False, warn=warn
-        )
+        if out is None:  # a recorded run checks its own limits
+            execution = _limits.ExecutionMode("lockstep" if lockstep else "virtual", recorded=False)
+            _limits.require_within_limits(loaded, execution, warn)
+        result, row = measure_scenario(loaded, lockstep=lockstep, gain=gain, out=out, warn=warn)
     except UserError as error:
         return {"reason": str(error).removeprefix(f"{loaded.path}: ")}
     except RunFailed as error:
         return {"passed": False, "reason": str(error)}
-    return _compute_metrics(result, loaded, valued)
-
-
-def _search_gain(label: str, loaded: LoadedScenario) -> float | None:
-    """Return the largest gain found from a false input, or None if the search does not apply."""
-    from vicinal.runner._deviate.input_search import search_false_inputs
-
-    try:
-        best = search_false_inputs(loaded)[0]
-    except (UserError, RunFailed) as error:
-        logging.getLogger("vicinal").warning("%s: no gain: %s", label, str(error).partition(": ")[2])
-        return None
-    return best.gain if best.pays else 0.0
-
-
-def _compute_metrics(result: Result, loaded: LoadedScenario, valued: LoadedScenario) -> dict[str, object]:
-    """Compute one run's metrics, such as welfare and payments, for the table that compares mechanisms.
-
-    If the run's own scenario defines no utilities, the welfare uses those of the scenario ``valued``.
-    """
-    outcome, welfare = loaded.family._declared_outcome, result.numbers.get("welfare")
-    row: dict[str, Any] = {}
-    if outcome is not None:
-        payments = result.numbers.get(outcome.payment.key, {}) if outcome.payment is not None else {}
-        row["payments"] = math.fsum(payments.values())
+    welfare, row["gini"] = result.numbers.get("welfare", row["welfare"]), None
+    if loaded.family._declared_outcome is not None:
+        row["payments"] = math.fsum(list_payments(result) or ())
     if (amounts := result.numbers.get("allocation")) and valued is not loaded:
         welfare = valued.environment.welfare(valued.game(), amounts)
     if amounts and welfare is not None:
@@ -306,13 +302,8 @@ def _compute_metrics(result: Result, loaded: LoadedScenario, valued: LoadedScena
             row["gini"] = _gini_index(
                 list(valued.environment.utilities_of_allocation(valued.game(), amounts).values())
             )
-    return row | {
-        "welfare": welfare,
-        "rounds": result.rounds,
-        "bytes": None if result.mode == "lockstep" else result.bytes,
-        "passed": result.has_passed(),
-        "reason": None if result.has_passed() else result.verdict,
-    }
+    reason = None if row["kept"] else result.verdict
+    return row | {"welfare": welfare, "rounds": result.rounds, "passed": row["kept"], "reason": reason}
 
 
 def _gini_index(values: Sequence[float]) -> float | None:

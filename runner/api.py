@@ -22,6 +22,7 @@ from vicinal.runner._blocking import run_blocking
 from vicinal.runner._execution import execute_scenario
 from vicinal.runner._garbage import collect_garbage_rarely
 from vicinal.runner._judge import precheck
+from vicinal.runner._judge.finite_numbers import require_finite_numbers
 from vicinal.runner._judge.result import Result, evaluate_reports
 from vicinal.runner._judge.result_defaults import fill_report_defaults
 from vicinal.runner._launch.platform_support import require_fork_support
@@ -345,6 +346,8 @@ def evaluate_and_save_run(
         chosen.warn(downsampling.downsampling_notice(recorded.thinned_from))
     try:
         result = evaluate_reports(loaded, ended, recorded, foreseen=foreseen)
+        if loaded._user_code_paths():
+            require_finite_numbers(result.numbers)
     except Exception as error:  # record why the run has no result, then raise again
         why = (str(error) or type(error).__name__) + format_user_error_location(error)
         if isinstance(error, UtilityError):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from vicinal.interface._masking import MaskingSupport, masking_conflict
+from vicinal.interface._masking import MaskingSupport, is_masked, masking_conflict
 from vicinal.interface._overrides import PROTOCOL_MEMBERS, is_outdated
 from vicinal.interface.errors import format_for_error, invalid
 from vicinal.interface.plugins import load_mechanism
@@ -27,6 +27,11 @@ def load_masking_support(spec: Scenario) -> MaskingSupport:
         raise masking_conflict("mechanism.name", f"got {format_for_error(spec.mechanism.name)}", _COVERED)
     support: MaskingSupport = import_object(mechanism._masking_support)()
     return support
+
+
+def describe_masked_exposure(spec: Scenario, graph: nx.DiGraph) -> list[str]:
+    """Return a notice for each masked total that covers too few agents. Without masks there are none."""
+    return load_masking_support(spec).describe_exposure(spec, graph) if is_masked(spec) else []
 
 
 def check_masked_settings(spec: Scenario) -> Scenario:

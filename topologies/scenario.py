@@ -388,6 +388,7 @@ def resolve_scenario(
         added = (
             *table.notes,
             *expanded,
+            *_privacy_checks.describe_masked_exposure(spec, graph),
             *warn_of_default_sampling(path, spec, environment, graph, utilities),
         )
         if added:

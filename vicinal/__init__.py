@@ -29,6 +29,7 @@ if TYPE_CHECKING:
     from vicinal.runner import plot_sweep as plot_sweep
     from vicinal.runner import run as run
     from vicinal.runner import run_async as run_async
+    from vicinal.runner import search_false_inputs as search_false_inputs
     from vicinal.runner import sweep as sweep
 
 # In a checkout, subpackages such as `node` are symbolic links to the repository's top-level folders. An
@@ -55,6 +56,7 @@ __all__ = [
     "program",
     "run",
     "run_async",
+    "search_false_inputs",
     "sweep",
 ]
 

@@ -57,24 +57,30 @@ def find_memory_limits() -> list[MemoryLimit]:
 
 def is_out_of_memory(error: BaseException | None) -> bool:
     """Return whether an exception, or one that led to it, means that memory or address space ran out."""
-    while error is not None:
-        if (
-            isinstance(error, MemoryError)
-            or (isinstance(error, OSError) and error.errno == errno.ENOMEM)
-            or (isinstance(error, ImportError) and "failed to map segment" in str(error))
-        ):
-            return True
-        error = error.__context__ or error.__cause__
-    return False
+    return any(
+        isinstance(cause, MemoryError)
+        or (isinstance(cause, OSError) and cause.errno == errno.ENOMEM)
+        or (isinstance(cause, ImportError) and "failed to map segment" in str(cause))
+        for cause in _list_causes(error)
+    )
 
 
 def release_frames(error: BaseException | None) -> None:
     """Clear the tracebacks of an exception and of its chained exceptions, to free the data that they
     reference.
     """
-    while error is not None:
-        error.__traceback__, error = None, error.__context__ or error.__cause__
+    for cause in _list_causes(error):
+        cause.__traceback__ = None
     gc.collect()
+
+
+def _list_causes(error: BaseException | None) -> list[BaseException]:
+    """Return an exception and those that led to it. After ``raise error from error``, the chain is a loop."""
+    causes: list[BaseException] = []
+    while error is not None and error not in causes:
+        causes.append(error)
+        error = error.__context__ or error.__cause__
+    return causes
 
 
 def parse_size(text: str) -> int | None:

@@ -49,6 +49,11 @@ class Routes:
         exponents.flags.writeable = False
         object.__setattr__(self, "_exponents", exponents)
 
+    @property
+    def neighbours(self) -> tuple[AgentId, ...]:
+        """The agents that this agent listens to, ascending."""
+        return tuple(r for r in self.agents if self.distance[r] == 1)
+
     def pack(self) -> PackedRoutes:
         """Return the routing table as plain tuples; ``unpack`` is the inverse."""
         distances = tuple(self.distance[r] for r in self.agents)

@@ -2,32 +2,31 @@
 
 from __future__ import annotations
 
-import copy
 import json
 import math
-import tempfile
 from dataclasses import asdict, dataclass
-from pathlib import Path
+from itertools import islice
 from typing import TYPE_CHECKING, Any
 
-import numpy as np
-
-from vicinal.interface._input_changes import collect_numbers, list_changes
-from vicinal.runner.api import run
+from vicinal.interface._input_changes import collect_numbers, list_changes, vary_numbers
+from vicinal.interface.suggestions import did_you_mean
+from vicinal.runner import _limits
+from vicinal.runner._deviate.input_trials import InputTrials
 from vicinal.runner.errors import RunFailed, UserError
-from vicinal.topologies import ScenarioError
-from vicinal.topologies.scenario import resolve_scenario
+from vicinal.topologies import LoadedScenario
+from vicinal.topologies._python_api.from_python import DATA_ARGUMENTS, scenario_from_arguments
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable, Generator, Iterator, Sequence
 
     from vicinal.runner._judge.result import Result
-    from vicinal.topologies import LoadedScenario
 
 DEFAULT_RUNS, DEFAULT_AGENTS = 40, 3
+# With a one-class mechanism, this many further agents get a few runs each. In an auction, the best lie is
+# often that of a loser, or of the winner who barely wins.
+_PROBED_AGENTS, _PROBE_RUNS = 9, 8
 # The search starts by halving and doubling numbers, and ends when the factor has fallen this close to 1.
 _FIRST_FACTOR, _LAST_FACTOR = 2.0, 1.001
-_LISTED_NUMBERS = 8
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,224 +58,161 @@ class FalseInput:
         """Whether the gain is more than noise."""
         return self.gain > self.noise
 
+    @property
+    def usable_runs(self) -> int:
+        """The number of false inputs that were tested. If it is 0, a gain of 0 means nothing."""
+        return self.runs - self.skipped
+
     def as_dict(self) -> dict[str, object]:
         """Return the finding as JSON data."""
         return asdict(self)
 
 
 def search_false_inputs(
-    loaded: LoadedScenario,
-    agents: Sequence[str] = (),
-    runs: int = DEFAULT_RUNS,
-    progress: Callable[[str], None] = lambda text: None,
+    source: Any, agents: Sequence[Any] = (), runs: int = DEFAULT_RUNS, **problem: Any
 ) -> list[FalseInput]:
-    """Search for each agent's most profitable false input, while all others enter their true ones.
+    """Search for each agent's most profitable false input, as ``vicinal deviate --search`` does.
 
     Args:
-        loaded: the scenario, with the true inputs.
-        agents: the agents that lie, one at a time. By default the three whose market tax differs most from
-            their VCG tax, or the first three if the scenario has no VCG taxes.
+        source: a scenario or a graph, as for ``run``, with the true inputs.
+        agents: the agents that lie, one at a time. By default those with most at stake.
         runs: the largest number of runs for each agent.
-        progress: called with a line after each run.
+        problem: the arguments of ``run`` that describe the problem, with ``overrides`` and ``seed``.
     Returns:
-        One finding for each agent, the largest gain first.
+        One finding for each agent that was tried, the largest gain first.
     Raises:
         UserError: if the scenario has no payoffs, or the agents' inputs have no numbers.
         RunFailed: if the run with the true inputs fails.
     """
-    trials = _Trials(loaded)
-    able = [i for i in agents or loaded.agents if trials.can_lie(i)]
-    if not able or set(agents) - set(able):
-        who = f"agent {min(set(agents) - set(able))} has no" if agents else "no agent has a"
+    known = (*DATA_ARGUMENTS, "private", "rules", "overrides", "seed")
+    if unknown := [name for name in problem if name not in known]:
+        raise TypeError(
+            f"search_false_inputs() has no argument {unknown[0]!r}{did_you_mean(unknown[0], known)}"
+        )
+    is_ready = isinstance(source, LoadedScenario) and not problem
+    loaded = source if is_ready else scenario_from_arguments(source, **problem)
+    ids = {name: i for i in loaded.agents for name in (loaded.labels.get(i, i), i)}
+    names = [agents] if isinstance(agents, str) else list(map(str, agents))
+    if strangers := [name for name in names if name not in ids]:
+        raise UserError(
+            f"agents: {strangers[0]} is no agent of the scenario{did_you_mean(strangers[0], ids)}"
+        )
+    if runs < 1:
+        raise UserError(f"runs = {runs}: expected a whole number >= 1")
+    return search_scenario(loaded, [ids[name] for name in names], runs)
+
+
+def search_scenario(
+    loaded: LoadedScenario,
+    agents: Sequence[str] = (),
+    runs: int = DEFAULT_RUNS,
+    progress: Callable[[str], None] = lambda text: None,
+    stopped: Callable[[], bool] = lambda: False,
+) -> list[FalseInput]:
+    """Search a loaded scenario like ``search_false_inputs``. ``progress`` gets a line after each run."""
+    trials = InputTrials(loaded, stopped)
+    every = agents or loaded.agents
+    able = [i for i in every if trials.can_lie(i)]
+    # An agent may have numbers of which no change is usable, such as a fixed load.
+    fixed = [i for i in every if i not in able and any(vary_numbers(trials.entry_of(i), _FIRST_FACTOR))]
+    if (mute := set(agents) - {*able, *fixed}) or not (able or fixed):
+        who = f"agent {min(mute)} has no" if agents else "no agent has a"
         raise UserError(f"{loaded.path}: {who} private number to change; use --strategy instead of --search")
+    _limits.require_within_limits(trials.base, _limits.ExecutionMode("lockstep", recorded=False))
     honest = trials.run_scenario(trials.base)
     if not honest.has_passed():
         raise RunFailed(f"with the true inputs: {honest.verdict}; there is nothing to compare with")
     margins = trials.compare_with_vcg()
-    chosen = agents or sorted(able, key=lambda i: -abs(margins.get(i, 0.0)))[:DEFAULT_AGENTS]
     bounds = margins if loaded.environment.vcg_tax_bounds_gain else {}
-    found = [_search_one_agent(trials, honest, i, runs, bounds.get(i), progress) for i in chosen]
-    if not any(one.runs for one in found):
+    chosen, probed = (agents, []) if agents else _choose_agents(trials, honest, able or fixed, margins)
+    climbs = {i: _climb(trials, honest, i, bounds.get(i)) for i in (*chosen, *probed)}
+    found = {i: next(climb) for i, climb in climbs.items()}
+
+    def advance(agent: str, until: int) -> None:
+        for finding in islice(climbs[agent], min(until, runs) - found[agent].runs):
+            found[agent] = finding
+            progress(f"{agent} gains {finding.gain:.3g}")
+
+    for agent in probed:
+        advance(agent, _PROBE_RUNS)
+    promising = sorted((i for i in probed if found[i].pays), key=lambda i: -found[i].gain)
+    for agent in (*chosen, *promising[:DEFAULT_AGENTS]):
+        advance(agent, runs)
+    if able and not any(one.runs for one in found.values()):
         raise UserError(f"{loaded.path}: no other private input is valid; use --strategy instead of --search")
-    return sorted(found, key=lambda one: (not one.pays, -one.gain))
+    return sorted(found.values(), key=lambda one: (not one.pays, not one.usable_runs, -one.gain))
 
 
-def _search_one_agent(
-    trials: _Trials,
-    honest: Result,
-    agent: str,
-    budget: int,
-    bound: float | None,
-    progress: Callable[[str], None],
-) -> FalseInput:
-    """Climb from the true input: keep each change that helps, and try smaller ones when none does."""
+def _choose_agents(
+    trials: InputTrials, honest: Result, able: Sequence[str], margins: dict[str, float]
+) -> tuple[Sequence[str], list[str]]:
+    """Return the agents that get all their runs, and those that get a few.
+
+    Agents are ranked by their market tax minus their VCG tax if that is known, and otherwise by their stake.
+    Among losers, who have none, larger inputs come first.
+    """
+    stakes = {i: abs(margins[i]) if i in margins else trials.measure_stake(honest, i) for i in able}
+    ranked = sorted(able, key=lambda i: (-stakes[i], -sum(map(abs, collect_numbers(trials.entry_of(i))))))
+    chosen, rest = ranked[:DEFAULT_AGENTS], ranked[DEFAULT_AGENTS:] if trials.is_direct else []
+    marginal = sorted((i for i in rest if stakes[i]), key=lambda i: abs(trials.payoff(honest, i)))
+    losers = [i for i in rest if not stakes[i]]
+    return chosen, list(dict.fromkeys([*marginal[:4], *losers[:2], *rest]))[:_PROBED_AGENTS]
+
+
+def _climb(trials: InputTrials, honest: Result, agent: str, bound: float | None) -> Iterator[FalseInput]:
+    """Try the entries next to the rivals', and then climb from the best: keep each change that helps, and try
+    smaller ones when none does. Yield the best finding before the first run, and after every run.
+    """
     true = best = trials.entry_of(agent)
     plain = highest = trials.payoff(honest, agent)
     if not math.isfinite(plain):
         raise UserError(f"{trials.base.path}: the utility of agent {agent} is not defined for its allocation")
     noise = least_noise = trials.estimate_error(honest, agent)
     seen, runs, skipped = {json.dumps(true, sort_keys=True)}, 0, 0
+
+    def describe() -> FalseInput:
+        gain = highest - plain
+        # A gain above the bound shows that its condition fails: the false input drove a price above the cap.
+        holds = bound is not None and gain <= bound + noise
+        return FalseInput(
+            agent=agent,
+            gain=gain,
+            relative_gain=gain / abs(plain) if abs(plain) > least_noise else None,
+            input=list_changes(true, best, "" if isinstance(true, dict) else trials.entry_name),
+            bound=max(bound or 0.0, 0.0) if holds else None,
+            runs=runs,
+            skipped=skipped,
+            noise=noise,
+        )
+
+    def attempt(entry: object) -> Generator[FalseInput, None, bool]:
+        nonlocal best, highest, noise, runs, skipped
+        key = json.dumps(entry, sort_keys=True)
+        scenario = None if key in seen else trials.load_with_entry(agent, entry)
+        seen.add(key)
+        if scenario is None:
+            return False
+        result = trials.try_scenario(scenario)
+        payoff = -math.inf if result is None else trials.payoff(result, agent)
+        runs, skipped = runs + 1, skipped + (not math.isfinite(payoff))
+        # Rounding must not count as progress, or the search would wander along directions without effect.
+        helps = payoff > highest + 1e-6 * least_noise
+        if helps and result is not None:
+            best, highest, noise = entry, payoff, least_noise + trials.estimate_error(result, agent)
+        yield describe()
+        return helps
+
+    yield describe()
+    for entry in trials.list_rival_candidates(agent):
+        yield from attempt(entry)
     factor, position, failures = _FIRST_FACTOR, 0, 0
     candidates = trials.list_candidates(agent, best, factor)
-    while runs < budget and factor > _LAST_FACTOR and candidates:
-        entry, payoff, result = candidates[position % len(candidates)], -math.inf, None
-        key = json.dumps(entry, sort_keys=True)
-        if key not in seen and (scenario := trials.load_with_entry(agent, entry)) is not None:
-            runs += 1
-            if (result := trials.try_scenario(scenario)) is not None:
-                payoff = trials.payoff(result, agent)
-            skipped += not math.isfinite(payoff)
-            progress(f"{agent} gains {highest - plain:.3g}")
-        seen.add(key)
-        # Rounding must not count as progress, or the search would wander along directions without effect.
-        if result is not None and payoff > highest + 1e-6 * least_noise:
-            best, highest, failures = entry, payoff, 0
-            noise = least_noise + trials.estimate_error(result, agent)
+    while factor > _LAST_FACTOR and candidates:
+        if (yield from attempt(candidates[position % len(candidates)])):
+            failures = 0
         else:
             position, failures = position + 1, failures + 1
             if failures < len(candidates):
                 continue
             factor, failures = math.sqrt(factor), 0
         candidates = trials.list_candidates(agent, best, factor)
-    gain = highest - plain
-    # A gain above the bound shows that its condition fails: the false input drove a price above the cap.
-    holds = bound is not None and gain <= bound + noise
-    return FalseInput(
-        agent=agent,
-        gain=gain,
-        relative_gain=gain / abs(plain) if abs(plain) > least_noise else None,
-        input=list_changes(true, best, "" if isinstance(true, dict) else trials.entry_name),
-        bound=max(bound or 0.0, 0.0) if holds else None,
-        runs=runs,
-        skipped=skipped,
-        noise=noise,
-    )
-
-
-class _Trials:
-    """Runs copies of a scenario in which one agent's entry differs, and scores them by the true inputs.
-
-    Entries are changed in the scenario, so a false input passes the same validation as any other. Only for an
-    environment without an ``agent_table`` are the private inputs changed directly.
-    """
-
-    def __init__(self, loaded: LoadedScenario) -> None:
-        outcome = loaded.family._declared_outcome
-        if outcome is None or outcome.allocation is None:
-            name = loaded.spec.mechanism.name
-            raise UserError(f"{loaded.path}: {name} has no payoffs; expected a scenario that allocates")
-        if loaded.spec.synchrony.mode == "free":
-            raise UserError(f'{loaded.path}: synchrony.mode = "free"; expected "rounds" for the search')
-        self._amounts, self._payments = outcome.allocation.key, outcome.payment and outcome.payment.key
-        self._loaded, self._game, self._environment = loaded, loaded.game(), loaded.environment
-        self._sections = loaded.explicit_sections() | {"record": {"every": 0}}
-        self._sections.pop("faults", None)
-        self.base = self._load(copy.deepcopy(self._sections))
-        table = self._environment.plugin_hooks.agent_table
-        self._path = table.split(".") if table else []
-        self._entries = self._find_table(self._sections) or {}
-        if not self._entries.keys() & set(loaded.agents):
-            self._path, self._entries = [], loaded.private
-
-    def _load(self, sections: dict[str, Any]) -> LoadedScenario:
-        scenario = resolve_scenario(self._loaded.path, "{}", sections, {})
-        scenario.graph.graph["code_folders"] = self._loaded.graph.graph.get("code_folders", ())
-        return scenario
-
-    def _find_table(self, sections: dict[str, Any]) -> dict[str, Any] | None:
-        table: Any = sections
-        for key in self._path:
-            table = table.get(key) if isinstance(table, dict) else None
-        return table if self._path and isinstance(table, dict) else None
-
-    @property
-    def entry_name(self) -> str:
-        """The name under which to show an entry that is not a table."""
-        return self._path[-1].replace("values", "value").replace("agents", "") if self._path else ""
-
-    def entry_of(self, agent: str) -> object:
-        return self._entries.get(agent)
-
-    def list_candidates(self, agent: str, entry: object, factor: float) -> list[object]:
-        """Return the false entries near ``entry``. An agent with a single number also tries the nearest
-        numbers of the scenario, because a mechanism may accept only certain values, such as its types.
-        """
-        found = list(self._environment.vary_entry(self._game, agent, entry, factor))
-        if isinstance(entry, int | float):
-            listed = collect_numbers([self._sections["environment"], self._sections["mechanism"]])
-            others = {other for other in listed if type(other) is type(entry)} - {entry}
-            found += sorted(others, key=lambda other: (abs(other - entry), other))[:_LISTED_NUMBERS]
-        return found
-
-    def can_lie(self, agent: str) -> bool:
-        entry = self.entry_of(agent)
-        return entry is not None and bool(self.list_candidates(agent, entry, _FIRST_FACTOR))
-
-    def load_with_entry(self, agent: str, entry: Any) -> LoadedScenario | None:
-        """Return the scenario with this entry, or None if it is refused or changes public information."""
-        if not self._path:
-            scenario = copy.copy(self.base)
-            object.__setattr__(scenario, "utilities", self.base.private | {agent: entry})
-            return scenario
-        sections = copy.deepcopy(self._sections)
-        table = self._find_table(sections)
-        assert table is not None
-        table[agent] = copy.deepcopy(entry)
-        try:
-            scenario = self._load(sections)
-        except ScenarioError:
-            return None
-        is_private = (
-            scenario.private[agent] != self.base.private[agent] and scenario.rules == self._game.rules
-        )
-        return scenario if is_private else None
-
-    def run_scenario(self, scenario: LoadedScenario) -> Result:
-        with tempfile.TemporaryDirectory() as folder:
-            out = Path(folder) / "run"
-            return run(scenario, lockstep=True, out=out, plot=False, progress=False, warn=lambda text: None)
-
-    def try_scenario(self, scenario: LoadedScenario) -> Result | None:
-        """Return the result of a run, or None if it is refused or fails."""
-        try:
-            result = self.run_scenario(scenario)
-        except (UserError, ScenarioError, RunFailed):
-            return None
-        return result if result.has_passed() else None
-
-    def _payment(self, result: Result, agent: str) -> float:
-        return float(result.numbers[self._payments].get(agent, 0.0)) if self._payments else 0.0
-
-    def payoff(self, result: Result, agent: str) -> float:
-        """Return the agent's true utility minus its payment, or minus infinity if it has no utility."""
-        amounts = {i: x for i, x in result.numbers[self._amounts].items() if x or i == agent}
-        try:
-            with np.errstate(all="ignore"):
-                value = self._environment.value_after_misreport(self._game, agent, amounts)
-        except NotImplementedError as error:
-            raise UserError(f"{self.base.path}: {error}; the search needs the agents' utilities") from None
-        except (ValueError, ArithmeticError):  # the allocation lies outside the utility's domain
-            return -math.inf
-        return value - self._payment(result, agent) if math.isfinite(value) else -math.inf
-
-    def estimate_error(self, result: Result, agent: str) -> float:
-        """Return how far the agent's payoff may be off, given the accuracy that the scenario asks for."""
-        payment = self._payment(result, agent)
-        stake = abs(self.payoff(result, agent) + payment) + abs(payment)
-        return self.base.spec.stopping.tolerance * (stake + float(result.numbers.get("payment_scale", 0.0)))
-
-    def compare_with_vcg(self) -> dict[str, float]:
-        """Return each agent's market tax minus its VCG tax, or nothing unless the scenario has market
-        payments and would also run with VCG payments.
-        """
-        if getattr(self.base.spec.mechanism, "payments", None) not in (None, "market"):
-            return {}
-        sections = copy.deepcopy(self._sections)
-        sections["mechanism"]["payments"] = "vcg"
-        try:
-            result = self.try_scenario(self._load(sections))
-        except ScenarioError:
-            return {}
-        if result is None or "market_taxes" not in result.numbers:
-            return {}
-        return {i: tax - result.numbers["taxes"][i] for i, tax in result.numbers["market_taxes"].items()}

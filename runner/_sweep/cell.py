@@ -2,25 +2,19 @@
 
 from __future__ import annotations
 
-import math
 import time
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from vicinal.runner import _limits
-from vicinal.runner._judge import precheck
-from vicinal.runner._judge.components import MembershipLog
-from vicinal.runner._judge.result import evaluate_reports
-from vicinal.runner._judge.run_statistics import RunReports
+from vicinal.runner._sweep.measurement import measure_scenario
 from vicinal.runner._sweep.source import SweepSource, load_sweep_scenario
 from vicinal.runner.errors import Interrupted, UserError
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from vicinal.runner._judge.result import Result
     from vicinal.runner._sweep.grid import SweepCell
-    from vicinal.topologies import LoadedScenario
 
 MetricsRow = dict[str, Any]
 
@@ -41,7 +35,7 @@ METRICS = {
     "price_error": "price error relative to the largest price",
     "welfare": "welfare, as in the result of a run",
     "welfare_missing": "optimal welfare minus achieved welfare",
-    "tax_sum": "sum of taxes",
+    "tax_sum": "sum of taxes or payments",
     "tax_scale": "sum of |tax|",
     "bound": "the contraction bound",
     "regret": "networks: best one-shot deviation found",
@@ -62,6 +56,7 @@ class SweepPlan:
         lockstep: whether to run without a network.
         defaults: the edition of the default settings of a stored sweep, or None to use the scenario's.
         counts_steps: whether ``play_rounds`` holds the steps of a network mechanism, as in version 0.1.
+        gain: whether to search each run for the largest gain from a false input.
     """
 
     source: SweepSource
@@ -69,6 +64,7 @@ class SweepPlan:
     lockstep: bool
     defaults: int | None = None
     counts_steps: bool = False
+    gain: bool = False
 
     @property
     def settings(self) -> tuple[str, ...]:
@@ -100,8 +96,8 @@ def run_cell(plan: SweepPlan, cell: SweepCell, stopped: Callable[[], bool] = lam
         with _limits.enforce_limits_on_load(plan._execution, again=True):
             loaded = load_sweep_scenario(plan.source, [*plan.settings, *cell.overrides], cell.seed)
         row["hash"] = loaded.hash
-        precheck.require_solvable(loaded, lambda text: None)
-        row |= _extract_metrics(_run_scenario(plan, loaded, stopped))
+        gain = plan.gain and "gain" not in loaded.family.measures
+        row |= measure_scenario(loaded, lockstep=plan.lockstep, gain=gain, stopped=stopped)[1]
         if plan.counts_steps and row["steps"] is not None:
             row["play_rounds"] = row["steps"]
     except Interrupted:
@@ -114,82 +110,3 @@ def run_cell(plan: SweepPlan, cell: SweepCell, stopped: Callable[[], bool] = lam
         row["error"] = f"{name}{error}"
     row["cpu_seconds"] = time.process_time() - began
     return row
-
-
-def _run_scenario(plan: SweepPlan, loaded: LoadedScenario, stopped: Callable[[], bool]) -> Result:
-    # Make the run id as long as the ids of `vicinal run`. Every message contains the id, so its length
-    # affects the byte counts.
-    spec, run = loaded.spec, f"{str(loaded.spec.name)[:32]}-00000000-000000-0000"
-    roll = MembershipLog()
-    parts = {i: replace(part, record_every=0) for i, part in loaded.parts(run).items()}
-    if plan.lockstep:
-        if spec.faults is not None or spec.synchrony.mode != "rounds":
-            raise UserError(
-                "there is no network in lockstep, but [faults] and asynchronous mode need one; omit "
-                "--lockstep"
-            )
-        from vicinal.runner._virtual.lockstep import run_scenario_in_lockstep
-
-        reports, seconds = run_scenario_in_lockstep(parts, stopped=stopped)
-    elif loaded._has_async_agents:
-        from vicinal.runner._async_runs.virtual_run import run_async_agents_virtually
-
-        reports, seconds = run_async_agents_virtually(parts, spec.faults, roll, stopped=stopped)
-    else:
-        from vicinal.runner._virtual.virtual_time import run_virtual
-
-        reports, seconds = run_virtual(
-            parts,
-            spec.seed,
-            faults=spec.faults,
-            durable=spec.recovery.durable != "none",
-            stopped=stopped,
-            roll=roll,
-        )
-    mode = "lockstep" if plan.lockstep else "virtual"
-    return evaluate_reports(loaded, RunReports(run, mode, reports, seconds, roll=roll))
-
-
-def _extract_metrics(result: Result) -> MetricsRow:
-    virtual = result.mode == "virtual"
-    row: MetricsRow = {
-        name: getattr(result, name)
-        for name in ("rounds", "messages", "published", "retransmissions", "restarts", "agents", "diameter")
-    }
-    row |= {
-        "bytes": result.bytes if virtual else None,
-        "virtual_seconds": result.seconds if virtual else None,
-        "kept": result.has_passed(),
-        "verdict": result.verdict,
-        "play_rounds": result.play_rounds,
-        "steps": result.numbers.get("steps"),
-        "distance": result.numbers.get(
-            "allocation_error", result.numbers.get("error", _distance_from_target(result))
-        ),
-        "bound": result.numbers.get("contraction_bound"),
-    }
-    if result._tick_seconds:
-        row["rounds"] = row["play_rounds"] = None
-    said = ("price_error", "welfare", "tax_sum", "tax_scale", "regret", "overshoot", *result.family.measures)
-    row |= {name: result.numbers.get(name) for name in said}
-    # A metric is a single value per run. Discard any dict of per-agent values that the result happens to
-    # store under a metric's name.
-    row = {name: None if isinstance(value, dict) else value for name, value in row.items()}
-    if row["welfare"] is not None and result.numbers.get("optimal_welfare") is not None:
-        row["welfare_missing"] = result.optimal_welfare - result.welfare
-    return {name: _finite_or_none(value) for name, value in row.items()}
-
-
-def _distance_from_target(result: Result) -> float | None:
-    """Return the distance between the run's main output, such as the allocation, and its expected value.
-
-    The main output is the first of ``result.quantities``. A result with a ``certificate`` of its distance
-    from equilibrium uses that instead. Return None if there is neither.
-    """
-    if isinstance(certificate := result.numbers.get("certificate"), float):
-        return certificate
-    return next((quantity.off for quantity in result.quantities), None)
-
-
-def _finite_or_none(value: object) -> object:
-    return None if isinstance(value, float) and not math.isfinite(value) else value

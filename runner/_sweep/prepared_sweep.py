@@ -55,7 +55,8 @@ class PreparedSweep:
             left = [
                 cell
                 for cell in cells
-                if (row := journal.done.get(cell)) is None or (again and row["error"] is not None)
+                if (row := journal.done.get(cell)) is None
+                or (again if row["error"] is not None else plan.gain and "gain" not in row)
             ]
             if len(left) < len(cells) and progress:
                 sys.stderr.write(f"{out}: {len(cells) - len(left)} of {len(cells)} runs are already done\n")
@@ -68,6 +69,8 @@ class PreparedSweep:
             rows, path = list(journal.rows(cells, self.grid)), journal.write_parquet(cells, self.grid)
         if plan.counts_steps and any(row.get("steps") is not None for row in rows):
             warn(f"{out} was begun by version 0.1, so its column play_rounds counts steps")
+        if plan.gain and (untested := sum(bool(row["kept"]) and row.get("gain") is None for row in rows)):
+            warn(f"the gain of {untested} of {len(rows)} runs was not measured; deviate --search says why")
         return rows, path
 
 

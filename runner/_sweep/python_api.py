@@ -45,6 +45,7 @@ def sweep(
     seeds: int | Iterable[int] = 1,
     overrides: Overrides = (),
     lockstep: bool = False,
+    gain: bool = False,
     jobs: int = 1,
     out: str | Path | None = None,
     again: bool = False,
@@ -63,6 +64,7 @@ def sweep(
         seeds: the seeds, or their number. By default only seed 0.
         overrides: as for ``run``; they apply to every run.
         lockstep: run without a network, which is faster but counts no bytes.
+        gain: add a column ``gain``, the most that ``search_false_inputs`` finds an agent to gain in that run.
         jobs: the number of processes. With more than one, a script needs ``if __name__ == "__main__":``.
         out: the directory to write to or resume from; by default ``runs/sweep-...``.
         again: retry the runs that raised an error.
@@ -89,7 +91,7 @@ def sweep(
         # not detect edits to that code.
         raise UserError("a sweep cannot use code from the main script or a notebook; move it to a module")
     axes = parse_grid([_format_axis(key, values) for key, values in (grid or {}).items()], scenario, settings)
-    plan = SweepPlan(scenario, settings, lockstep)
+    plan = SweepPlan(scenario, settings, lockstep, gain=gain)
     prepared = prepare_sweep(plan, axes, _list_seeds(seeds), None if out is None else Path(out))
     for note in prepared.loaded.notes if isinstance(scenario, str) else ():
         _warn(note)
@@ -178,6 +180,8 @@ def plot_sweep(
     timed = {"rounds", "messages"} <= set(names) and table["messages"].null_count < table["rounds"].null_count
     default = ASYNC_AGENT_METRICS if timed else DEFAULT_METRICS
     shown = [metrics] if isinstance(metrics, str) else list(metrics or default)
+    if "gain" in shown and "gain" not in known:
+        raise UserError("metric gain: not measured; repeat the sweep with gain=True, or --metric gain")
     for what, typed, valid in (
         ("metric", shown, known),
         ("x", [x], keys),

@@ -10,7 +10,7 @@ import pytest
 from tests.docs.blocks import DOCS
 from vicinal._standing.files.network import parse_network
 from vicinal.interface import plugins
-from vicinal.runner._deviate.input_search import _Trials
+from vicinal.runner._deviate.input_trials import InputTrials
 from vicinal.runner.errors import UserError
 from vicinal.topologies import ScenarioError, load_scenario
 from vicinal.topologies._authoring.template import build_template
@@ -57,7 +57,7 @@ def load_as_network(path):
 
 def has_false_inputs(path):
     loaded = load_scenario(path)
-    return any(map(_Trials(loaded).can_lie, loaded.agents))
+    return any(map(InputTrials(loaded).can_lie, loaded.agents))
 
 
 def test_the_table_names_every_bundled_mechanism():

@@ -9,6 +9,7 @@ import math
 import pytest
 
 import vicinal
+from tests.runner.deviate.textbook import EqualShares, FirstPrice
 from vicinal.interface import plugins
 from vicinal.topologies import ScenarioError
 from vicinal.topologies._python_api import from_python
@@ -41,6 +42,26 @@ def test_equal_shares_are_valued_with_the_utilities():
     utilities = {i: {"theta": -0.5, "sigma": sigma} for i, sigma in enumerate((1, 8, 10))}
     rows = vicinal.compare([(0, 1), (0, 2)], ["maxmin", "summary"], utilities=utilities, capacities=[6])
     assert list(rows.welfare) == pytest.approx([0 + 14 + 18, 46])
+
+
+@pytest.mark.parametrize("own", [EqualShares, "tests.runner.deviate.textbook:EqualShares"])
+def test_a_one_class_mechanism_stands_beside_a_bundled_one(own):
+    utilities = [{"theta": -0.5, "sigma": sigma} for sigma in (1, 8, 10)]
+    mechanisms = {"own": own, "half": {"name": own, "capacity": 3}, "market": "summary"}
+    scenario = {
+        "topology": {"edges": EDGES},
+        "environment": {"capacities": [6], "floor": 0},
+        "utilities": {"agents": {str(i): own for i, own in enumerate(utilities)}},
+    }
+    for rows in (compare(utilities, mechanisms), vicinal.compare(scenario, mechanisms, lockstep=True)):
+        assert list(rows.welfare) == pytest.approx([0 + 14 + 18, 0.5 + 7.5 + 9.5, 46])
+
+
+def test_a_one_class_mechanism_may_get_other_inputs(caplog):
+    utilities = [{"theta": -0.5, "sigma": sigma} for sigma in (1, 8, 10)]
+    rows = compare(utilities, ["summary", FirstPrice], private={0: 1.0, 1: 8.0, 2: 10.0})
+    assert (rows.welfare["FirstPrice"], rows.payments["FirstPrice"], rows.passed.all()) == (10, 10, True)
+    assert "FirstPrice has no annotated attribute capacities or capacity" in caplog.text
 
 
 def test_variants_have_labels_and_their_runs_can_be_kept(tmp_path):

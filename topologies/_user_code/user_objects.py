@@ -31,6 +31,8 @@ def arguments_to_sections(
     """
     protocol, mechanism, private, rules = map(arguments.get, ("protocol", "mechanism", "private", "rules"))
     translated, name = dict(arguments), ""
+    if isinstance(mechanism, Mapping) and isinstance(mechanism.get("name"), type):
+        mechanism, rules = mechanism["name"], {**mechanism, **(rules or {})}
     if protocol is not None:
         if mechanism is not None:
             raise invalid("protocol", "given together with mechanism", "only one of the two")

@@ -52,7 +52,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         action="append",
         metavar="ID",
         dest="agents",
-        help="the deviating agent (repeatable; --search chooses three by default)",
+        help="the deviating agent (repeatable; by default, --search takes those with most at stake)",
     )
     how = parser.add_mutually_exclusive_group(required=True)
     how.add_argument("--search", action="store_true", help="search for the most profitable false input")

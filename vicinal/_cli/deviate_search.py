@@ -7,6 +7,7 @@ import sys
 from typing import TYPE_CHECKING
 
 from vicinal.runner.errors import UserError
+from vicinal.topologies._files.graph_data import format_count
 
 if TYPE_CHECKING:
     import argparse
@@ -19,7 +20,8 @@ def run_search(loaded: LoadedScenario, agents: list[str], arguments: argparse.Na
     """Search and print the findings. Return 1 if a false input pays although payments are "vcg"."""
     from rich.console import Console
 
-    from vicinal.runner._deviate.input_search import DEFAULT_AGENTS, DEFAULT_RUNS, search_false_inputs
+    from vicinal.interface.direct import DirectMechanism
+    from vicinal.runner._deviate.input_search import DEFAULT_AGENTS, DEFAULT_RUNS, search_scenario
     from vicinal.runner._record import directory
     from vicinal.runner._show.progress_counter import ProgressCounter
 
@@ -28,10 +30,12 @@ def run_search(loaded: LoadedScenario, agents: list[str], arguments: argparse.Na
         raise UserError(f"--runs {runs}: expected a whole number >= 1")
     out = None if arguments.out is None else directory.create_run_directory(arguments.out, "search")
     most = runs * (len(agents) or min(DEFAULT_AGENTS, len(loaded.agents)))
-    with ProgressCounter(Console(stderr=True), "runs", most, quiet=arguments.quiet) as counter:
-        findings = search_false_inputs(loaded, agents, runs, counter.advance)
+    is_open_ended = not agents and isinstance(loaded.family, DirectMechanism)
+    total = None if is_open_ended else most
+    with ProgressCounter(Console(stderr=True), "runs", total, quiet=arguments.quiet) as counter:
+        findings = search_scenario(loaded, agents, runs, counter.advance)
     each = [one.as_dict() | {"name": loaded.labels.get(one.agent, one.agent)} for one in findings]
-    plain = {**each[0], "agents": each}
+    plain = {**each[0], "agents": each, "usable_runs": sum(one.usable_runs for one in findings)}
     if out is not None:
         directory.write_json(out / "search.json", plain)
     broken = findings[0].pays and getattr(loaded.spec.mechanism, "payments", None) == "vcg"
@@ -48,14 +52,23 @@ def run_search(loaded: LoadedScenario, agents: list[str], arguments: argparse.Na
 def format_findings(findings: list[FalseInput], loaded: LoadedScenario) -> list[str]:
     """Return the lines that describe the search's findings, the best first."""
     described = [_describe_finding(finding, loaded) for finding in findings]
-    runs, skipped = sum(one.runs for one in findings), sum(one.skipped for one in findings)
-    unusable = f", {skipped} of which failed or gave an unusable allocation" if skipped else ""
-    effort = f"{len(findings)} of {len(loaded.agents)} agents in {runs} runs{unusable}"
+    usable, skipped = sum(one.usable_runs for one in findings), sum(one.skipped for one in findings)
+    tested = sum(bool(one.usable_runs) for one in findings)
+    effort = f"(tried {tested} of {len(loaded.agents)} agents in {format_count(usable, 'usable run')})"
+    unusable = f" {format_count(skipped, 'further run')} failed or gave an unusable allocation." * bool(
+        skipped
+    )
     if findings[0].pays:
-        lines = [f"best false input: {described[0]}", *(f"  {line}" for line in described[1:])]
-        return [*lines, f"These gains are lower bounds: the search tried {effort}."]
-    lines = ["no false input was found that gains", *(f"  {line}" for line in described)]
-    return [*lines, f"That is no proof: the search tried {effort}."]
+        first, last = (
+            f"best false input: {described.pop(0)} {effort}",
+            f"These gains are lower bounds.{unusable}",
+        )
+    elif usable:
+        first, last = f"no false input was found that gains {effort}", f"That is no proof.{unusable}"
+    else:
+        first = "nothing was tested: no false input gave an allocation that its agent can use"
+        last = "Choose other agents with --agent, or use --strategy."
+    return [first, *(f"  {line}" for line in described), last]
 
 
 def _describe_finding(finding: FalseInput, loaded: LoadedScenario) -> str:
@@ -66,7 +79,9 @@ def _describe_finding(finding: FalseInput, loaded: LoadedScenario) -> str:
         changes = ", ".join(f"{key} = {_format_value(value)}" for key, value in finding.input.items())
         text = f"{name} gains {finding.gain:.3g}{percent} with {changes}"
     elif not finding.runs:
-        text = f"{name} has no other valid input nearby"
+        text = f"{name} has no other valid and usable input nearby"
+    elif not finding.usable_runs:
+        text = f"{name} is untested: its {format_count(finding.runs, 'run')} failed or were unusable"
     else:
         text = f"{name} gains nothing beyond the accuracy of the runs, {finding.noise:.1e}"
     if finding.bound is not None:
@@ -80,4 +95,4 @@ def _format_value(value: object) -> str:
     if isinstance(value, list):
         items = [_format_value(item) for item in value]
         return items[0] if len(items) == 1 else f"[{', '.join(items)}]"
-    return f"{value:.4g}" if isinstance(value, float) else str(value)
+    return f"{value:.6g}" if isinstance(value, float) else str(value)

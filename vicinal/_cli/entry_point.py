@@ -256,14 +256,7 @@ def _build_parser() -> argparse.ArgumentParser:
         scenario=True,
     )
     deviating.formatter_class = deviate.StrategyHelpFormatter
-    _add_command(
-        commands,
-        "sweep",
-        "run a scenario over a grid of parameters and seeds",
-        sweep,
-        sweep.main,
-        scenario=True,
-    )
+    _add_command(commands, "sweep", "run a scenario over a grid of parameters and seeds", sweep, sweep.main)
     _add_command(commands, "doctor", "check whether this machine can run agents", doctor, _run_doctor)
     completing = partial(completion_command.main, parser=_build_parser)
     _add_command(commands, "completion", "print a shell completion script", completion_command, completing)

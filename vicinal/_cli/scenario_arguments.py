@@ -13,8 +13,8 @@ if TYPE_CHECKING:
     from vicinal.topologies import LoadedScenario
 
 
-def add_scenario_arguments(parser: argparse.ArgumentParser) -> None:
-    """Add the arguments SCENARIO, --set and --seed."""
+def add_scenario_arguments(parser: argparse.ArgumentParser, *, seed: bool = True) -> None:
+    """Add the arguments SCENARIO, --set and, unless ``seed`` is false, --seed."""
     parser.add_argument("scenario", metavar="SCENARIO", help="a scenario file, or the name of a bundled one")
     parser.add_argument(
         "--set",
@@ -24,7 +24,8 @@ def add_scenario_arguments(parser: argparse.ArgumentParser) -> None:
         dest="overrides",
         help="override a key of the scenario: --set stopping.tolerance=1e-8 (may be repeated)",
     )
-    parser.add_argument("--seed", type=int, metavar="S", help="override the scenario's seed")
+    if seed:
+        parser.add_argument("--seed", type=int, metavar="S", help="override the scenario's seed")
 
 
 def scenario_from_arguments(arguments: argparse.Namespace) -> LoadedScenario:

@@ -5,10 +5,12 @@ from __future__ import annotations
 import json
 import math
 import sys
+from argparse import SUPPRESS
 from dataclasses import asdict
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from vicinal._cli.scenario_arguments import add_scenario_arguments
 from vicinal.broker._system.processors import count_usable_processors
 from vicinal.runner._sweep.options import (
     ASYNC_AGENT_METRICS,
@@ -43,7 +45,8 @@ MAX_METRICS = 6
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    """Add the options of ``vicinal sweep``, except the common scenario arguments."""
+    """Add the arguments of ``vicinal sweep``."""
+    add_scenario_arguments(parser, seed=False)
     parser.add_argument(
         "--grid",
         action="append",
@@ -51,6 +54,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         metavar="KEY=V,V,...",
         help="values for one scenario key; repeat the option to run all combinations",
     )
+    parser.add_argument("--seed", type=int, help=SUPPRESS)  # only to explain that it is not --seeds
     parser.add_argument(
         "--seeds", default="0-9", metavar="A-B", help="inclusive range of seeds (default: 0-9)"
     )
@@ -65,7 +69,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         metavar="NAME",
         help=(
             f"metric to print and plot (repeatable; default: {', '.join(DEFAULT_METRICS)}); "
-            "the Parquet file contains all metrics"
+            "the Parquet file contains all metrics except gain, which runs deviate --search for every run"
         ),
     )
     parser.add_argument(
@@ -105,7 +109,8 @@ def main(arguments: argparse.Namespace) -> int:
         raise UserError(f"--seed {arguments.seed}: a sweep takes a range of seeds; use --seeds A-B")
     seeds = parse_seed_range(arguments.seeds)
     grid = grids.parse_grid(arguments.grid, arguments.scenario, arguments.overrides)
-    plan = SweepPlan(arguments.scenario, tuple(arguments.overrides), arguments.lockstep)
+    gain = "gain" in (arguments.metrics or ())
+    plan = SweepPlan(arguments.scenario, tuple(arguments.overrides), arguments.lockstep, gain=gain)
     sweep = prepare_sweep(plan, grid, seeds, arguments.out)
     loaded, alike = sweep.loaded, sweep.alike
     metrics = select_metrics(
@@ -169,7 +174,7 @@ def select_metrics(
     from vicinal.runner._sweep.cell import METRICS as EVERYWHERE
     from vicinal.runner._sweep.statistics import INTERVAL_METHODS
 
-    known = {**EVERYWHERE, **measures}
+    known = list(dict.fromkeys([*EVERYWHERE, "gain", *measures]))
     names = tuple(dict.fromkeys(arguments.metrics or default))
     for name in names:
         if name not in known:

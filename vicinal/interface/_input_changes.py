@@ -5,7 +5,10 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from collections.abc import Container, Iterator
+    from collections.abc import Container, Iterator, Sequence
+
+# The relative distance at which a false number stays on one side of a rival's.
+_NEARLY = 1e-4
 
 
 def vary_numbers(entry: object, factor: float, periods: Container[str] = ()) -> Iterator[object]:
@@ -35,9 +38,43 @@ def vary_numbers(entry: object, factor: float, periods: Container[str] = ()) -> 
                 yield from (entry | {key: new} for new in vary_numbers(item, factor, periods))
 
 
+def approach_rivals(entry: object, rivals: Sequence[object], public: Sequence[float]) -> list[object]:
+    """Return copies of JSON data in which one number lies just above or below a rival's, the nearest rivals
+    first. That is where ranks change, and with them the outcome of auctions and matchings.
+
+    Args:
+        entry: the data.
+        rivals: the other agents' data. Only numbers under the same key are compared.
+        public: further numbers to compare with, such as a reserve price.
+    """
+    return [new for _, new in sorted(_rank_approaches(entry, rivals, public), key=lambda pair: pair[0])]
+
+
+def _rank_approaches(
+    entry: object, rivals: Sequence[object], public: Sequence[float]
+) -> Iterator[tuple[int, object]]:
+    if isinstance(entry, dict):
+        for key, item in entry.items():
+            same = [rival.get(key) for rival in rivals if isinstance(rival, dict)]
+            yield from ((rank, entry | {key: new}) for rank, new in _rank_approaches(item, same, public))
+    elif isinstance(entry, list):
+        for k, item in enumerate(entry):
+            same = [x for rival in rivals if isinstance(rival, list) for x in rival]
+            for rank, new in _rank_approaches(item, same, public):
+                yield rank, [*entry[:k], new, *entry[k + 1 :]]
+    elif isinstance(entry, int | float) and not isinstance(entry, bool):
+        numbers = {*collect_numbers(list(rivals)), *public}
+        for sign in (-1, 1):
+            beyond = sorted((x for x in numbers if sign * x >= sign * entry), key=lambda x: sign * x)
+            for rank, number in enumerate(beyond):
+                step = sign * (1 if isinstance(entry, int) else _NEARLY * abs(number or entry))
+                sides = (type(entry)(number - step), type(entry)(number + step))
+                yield from ((rank, x) for x in sides if sign * x > sign * entry and x * entry >= 0)
+
+
 def collect_numbers(data: object) -> Iterator[float]:
     """Yield every number in JSON data."""
-    if isinstance(data, dict | list):
+    if isinstance(data, dict | list | tuple):
         for item in data.values() if isinstance(data, dict) else data:
             yield from collect_numbers(item)
     elif isinstance(data, int | float):

@@ -8,7 +8,7 @@ from vicinal.interface.errors import Invalid, invalid
 from vicinal.node._privacy.keyring import MAX_MASKED_MAGNITUDE, MAX_MASKED_NUMBERS, MIN_MASKED_MAGNITUDE
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Collection, Mapping
 
     from vicinal.interface.game import PrivateInput
     from vicinal.topologies.model import Scenario
@@ -24,6 +24,10 @@ class MaskingSupport:
 
     def check_inputs(self, spec: Scenario, private: Mapping[str, PrivateInput]) -> None:
         """Raise ``Invalid`` for private inputs that masked sums do not cover."""
+
+    def describe_exposure(self, spec: Scenario, agents: Collection[str]) -> list[str]:
+        """Return a notice for each total that covers too few agents to hide their terms."""
+        return []
 
 
 def is_masked(spec: Scenario) -> bool:

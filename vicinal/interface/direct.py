@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 import copy
+import math
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any, ClassVar, Generic, TypeVar, cast
 
+from vicinal.interface._input_changes import collect_numbers
+from vicinal.interface._message_copies import copy_if_mutable, copy_received
 from vicinal.interface._stored_protocols import current_protocol_path, stored_protocol_name
 from vicinal.interface.deviations import DeviationModel
 from vicinal.interface.footprint import Footprint, ProblemSize
@@ -14,6 +17,7 @@ from vicinal.interface.mechanism import Mechanism
 from vicinal.interface.outcome import AgentResult, Column, OutcomeSpec
 from vicinal.interface.strategies import STRATEGIES, Strategy
 from vicinal.node.consensus.survey import survey
+from vicinal.node.protocol.errors import AgentError
 from vicinal.node.protocol.imports import import_object
 
 if TYPE_CHECKING:
@@ -86,7 +90,8 @@ class DirectMechanism(Mechanism, Generic[T]):
         Args:
             agent: the agent's id.
             private: the agent's private input, or its misreport under ``vicinal deviate``.
-            routes: the ids of all agents and the graph's diameter, which the agents discover by messages.
+            routes: the agent's ``neighbours``, the ids of all ``agents`` and the graph's ``diameter``, which
+                the agents discover by messages.
         """
         raise NotImplementedError(f"{type(self).__name__} must implement protocol()")
 
@@ -164,6 +169,12 @@ def run_agent(config: AgentConfig, resume: None = None, strategy: Strategy | Non
     result, rounds = yield from _run_counting_rounds(mechanism.protocol(config.agent, private, routes))
     if not isinstance(result, AgentResult):
         raise TypeError(f"protocol() returned {result!r}; expected an Allocation or another AgentResult")
+    for column in mechanism.outcome.columns if mechanism.outcome else ():
+        if not all(map(math.isfinite, collect_numbers(value := getattr(result, column.name, None)))):
+            shown = list(value) if isinstance(value, tuple) else value
+            raise AgentError(
+                f"agent {config.agent} returned {column.name} = {shown}; expected finite numbers"
+            )
     return replace(result, agents=len(routes.agents), diameter=routes.diameter, play_rounds=rounds)
 
 
@@ -173,8 +184,10 @@ def _run_counting_rounds(protocol: Protocol) -> Generator[Say, Heard, tuple[obje
     try:
         say = next(protocol)
         while True:
-            rounds += 1
-            say = protocol.send((yield say))
+            sent = copy_if_mutable(say)
+            heard = yield sent
+            rounds += 1 + heard.skipped
+            say = protocol.send(heard if sent is say else copy_received(heard))
     except StopIteration as stop:
         return stop.value, rounds
 

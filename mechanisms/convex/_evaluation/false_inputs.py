@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from vicinal.interface._input_changes import vary_numbers
+from vicinal.interface._input_changes import list_changes, vary_numbers
 from vicinal.mechanisms.convex._protocol.convex_program import Array, broadcast_to_vector
 
 if TYPE_CHECKING:
@@ -17,16 +17,37 @@ if TYPE_CHECKING:
 # The first quadratic cost that a vehicle without one claims. At full power, it adds this fraction of the
 # highest tariff to the cost of a unit of energy.
 _FIRST_QUADRATIC = 0.1
+# A longer profile is only scaled as a whole, because its single periods would use up the runs.
+_MAX_SINGLE_PERIODS = 8
 
 
 def vary_device(own: ClearingInput, entry: Any, factor: float) -> Iterator[object]:
-    """Yield the entries that differ from a device's, or a household's, in one number. A vehicle also tries
-    the keys that its entry leaves at their defaults.
+    """Yield the entries that differ from a device's, or a household's, in one number, unless the owner could
+    never use the resulting schedule. A vehicle also tries the keys that its entry leaves at their defaults.
     """
-    if isinstance(entry, list):
-        for k, device in enumerate(entry):
-            yield from ([*entry[:k], new, *entry[k + 1 :]] for new in vary_device(own, device, factor))
-        return
+    in_household = isinstance(entry, list) and len(entry) > 1
+    devices = entry if isinstance(entry, list) else [entry]
+    for k, device in enumerate(devices):
+        for new in _vary_one_device(own, device, factor):
+            if _is_worth_a_run(device, new, in_household=in_household):
+                yield [*devices[:k], new, *devices[k + 1 :]] if isinstance(entry, list) else new
+
+
+def _is_worth_a_run(true: Any, false: Any, *, in_household: bool) -> bool:
+    if true["device"] == "load":
+        return False
+    if true["device"] == "vehicle":
+        before, after = (car["energy"] / car.get("efficiency", 1.0) for car in (true, false))
+        # Only a vehicle without other devices may leave a part of its schedule unused.
+        return bool(after == before or (after > before and not in_household))
+    return not any(
+        isinstance(new, list) and len(new) > _MAX_SINGLE_PERIODS and np.not_equal(new, true[key]).sum() == 1
+        for key, new in list_changes(true, false).items()
+        if key in true
+    )
+
+
+def _vary_one_device(own: ClearingInput, entry: Any, factor: float) -> Iterator[object]:
     if entry["device"] == "vehicle":
         if not entry.get("quadratic") and entry["power"] and (tariff := float(np.abs(own["tariff"]).max())):
             yield entry | {"quadratic": (factor - 1) * _FIRST_QUADRATIC * tariff / entry["power"]}

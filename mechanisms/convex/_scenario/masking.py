@@ -5,9 +5,10 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from vicinal.interface._masking import MaskingSupport, masking_conflict, require_maskable_length
+from vicinal.node._privacy.keyring import MIN_PARTICIPANTS
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Collection, Mapping
 
     from vicinal.interface.game import PrivateInput
     from vicinal.topologies.model import Scenario
@@ -28,3 +29,23 @@ class ClearingMasking(MaskingSupport):
         limits, periods = len(spec.environment.limits), spec.environment.periods
         got = f"got {limits} limits x {periods} periods"
         require_maskable_length("environment.limits", got, limits * max(periods, 2) + _EXTRA_NUMBERS)
+
+    def describe_exposure(self, spec: Scenario, agents: Collection[str]) -> list[str]:
+        """Name the limits with too few members, not counting those whose total a smaller limit reveals."""
+        members = {
+            name: {i for i, weight in (limit.coefficients or {}).items() if weight}
+            or set(limit.agents or agents)
+            for name, limit in spec.environment.limits.items()
+        }
+        notices = []
+        for name, covered in members.items():
+            inner = [other for other in members if members[other] < covered]
+            rest = covered.difference(*(members[other] for other in inner))
+            if 0 < len(rest) < MIN_PARTICIPANTS:
+                who, besides = " and ".join(sorted(rest)), f" besides the members of {', '.join(inner)}"
+                learns = f"every agent can learn the load of {who}"
+                notices.append(
+                    f"masked sums: the limit {name} covers only {who}{besides if inner else ''}, so "
+                    f"{learns if len(rest) == 1 else 'each of them can learn the load of the other'}"
+                )
+        return notices

@@ -59,6 +59,7 @@ def test_the_output_names_the_liar_and_calls_the_gain_a_lower_bound(capsys):
     assert main(["deviate", "network-corn-5", "--search", "--agent", "a3", "--runs", "4", "--quiet"]) == 0
     first, last = capsys.readouterr().out.splitlines()
     assert first.startswith("best false input: a3 gains 0.")
+    assert first.endswith("(tried 1 of 5 agents in 4 usable runs)")
     assert "lower bounds" in last
 
 
@@ -69,9 +70,35 @@ def test_compare_finds_the_gain_in_a_users_own_mechanism():
     assert "gain" not in vicinal.compare([("ann", "ben")], [FirstPrice], **arguments)
 
 
-def test_a_fixed_load_cannot_gain_by_being_scheduled_for_less():
-    (found,) = search_false_inputs(load_scenario("convex-street-3"), ["house"], runs=3)
-    assert (found.gain, found.runs, found.skipped) == (0.0, 3, 3)
+def test_a_sweep_measures_the_gain_also_of_runs_that_it_has_stored(tmp_path, capsys):
+    graph, problem = [("ann", "ben")], {"mechanism": FirstPrice, "private": {"ann": 10.0, "ben": 4.0}}
+    options = {"grid": {"environment.values.ben": [4.0, 7.0]}, "lockstep": True, "out": tmp_path / "sweep"}
+    plain = vicinal.sweep(graph, **options, **problem)
+    assert (list(plain.tax_sum), list(plain.welfare), "gain" in plain) == ([10, 10], [10, 10], False)
+    with pytest.raises(vicinal.UserError, match="gain=True"):
+        vicinal.plot_sweep(plain, "gain")
+    runs = vicinal.sweep(graph, gain=True, **options, **problem)
+    assert list(runs.gain) == pytest.approx([6, 3], abs=0.01)
+    assert list(vicinal.sweep(graph, gain=True, **options, **problem).cpu_seconds) == list(runs.cpu_seconds)
+    command = (
+        "sweep maxmin-links-10 --seeds 0 --lockstep --jobs 1 --metric gain --set record.plot=false --out"
+    )
+    assert main([*command.split(), str(tmp_path / "none")]) == 0
+    assert "the gain of 1 of 1 runs was not measured" in capsys.readouterr().err
+
+
+def test_a_search_without_a_usable_run_says_that_nothing_was_tested(capsys):
+    assert main(["deviate", "convex-street-3", "--search", "--agent", "house", "--quiet"]) == 0
+    assert capsys.readouterr().out.startswith("nothing was tested")
+
+
+def test_a_household_spends_no_run_on_its_fixed_load():
+    car = {"device": "vehicle", "energy": 12.0, "power": 7.0}
+    agents = {"ann": [{"device": "load", "power": [0.9, 0.5] * 6}, car], "ben": car | {"energy": 5.0}}
+    limit = {"periods": 12, "tariff": [0.2, 0.2] + [0.3] * 10, "limits": {"cable": {"upper": 8.0}}}
+    environment = {"kind": "convex", "agents": agents, **limit}
+    (found,) = search_false_inputs([("ann", "ben")], ["ann"], runs=2, environment=environment)
+    assert (found.pays, found.skipped, list(found.input)) == (True, 0, ["1.quadratic"])
 
 
 def test_types_that_only_the_mechanism_lists_are_tried():

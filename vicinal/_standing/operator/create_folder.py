@@ -25,6 +25,7 @@ from vicinal.broker import access, tls
 from vicinal.broker.transport import BadCertificate, BrokerError
 from vicinal.runner._deploy.compose.certificates import CertificateAuthority
 from vicinal.runner.errors import UserError
+from vicinal.topologies._privacy_checks import describe_masked_exposure
 
 if TYPE_CHECKING:
     from vicinal.broker.transport import Address
@@ -79,6 +80,7 @@ def create_network_folder(
         f"Start the broker:  {shlex.join(['vicinal', 'network', 'broker', str(out)])}",
         f"Start an agent:    {shlex.join(command)} --input {first}.toml --state {first}/",
         *describe_keys(folder.network.config),
+        *(f"note: {text}" for text in describe_masked_exposure(network.spec, network.graph)),
     ]
     if address.host not in _LOOPBACK and listen in _LOOPBACK:
         lines.append(f"note: the broker listens on {listen} only; for other machines, start it with --listen")

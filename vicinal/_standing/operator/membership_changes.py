@@ -33,6 +33,7 @@ from vicinal.broker.topics import LEVEL
 from vicinal.broker.transport import BrokerError
 from vicinal.interface.suggestions import did_you_mean
 from vicinal.runner.errors import UserError
+from vicinal.topologies._privacy_checks import describe_masked_exposure
 
 if TYPE_CHECKING:
     import argparse
@@ -276,6 +277,7 @@ def describe_change(folder: NetworkFolder, old: NetworkConfig) -> list[str]:
     has_turns = bool(old.turns or new.turns)
     if new.fallback is None or new.digest() != old.digest() or not affected or (moved and has_turns):
         affected = "every member"
+    lines += [f"note: {text}" for text in describe_masked_exposure(folder.network.spec, folder.network.graph)]
     lines.append(f"Give revision {folder.network.revision} of {folder.file} to {affected}.")
     if new.keys != old.keys:
         lines += describe_keys(new)

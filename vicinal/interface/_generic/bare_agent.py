@@ -8,6 +8,7 @@ import json
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
+from vicinal.interface._message_copies import copy_if_mutable, copy_received
 from vicinal.interface.outcome import AgentResult
 from vicinal.node.protocol.imports import import_object
 from vicinal.node.protocol.plain_data import to_plain_data
@@ -39,7 +40,9 @@ def run_agent(config: AgentConfig, resume: object = None) -> Protocol:
         while True:
             if say.snapshot is not None and not (resumable and protocol.gi_yieldfrom is None):
                 say = replace(say, snapshot=None)
-            say = protocol.send((yield say))
+            sent = copy_if_mutable(say)
+            heard = yield sent
+            say = protocol.send(heard if sent is say else copy_received(heard))
     except StopIteration as stop:
         returned = stop.value
     try:

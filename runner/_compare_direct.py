@@ -1,0 +1,91 @@
+"""Pose the problem of a comparison to a one-class mechanism, which has an environment of its own."""
+
+from __future__ import annotations
+
+import inspect
+import logging
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any
+
+from vicinal.interface import plugins
+from vicinal.interface.direct import DirectMechanism
+from vicinal.interface.errors import Invalid
+from vicinal.topologies import LoadedScenario
+from vicinal.topologies._python_api import from_python
+from vicinal.topologies._sections.overrides import to_builtin_types
+from vicinal.topologies.model import Scenario
+from vicinal.topologies.scenario import import_user_plugins
+
+
+def is_scenario(source: object) -> bool:
+    """Return whether the ``source`` of a comparison is a scenario, and not a graph."""
+    if isinstance(source, Mapping):
+        return bool(from_python.SECTIONS & set(source))
+    return isinstance(source, str | Path | Scenario | LoadedScenario)
+
+
+def find_direct_class(entry: object, source: object) -> type[DirectMechanism[Any]] | None:
+    """Return the one-class mechanism that an entry of a comparison names, or None if it names another."""
+    kind = entry.get("name") if isinstance(entry, Mapping) else entry
+    if isinstance(kind, str):
+        path = source if isinstance(source, str | Path) else getattr(source, "path", from_python.PSEUDO_PATH)
+        try:
+            import_user_plugins({"mechanism": {"name": kind}}, Path(path).parent)
+            kind = type(plugins.load_mechanism(kind))
+        except (Invalid, KeyError, plugins.BadFamily):
+            return None  # loading its scenario reports the error
+    return kind if isinstance(kind, type) and issubclass(kind, DirectMechanism) else None
+
+
+def pose_to_direct_class(
+    kind: type[DirectMechanism[Any]],
+    entry: object,
+    source: object,
+    base: LoadedScenario | None,
+    given: Mapping[str, Any],
+) -> dict[str, Any]:
+    """Return the arguments of ``run`` for a one-class mechanism.
+
+    Args:
+        kind, entry: the class, and its entry in the list of mechanisms.
+        source, given: the arguments of the comparison.
+        base: the problem as the other mechanisms get it, if they share one.
+    """
+    section = dict(entry) if isinstance(entry, Mapping) else {"name": entry}
+    inputs = {key: given[key] for key in ("private", "utilities") if given[key] is not None}
+    arguments = {"source": source, "overrides": given["overrides"], "seed": given["seed"]}
+    amounts = to_builtin_types(given["capacities"])
+    if base is not None:
+        stated = from_python.explicit_settings(base.spec)
+        amounts = stated["environment"].get("capacities", amounts)  # type: ignore[attr-defined]
+        inputs = inputs or {"private": _list_entries(base)}
+        if is_scenario(source):
+            kept = {key: stated[key] for key in ("name", "seed", "faults", "recovery") if key in stated}
+            arguments = {"source": kept | {"topology": base.explicit_sections()["topology"]}}
+    if amounts is not None:
+        listed = list(amounts.values()) if isinstance(amounts, dict) else amounts
+        listed = listed if isinstance(listed, list) else [listed]
+        offered = {"capacities": listed} | ({"capacity": listed[0]} if len(listed) == 1 else {})
+        declared = {key for owner in kind.__mro__ for key in inspect.get_annotations(owner)}
+        taken = {key: value for key, value in offered.items() if key in declared}
+        if not taken:
+            notice = "%s has no annotated attribute %s, so it is not told the capacity"
+            logging.getLogger("vicinal").warning(notice, kind.__name__, " or ".join(offered))
+        section = taken | section
+    first = next(iter(inputs), None)
+    return arguments | {"mechanism": section} | ({first: inputs[first]} if first else {})
+
+
+def _list_entries(base: LoadedScenario) -> dict[Any, Any]:
+    """Return each agent's entry in a scenario, with a plain number in place of each list of one."""
+    table: Any = base.explicit_sections()
+    for key in (base.environment.plugin_hooks.agent_table or "").split("."):
+        table = table.get(key) or {}
+    return {base.nodes.get(i, i): _unwrap(entry) for i, entry in (table or base.private).items()}
+
+
+def _unwrap(value: Any) -> Any:
+    if isinstance(value, dict):
+        return {key: _unwrap(item) for key, item in value.items()}
+    return value[0] if isinstance(value, list) and len(value) == 1 else value

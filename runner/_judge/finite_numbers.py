@@ -1,0 +1,31 @@
+"""Refuse the results of a user's mechanism that hold NaN or infinity, which JSON cannot store."""
+
+from __future__ import annotations
+
+import math
+from typing import TYPE_CHECKING
+
+from vicinal.runner.errors import RunFailed
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping
+
+
+def require_finite_numbers(numbers: Mapping[str, object]) -> None:
+    """Raise ``RunFailed`` naming a field that is not finite. An agent's field comes before totals."""
+    found = [entry for name, value in numbers.items() for entry in _find_not_finite(value, (name,))]
+    if found:
+        (name, *agent), number = max(found, key=lambda entry: len(entry[0]))
+        where = f"{name} of {agent[0]}" if agent else name
+        raise RunFailed(f"the result has {where} = {number}; expected the mechanism to give finite numbers")
+
+
+def _find_not_finite(value: object, keys: tuple[str, ...]) -> Iterator[tuple[tuple[str, ...], float]]:
+    if isinstance(value, dict):
+        for key, item in value.items():
+            yield from _find_not_finite(item, (*keys, str(key)))
+    elif isinstance(value, list | tuple):
+        for item in value:
+            yield from _find_not_finite(item, keys)
+    elif isinstance(value, float) and not math.isfinite(value):
+        yield keys, value

@@ -1,0 +1,135 @@
+"""Run one scenario and measure it. Sweeps and comparisons get each of their rows from here."""
+
+from __future__ import annotations
+
+import math
+from typing import TYPE_CHECKING, Any
+
+from vicinal.interface._default_evaluation import flatten_numbers
+from vicinal.interface.direct import DirectMechanism
+from vicinal.runner._unrecorded_run import run_unrecorded
+from vicinal.runner.errors import RunFailed, UserError
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+    from pathlib import Path
+
+    from vicinal.runner._judge.result import Result
+    from vicinal.topologies import LoadedScenario
+
+
+def measure_scenario(
+    loaded: LoadedScenario,
+    *,
+    lockstep: bool,
+    gain: bool,
+    out: Path | None = None,
+    stopped: Callable[[], bool] = lambda: False,
+    warn: Callable[[str], None] = lambda text: None,
+) -> tuple[Result, dict[str, Any]]:
+    """Run a scenario in this process, and return its result and its metrics.
+
+    Args:
+        loaded: the scenario.
+        lockstep: run without a network, instead of over the virtual one.
+        gain: add the metric ``gain``, the most that a false input is found to gain. It is None if no false
+            input could be tested.
+        out: the directory in which to record the run, if any.
+        stopped: polled during unrecorded runs.
+        warn: called with each notice.
+    Raises:
+        UserError, RunFailed, Interrupted: as ``run_unrecorded``.
+    """
+    if out is None:
+        result = run_unrecorded(loaded, lockstep=lockstep, stopped=stopped, warn=warn)
+    else:
+        from vicinal.runner.api import run
+
+        mode = {"lockstep": lockstep, "virtual": not lockstep}
+        result = run(loaded, out=out, plot=False, progress=False, warn=warn, **mode)
+    row = _extract_metrics(result, loaded)
+    if gain:
+        row["gain"] = _search_gain(loaded, stopped, warn) if result.has_passed() else None
+    return result, row
+
+
+def _search_gain(
+    loaded: LoadedScenario, stopped: Callable[[], bool], warn: Callable[[str], None]
+) -> float | None:
+    from vicinal.runner._deviate.input_search import search_scenario
+
+    try:
+        findings = search_scenario(loaded, stopped=stopped)
+    except (UserError, RunFailed) as error:
+        warn(f"the gain was not measured: {str(error).removeprefix(f'{loaded.path}: ')}")
+        return None
+    if not any(one.usable_runs for one in findings):
+        warn("the gain was not measured: no false input gave an allocation that its agent can use")
+        return None
+    return findings[0].gain if findings[0].pays else 0.0
+
+
+def list_payments(result: Result) -> list[float] | None:
+    """Return the agents' payments, or None for a mechanism without money."""
+    outcome = result.family._declared_outcome
+    if outcome is None or outcome.payment is None:
+        return None
+    return list(result.numbers.get(outcome.payment.key, {}).values())
+
+
+def _measure_direct_mechanism(result: Result, loaded: LoadedScenario) -> dict[str, float]:
+    """Return the totals that the result of a one-class mechanism lacks."""
+    totals, outcome = {}, loaded.family._declared_outcome
+    if (payments := list_payments(result)) is not None:
+        totals = {"tax_sum": math.fsum(payments), "tax_scale": math.fsum(map(abs, payments))}
+    if outcome is not None and outcome.allocation is not None and "welfare" not in result.numbers:
+        amounts = {i: flatten_numbers(x) or [] for i, x in result.numbers[outcome.allocation.key].items()}
+        totals["welfare"] = loaded.environment.welfare(loaded.game(), amounts)
+    return totals
+
+
+def _extract_metrics(result: Result, loaded: LoadedScenario) -> dict[str, Any]:
+    virtual = result.mode == "virtual"
+    row: dict[str, Any] = {
+        name: getattr(result, name)
+        for name in ("rounds", "messages", "published", "retransmissions", "restarts", "agents", "diameter")
+    }
+    row |= {
+        "bytes": result.bytes if virtual else None,
+        "virtual_seconds": result.seconds if virtual else None,
+        "kept": result.has_passed(),
+        "verdict": result.verdict,
+        "play_rounds": result.play_rounds,
+        "steps": result.numbers.get("steps"),
+        "distance": result.numbers.get(
+            "allocation_error", result.numbers.get("error", _distance_from_target(result))
+        ),
+        "bound": result.numbers.get("contraction_bound"),
+    }
+    if result._tick_seconds:
+        row["rounds"] = row["play_rounds"] = None
+    said = ("price_error", "welfare", "tax_sum", "tax_scale", "regret", "overshoot", *result.family.measures)
+    row |= {name: result.numbers.get(name) for name in said}
+    if isinstance(loaded.family, DirectMechanism):
+        row |= {name: x for name, x in _measure_direct_mechanism(result, loaded).items() if row[name] is None}
+    # A metric is a single value per run. Discard any dict of per-agent values that the result happens to
+    # store under a metric's name.
+    row = {name: None if isinstance(value, dict) else value for name, value in row.items()}
+    if row["welfare"] is not None and result.numbers.get("optimal_welfare") is not None:
+        row["welfare_missing"] = result.optimal_welfare - result.welfare
+    return {name: _finite_or_none(value) for name, value in row.items()}
+
+
+def _distance_from_target(result: Result) -> float | None:
+    """Return the distance between the run's main output, such as the allocation, and its expected value.
+
+    The main output is the first of ``result.quantities``. A result with a ``certificate`` of its distance
+    from equilibrium uses that instead. Return None if there is neither.
+    """
+    if isinstance(certificate := result.numbers.get("certificate"), float):
+        return certificate
+    return next((quantity.off for quantity in result.quantities), None)
+
+
+def _finite_or_none(value: object) -> object:
+    return None if isinstance(value, float) and not math.isfinite(value) else value

@@ -1,0 +1,64 @@
+"""Test that a user's one-class mechanism gives the same result in every mode, whichever helpers it uses."""
+
+import random
+
+import networkx as nx
+import pytest
+
+import vicinal
+from tests.interface.helped import HELPERS, Helped, NotFinite
+
+
+def run_in_modes(seed, helpers, modes):
+    rng = random.Random(seed)
+    size = rng.randint(2, 7)
+    graph = nx.Graph((k, rng.randrange(max(0, k - 2), k)) for k in range(1, size))
+    graph.add_edges_from(rng.sample(range(size), 2) for _ in range(rng.randrange(3)))
+    graph = nx.relabel_nodes(graph, dict(enumerate(rng.sample(range(size), size))))
+    values = {node: rng.uniform(1, 9) for node in graph}
+    problem = {
+        "mechanism": Helped,
+        "private": values,
+        "rules": {"helpers": " ".join(h.__name__ for h in helpers)},
+    }
+    first, *others = (vicinal.run(graph, plot=False, **problem, **mode) for mode in modes)
+    for result in others:
+        assert result.passed
+        assert (result.allocation, result.play_rounds) == (first.allocation, first.play_rounds)
+    for k, helper in enumerate(helpers):
+        if expect := HELPERS[helper]:
+            got = [amounts[k] for amounts in first.allocation.values()]
+            assert got == pytest.approx([expect(list(values.values()))] * size, abs=0.1)
+
+
+@pytest.fixture(autouse=True)
+def _in_empty_folder(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+
+@pytest.mark.parametrize("seed", range(12))
+def test_lockstep_and_the_virtual_network_agree_on_any_connected_graph(seed):
+    helpers = random.Random(seed).sample(list(HELPERS), len(HELPERS))
+    lossy = {"overrides": {"faults.loss": 0.05}} if seed % 4 == 0 else {}
+    run_in_modes(seed, helpers, [{"lockstep": True}, {"virtual": True, **lossy}])
+
+
+@pytest.mark.processes
+def test_processes_agree_with_lockstep():
+    run_in_modes(0, list(HELPERS), [{"lockstep": True}, {"hosts": 2}])
+
+
+@pytest.mark.parametrize("mode", ["lockstep", "virtual"])
+@pytest.mark.parametrize(
+    ("field", "message"),
+    [
+        ("allocation", r"agent b returned allocation = \[nan\]"),
+        ("payment", "agent b returned payment = inf"),
+        ("", "the result has welfare = -inf"),
+    ],
+)
+def test_a_number_that_is_not_finite_gives_one_line(field, message, mode):
+    problem = {"mechanism": NotFinite, "private": {"a": 0.0, "b": 1.0}, "rules": {"field": field}}
+    with pytest.raises(vicinal.RunFailed, match=message) as failure:
+        vicinal.run([("a", "b")], plot=False, **problem, **{mode: True})
+    assert "\n" not in str(failure.value)

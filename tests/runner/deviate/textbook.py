@@ -1,0 +1,146 @@
+"""Textbook mechanisms whose best lies are known. Agents learn all reports, and work out their parts."""
+
+import math
+
+from vicinal.mechanisms import Allocation, DirectMechanism
+from vicinal.node.consensus.flooding import set_flooding
+
+
+def collect(agent, report, routes):
+    return set_flooding(agent, report, routes.neighbours, routes.diameter, accepts=lambda value: True)
+
+
+class Sealed(DirectMechanism[float]):
+    def protocol(self, agent, report, routes):
+        reports = yield from collect(agent, report, routes)
+        return self.decide(agent, reports)
+
+    def decide(self, agent, reports):
+        ranked = sorted(reports, key=lambda i: (reports[i], i), reverse=True)
+        amount, payment = self.rule(ranked.index(agent), [reports[i] for i in ranked])
+        return Allocation([amount], payment)
+
+    def utility(self, value, allocation):
+        return value * allocation[0]
+
+
+class FirstPrice(Sealed):
+    reserve: float = 0.0
+
+    def rule(self, rank, bids):
+        return (1, bids[0]) if rank == 0 and bids[0] >= self.reserve else (0, 0)
+
+
+class SecondPrice(Sealed):
+    def rule(self, rank, bids):
+        return (1, bids[1]) if rank == 0 else (0, 0)
+
+
+class ThirdPrice(Sealed):
+    def rule(self, rank, bids):
+        return (1, bids[2]) if rank == 0 else (0, 0)
+
+
+class AllPay(Sealed):
+    def rule(self, rank, bids):
+        return rank == 0, bids[rank]
+
+
+class GeneralisedSecondPrice(Sealed):
+    """Two slots with 200 and 180 clicks. A click costs the next bid."""
+
+    def rule(self, rank, bids):
+        return ((200, 180)[rank], (200, 180)[rank] * bids[rank + 1]) if rank < 2 else (0, 0)
+
+
+class PostedPrice(Sealed):
+    price: float = 5.0
+
+    def rule(self, rank, bids):
+        return (1, self.price) if bids[rank] >= self.price else (0, 0)
+
+
+class Kelly(Sealed):
+    """Divide one unit in proportion to the bids, which agents pay. The utility is value * log(share)."""
+
+    def rule(self, rank, bids):
+        return bids[rank] / math.fsum(bids), bids[rank]
+
+    def utility(self, value, allocation):
+        return value * math.log(allocation[0])
+
+
+class ProportionalCostSharing(Sealed):
+    """Build a public good if the reports cover its cost of 12, and share the cost in proportion to them."""
+
+    def rule(self, rank, bids):
+        return (1, 12 * bids[rank] / sum(bids)) if sum(bids) >= 12 else (0, 0)
+
+
+class Pivotal(Sealed):
+    """Clarke's tax for a public good with a cost of 12."""
+
+    def rule(self, rank, bids):
+        return (1, max(0, 12 - sum(bids) + bids[rank])) if sum(bids) >= 12 else (0, 0)
+
+
+class MeanVote(Sealed):
+    def rule(self, rank, peaks):
+        return math.fsum(peaks) / len(peaks), 0
+
+    def utility(self, peak, allocation):
+        return -abs(peak - allocation[0])
+
+
+class MedianVote(MeanVote):
+    def rule(self, rank, peaks):
+        return peaks[len(peaks) // 2], 0
+
+
+class DoubleAuction(DirectMechanism[dict]):
+    """Single units trade halfway between the last matched bid and ask. With ``reduced``, that pair does not
+    trade and its two prices apply, which makes truth dominant (McAfee's trade reduction).
+    """
+
+    reduced: bool = False
+
+    def protocol(self, agent, order, routes):
+        own = (order["side"], order["price"])
+        orders = yield from collect(agent, own, routes)
+        bids = sorted(((price, i) for i, (side, price) in orders.items() if side == "buy"), reverse=True)
+        asks = sorted((price, i) for i, (side, price) in orders.items() if side == "sell")
+        pairs = [(bid, ask) for bid, ask in zip(bids, asks, strict=False) if bid[0] >= ask[0]]
+        for (_, buyer), (_, seller) in pairs[: len(pairs) - self.reduced]:
+            (bid, _), (ask, _) = pairs[-1]
+            if agent == buyer:
+                return Allocation([1], bid if self.reduced else (bid + ask) / 2)
+            if agent == seller:
+                return Allocation([-1], -ask if self.reduced else -(bid + ask) / 2)
+        return Allocation([0])
+
+    def utility(self, order, allocation):
+        return order["price"] * allocation[0]
+
+
+class UniformPrice(DirectMechanism[list[float]]):
+    """Two units go to the highest bids, at the highest rejected bid. An input lists marginal values."""
+
+    def protocol(self, agent, values, routes):
+        lists = yield from collect(agent, values, routes)
+        bids = sorted(((bid, i) for i, own in lists.items() for bid in own), reverse=True)
+        units = sum(i == agent for _, i in bids[:2])
+        return Allocation([units], units * bids[2][0])
+
+    def utility(self, values, allocation):
+        return sum(values[: round(allocation[0])])
+
+
+class EqualShares(DirectMechanism[dict]):
+    capacity: float = 1.0
+
+    def protocol(self, agent, own, routes):
+        yield from collect(agent, own, routes)
+        return Allocation([self.capacity / len(routes.agents)])
+
+    def utility(self, own, allocation):
+        return own["theta"] * allocation[0] ** 2 + own["sigma"] * allocation[0]
