@@ -179,10 +179,10 @@ class Sandbox:
 
 def _compare(shown: str, printed: str) -> None:
     """Check that the printed text contains the shown text, in which ``...`` matches anything."""
-    pattern = ".*?".join(re.escape(_strip_invisible_space(piece)) for piece in shown.split("..."))
-    assert re.search(pattern, _strip_invisible_space(printed), re.DOTALL), (
-        f"shown:\n{shown}\n\nprinted:\n{printed}"
-    )
+    rest = _strip_invisible_space(printed)
+    for piece in map(_strip_invisible_space, shown.split("...")):
+        assert piece in rest, f"missing:\n{piece}\n\nshown:\n{shown}\n\nprinted:\n{printed}"
+        rest = rest[rest.index(piece) + len(piece) :]
 
 
 def _check_excerpt(block: Block) -> None:
