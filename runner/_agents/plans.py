@@ -6,7 +6,7 @@ Each plan uses only a few kinds of fault, because a bug that needs one of them i
 from __future__ import annotations
 
 import math
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from vicinal.broker._faults.virtual_links import REORDER_DELAY
@@ -80,8 +80,8 @@ class Rule:
     family: Callable[[StepKind], bool]
     share: float
     chance: float
-    mute: bool
-    spread: bool
+    mute: bool = False
+    spread: bool = False
 
 
 @dataclass(frozen=True)
@@ -143,25 +143,24 @@ class Planner:
         if number % 3 == 1 or not self._actions:
             table |= self._draw_rates(0.6) | self._draw_storm()
             return Plan(seed, FaultsSection.model_validate(table), until, patience)
-        if rng.random() < 0.5:
+        flaps = "crash" in self._classes and rng.random() < 0.2
+        if rng.random() < (0.3 if flaps else 0.5):
             table |= self._draw_rates(0.2)
-        rules = [self._draw_rule(kinds) for _ in range(rng.choice((1, 1, 1, 2, 2, 3)))]
-        target = rng.choice(self._agents) if rng.random() < 0.25 else None
-        if target is not None:
-            # The others can make progress even if this agent is struck whenever it sends.
-            if rng.random() < 0.7:
-                rules[0] = replace(rules[0], family=_sends, share=1.0, chance=0.9)
-            if "loss" in self._classes and rng.random() < 0.6 and (links := self._draw_bridge(target)):
+        if flaps:
+            # One agent restarts whenever it has sent something, while the others can make progress.
+            target, rule = rng.choice(self._agents), Rule("restart", until, _sends, 1.0, 0.9)
+            if "loss" in self._classes and rng.random() < 0.5 and (links := self._draw_bridge(target)):
                 table = {"until": until, **table, "link": [{"links": links, "loss": 1.0}]}
+            faults, strikes = FaultsSection.model_validate(table), rng.choice((6, 6, 40))
+            return Plan(seed, faults, until, patience, (rule,), strikes=strikes, target=target)
         return Plan(
             seed,
             FaultsSection.model_validate(table),
             until,
             patience,
-            tuple(rules),
+            tuple(self._draw_rule(kinds) for _ in range(rng.choice((1, 1, 1, 2, 2, 3)))),
             begin=until * rng.random() ** 2 if rng.random() < 0.15 else 0.0,
             strikes=rng.choice((2, 8, 25, 60, 60)),
-            target=target,
         )
 
     def _draw_bridge(self, bridge: str) -> list[tuple[str, str]]:
