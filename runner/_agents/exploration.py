@@ -5,6 +5,7 @@ from __future__ import annotations
 import inspect
 import math
 import random
+import sys
 from collections import Counter
 from collections.abc import Collection
 from dataclasses import dataclass, field, replace
@@ -184,6 +185,7 @@ class Explorer:
             setup, self._rng, classes, drift=float(drift), until=self._until, may_end_early=only_safety
         )
         self._classifier, self._struck = StepClassifier(setup.configs), set[StepKind]()
+        self._max_steps = sys.maxsize
         left_out = [name for name in FAULT_CLASSES if name in without]
         left_out += (
             ["reordering"] * setup.fifo + ["clock drift"] * (not drift) + ["amnesia", "permanent crashes"]
@@ -200,19 +202,19 @@ class Explorer:
             self.tried.runs = 1
             return failed.failure
         silent = replace(self._setup, warn=lambda text: None)
-        plan, max_steps, tried = Plan(self._seed, FaultsSection(), self._until), math.inf, self.tried
+        plan, tried = Plan(self._seed, FaultsSection(), self._until), self.tried
         console, total = Console(stderr=True, emoji=False), math.ceil(self._steps / 1000)
         with ProgressCounter(console, "thousand steps", total, quiet=not progress) as counter:
             while tried.steps < self._steps:
                 world, shown = StruckWorld(silent, plan, self._classifier, self._rng), tried.steps // 1000
-                world.run_plan(max_steps)
-                self._count(world, abandoned=world.steps > max_steps and world.snapshot.digest is None)
+                world.run_plan(self._max_steps)
+                self._count(world, abandoned=world.steps > self._max_steps and world.snapshot.digest is None)
                 if world.failure is not None:
                     return self._confirm(world, world.failure, counter, shrink=shrink)
                 for _ in range(shown, min(total, tried.steps // 1000)):
                     counter.advance(f"{tried.runs:,} runs")
                 if tried.runs == 1:
-                    max_steps = max(_MAX_GROWTH * world.steps, _MIN_STEP_LIMIT)
+                    self._max_steps = max(_MAX_GROWTH * world.steps, _MIN_STEP_LIMIT)
                 plan = self._planner.draw(tried.runs, self._classifier.counts)
         return None
 
@@ -245,8 +247,7 @@ class Explorer:
                 "repeated. Look for state that is kept in a module or a closure"
             ) from found
         if shrink:
-            failed = shrink_failure(
-                failed, lambda: counter.show(f"shrinking the failure of run {self.tried.runs}")
-            )
+            status = f"shrinking the failure of run {self.tried.runs}"
+            failed = shrink_failure(failed, lambda: counter.show(status), 3 * self._max_steps)
         assert failed.failure is not None
         return failed.failure

@@ -26,11 +26,18 @@ _LOSSES_TRIED, _LOSSES_KEPT = 500, 3
 _INSTANT = 1e-9  # the length of a cut that loses one message
 
 
-def shrink_failure(failed: World, on_run: Callable[[], None] = lambda: None) -> World:
+class _TooLong(Exception):
+    """An attempt has exceeded its number of events."""
+
+
+def shrink_failure(
+    failed: World, on_run: Callable[[], None] = lambda: None, max_events: int | None = None
+) -> World:
     """Return a run that fails the same check as ``failed``, and from whose faults no single event or rate
-    can be removed. Its seed may differ. ``on_run`` is called after each attempt.
+    can be removed. Its seed may differ. ``on_run`` is called after each attempt, and an attempt
+    that exceeds ``max_events`` counts as a pass.
     """
-    shrinker = _Shrinker(failed, on_run)
+    shrinker = _Shrinker(failed, on_run, max_events)
     shrinker.delete()
     shrinker.try_other_seeds()
     shrinker.replace_loss_by_cuts()
@@ -40,9 +47,10 @@ def shrink_failure(failed: World, on_run: Callable[[], None] = lambda: None) -> 
 
 
 class _Shrinker:
-    def __init__(self, failed: World, on_run: Callable[[], None]) -> None:
+    def __init__(self, failed: World, on_run: Callable[[], None], max_events: int | None) -> None:
         assert failed.failure is not None
         self.best, self._failure, self._on_run = failed, failed.failure, on_run
+        self._max_events = max_events
         self._setup = replace(failed.setup, warn=lambda text: None)
         self._work, self._budget = 0, max(_BUDGET, _BUDGET_IN_RUNS * failed.trace.length)
         self._rates: Rates = {
@@ -60,7 +68,14 @@ class _Shrinker:
             rates = {key: rate for key, rate in rates.items() if key != "until"}
         faults = FaultsSection.model_validate({**rates, "event": list(events)})
         world = World(self._setup, self.best.seed if seed is None else seed, faults)
-        with contextlib.closing(world), contextlib.suppress(Failure):  # the world keeps its failure
+
+        def check_length(tick: int) -> None:
+            if self._max_events is not None and world.trace.length > self._max_events:
+                raise _TooLong
+
+        if faults.duplicate:  # duplicates of duplicates can multiply without end
+            world.call_every(max(0.02, self._setup.duration / 5000), check_length)
+        with contextlib.closing(world), contextlib.suppress(Failure, _TooLong):  # the world keeps its failure
             if seconds is None or seconds >= self._setup.duration:
                 world.run()
             else:

@@ -12,6 +12,9 @@ import pytest
 from benchmarks.planted_bugs import PROTOCOLS
 from vicinal.agents import Failure, Nondeterministic, Simulation, explore, search
 from vicinal.runner._agents.plans import FAULT_CLASSES, Planner
+from vicinal.runner._agents.seed_search import find_failing_run
+from vicinal.runner._agents.setup import parse_faults
+from vicinal.runner._agents.shrinking import _Shrinker
 from vicinal.runner._agents.simulation import build_setup
 from vicinal.runner._agents.step_kinds import StepClassifier
 from vicinal.runner._agents.strikes import StruckWorld
@@ -140,6 +143,21 @@ def test_messages_that_multiply_do_not_stall_the_search():
     tried = explore(PAIR, echo, steps=10_000, duration=3, without=["loss", "delay", "crash", "pause"])
     assert tried.abandoned == 1
     assert "have no verdict" in str(tried)
+
+
+def test_messages_that_multiply_do_not_stall_shrinking():
+    async def echo(node):
+        assert node.store.setdefault("began", node.time()) == node.time()
+        node.broadcast(0)
+        async for sender, _ in node:
+            node.send(sender, 0)
+
+    faults = {"duplicate": 0.5, "event": [{"kind": "crash", "at": 0.02, "agents": ["a"], "down": 0.001}]}
+    setup, _ = build_setup(PAIR, echo, duration=2)
+    shrinker = _Shrinker(
+        find_failing_run(setup, [0], parse_faults(faults, setup.configs), shrink=False), int, 500
+    )
+    assert not shrinker._try({"duplicate": 0.5}, [])
 
 
 def test_drift_breaks_a_lease_without_a_margin():
