@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from importlib.util import find_spec
-from typing import TYPE_CHECKING, ClassVar
+from typing import TYPE_CHECKING, Any, ClassVar
 
 from vicinal.broker._system.installation import install_extra_command
 from vicinal.interface.checks import CONTRACTION, NASH, RATIONALITY
@@ -121,6 +121,12 @@ class Clearing(Mechanism):
     checks = lazy_method("vicinal.mechanisms.convex._evaluation.judge:list_checks")
     verify = lazy_method("vicinal.mechanisms.convex._evaluation.judge:verify_recorded_run")
     list_period_charts = lazy_method("vicinal.mechanisms.convex._evaluation.charts:list_charts")
+
+    def _read_utilities(self, numbers: Mapping[str, Any]) -> dict[str, float] | None:
+        """An optimal schedule is the cheapest way to its own use, so its utility needs no solver."""
+        if numbers.get("status") != "optimal" or numbers.get("repair_cost") or "costs" not in numbers:
+            return None
+        return {agent: 0.0 - cost for agent, cost in numbers["costs"].items()}
 
     def workloads(self) -> Mapping[str, Workload]:
         """Return random problems for ``vicinal simulate``, or none if the solver's packages are missing."""

@@ -16,6 +16,7 @@ from vicinal.interface.checks import Check, measured, unchecked
 from vicinal.interface.mechanism import get_protocol_guarantees
 from vicinal.node.protocol.errors import AgentError
 from vicinal.runner._judge.components import MembershipLog
+from vicinal.runner._judge.outcome_table import compute_utilities
 from vicinal.runner._judge.result import evaluate_reports
 from vicinal.runner._judge.run_statistics import RunReports
 from vicinal.runner._record.directory import read_json_object, read_meta
@@ -173,7 +174,12 @@ def check_stored_result(evidence: RecordedRun) -> Check:
     key = "run_presentation" if "run_presentation" in expected else "presentation"
     if isinstance(shown := stored.get(key), dict):
         utility = expected.get(key, {}).get("utility")
-        flaws += _find_differences("presentation.utility", shown.get("utility"), utility)
+        wrong = [*_find_differences("presentation.utility", shown.get("utility"), utility)]
+        # Runs of version 0.3.0 stored what the environment's solver found, which differs by its tolerance.
+        if wrong and any(
+            _find_differences("", shown.get("utility"), compute_utilities(evidence.whole, expected))
+        ):
+            flaws += wrong
     return measured(STORED_RESULT_CHECK, float(len(flaws)), 0.0, reason, "; ".join(flaws[:3]) or None)
 
 

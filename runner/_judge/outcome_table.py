@@ -107,18 +107,17 @@ def describe_outcome(
         "roles": dict(legend.roles),
         "suppliers": sorted(legend.givers),
         "names": names,
-        "utility": _compute_utilities(loaded, outcome, numbers),
+        "utility": loaded.family._read_utilities(numbers) or compute_utilities(loaded, numbers),
         **({"units": units} if units else {}),
     }
 
 
-def _compute_utilities(
-    loaded: LoadedScenario, outcome: OutcomeSpec, numbers: Mapping[str, Any]
-) -> dict[str, float]:
+def compute_utilities(loaded: LoadedScenario, numbers: Mapping[str, Any]) -> dict[str, float]:
     """Return each agent's utility for its allocation, in money. Agents whose utility is undefined are
     omitted, and the dict is empty for a mechanism without payments.
     """
-    if outcome.allocation is None or outcome.payment is None:
+    outcome = loaded.family._declared_outcome
+    if outcome is None or outcome.allocation is None or outcome.payment is None:
         return {}
     amounts = numbers.get(outcome.allocation.key, {})
     try:

@@ -14,6 +14,7 @@ import shutil
 import sys
 import time
 from importlib.metadata import version
+from importlib.util import find_spec
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 from urllib.parse import urlsplit
@@ -128,7 +129,8 @@ def describe_build() -> dict[str, object]:
     return {
         "python": sys.version.split()[0],
         "platform": platform.platform(),
-        "versions": {name: version(name) for name in _VERSIONED_PACKAGES},
+        "versions": {name: version(name) for name in _VERSIONED_PACKAGES}
+        | ({"scipy": version("scipy")} if find_spec("scipy") else {}),
         "simd": np.show_config(mode="dicts").get("SIMD Extensions", {}).get("found", []),
     }
 

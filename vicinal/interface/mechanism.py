@@ -222,6 +222,10 @@ class Mechanism(Plugin):
         """
         return self._declared_outcome is not None and not self.protocol_guarantees.records_measurements
 
+    def _read_utilities(self, numbers: Mapping[str, Any]) -> dict[str, float] | None:
+        """Return the agents' utilities if ``judge`` has found them, or None to ask the environment."""
+        return None
+
     def upgrade_stored_result(self, found: Mapping[str, Any]) -> dict[str, Any]:
         """Upgrade the contents of a ``result.json`` from an earlier version by adding missing keys."""
         return dict(found)

@@ -7,6 +7,7 @@ Payments follow the anchored contract of the summary mechanism.
 from __future__ import annotations
 
 import math
+import sys
 import threading
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
@@ -183,8 +184,13 @@ def _search_and_refine(rule: str, task: PriceSearchTask) -> Search:
         return replace(found, price_choice=UNDECIDED)
 
 
-@cache
 def _find_blas() -> list[Any]:
+    return _scan_for_blas("scipy.linalg" in sys.modules)
+
+
+@cache
+def _scan_for_blas(with_scipy: bool) -> list[Any]:
+    """Return the loaded BLAS libraries. The argument renews the cache when SciPy adds its own."""
     return list(ThreadpoolController().select(user_api="blas").lib_controllers)
 
 

@@ -5,13 +5,20 @@ Each inequality has a slack s and a multiplier m. A ``target`` is the desired ch
 
 from __future__ import annotations
 
-from typing import NamedTuple
+from functools import partial
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 import numpy as np
 
 from vicinal.mechanisms.convex._protocol.convex_program import Array, ConvexProgram, largest_entry
+from vicinal.mechanisms.convex._protocol.price_search import solve_linear_or_nan
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
 
 RIDGE = 1e-11  # This diagonal term keeps the Newton systems nonsingular when constraints are redundant.
+# Larger Newton systems, such as a battery's, are factorised sparsely. Smaller ones are faster if dense.
+_MAX_DENSE_SIZE = 150
 
 
 class SearchDirection(NamedTuple):
@@ -51,13 +58,23 @@ class InteriorVariables:
         self.free = self.free + length * direction.free
 
 
+def load_sparse_solver(program: ConvexProgram) -> Callable[[Any], Any] | None:
+    """Import and return the sparse factorisation if the program's Newton system is large."""
+    if len(program.q) + len(program.b) + ((program.G != 0).sum(1) > 1).sum() <= _MAX_DENSE_SIZE:
+        return None
+    from scipy.sparse.linalg import splu
+
+    factorise: Callable[[Any], Any] = splu
+    return factorise
+
+
 class PrivateVariables(InteriorVariables):
     """The interior-point variables of one agent's program. ``free`` holds the decision variables, followed by
     the multipliers of the equality constraints.
     """
 
-    def __init__(self, program: ConvexProgram) -> None:
-        self.program = program
+    def __init__(self, program: ConvexProgram, factorise: Callable[[Any], Any] | None = None) -> None:
+        self.program, self._factorise = program, factorise
         self.free = np.zeros(len(program.q) + len(program.b))
         self.s, self.m = np.ones(len(program.h)), np.ones(len(program.h))
         # Eliminate the bounds on single variables from the Newton system. This elimination only adds terms to
@@ -71,7 +88,12 @@ class PrivateVariables(InteriorVariables):
         self._variable = (bounds != 0) @ np.arange(len(program.q))
         self._factor = bounds.sum(1)
         rows = np.vstack([program.A, program.G[self._general]])
-        self.matrix = np.block([[program.P, rows.T], [rows, np.zeros((len(rows), len(rows)))]])
+        self.matrix: Any = np.block([[program.P, rows.T], [rows, np.zeros((len(rows), len(rows)))]])
+        if factorise is not None:
+            from scipy import sparse
+
+            np.fill_diagonal(self.matrix, 1.0)
+            self.matrix = sparse.csc_array(self.matrix)
 
     @property
     def z(self) -> Array:
@@ -85,7 +107,7 @@ class PrivateVariables(InteriorVariables):
         return np.bincount(self._variable, values * self._factor, len(self.program.q))
 
     def linearise(self, price: Array) -> None:
-        """Compute the KKT residuals and the Newton matrix, given the price that the agent pays per period."""
+        """Compute the KKT residuals and the Newton system's ``solve``, given the agent's price per period."""
         p, z, ratio = self.program, self.z, self.m / self.s
         y = self.free[len(z) :]
         self._dual = p.P @ z + p.q + y @ p.A + self.m @ p.G + price @ p.U
@@ -94,7 +116,15 @@ class PrivateVariables(InteriorVariables):
         self.residual_gap = np.abs(self._dual) @ (1 + np.abs(z)) + abs(y @ self._equal + self.m @ self._below)
         folded = p.P.diagonal() + self._sum_by_variable(ratio[self._bound] * self._factor) + RIDGE
         diagonal = [folded, np.full(len(y), -RIDGE), -1 / ratio[self._general] - RIDGE]
-        np.fill_diagonal(self.matrix, np.concatenate(diagonal))
+        self.solve: Callable[[Array], Array] = partial(solve_linear_or_nan, self.matrix)
+        if self._factorise is None:
+            np.fill_diagonal(self.matrix, np.concatenate(diagonal))
+            return
+        self.matrix.setdiag(np.concatenate(diagonal))
+        try:
+            self.solve = self._factorise(self.matrix).solve
+        except RuntimeError:  # the matrix is singular
+            self.solve = partial(np.full_like, fill_value=np.nan)
 
     def right_side(self, target: Array | float, *, residuals: bool = False) -> Array:
         """Return the right-hand side of this agent's Newton system.

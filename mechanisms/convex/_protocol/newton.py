@@ -13,7 +13,12 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from vicinal.mechanisms.convex._protocol.convex_program import Array, largest_entry
-from vicinal.mechanisms.convex._protocol.interior_variables import RIDGE, PrivateVariables, SharedVariables
+from vicinal.mechanisms.convex._protocol.interior_variables import (
+    RIDGE,
+    PrivateVariables,
+    SharedVariables,
+    load_sparse_solver,
+)
 from vicinal.mechanisms.convex._protocol.price_search import (
     FEASIBILITY_TOLERANCE,
     CommonScales,
@@ -25,7 +30,7 @@ from vicinal.mechanisms.convex._protocol.price_search import (
 from vicinal.node.consensus._tree_aggregation import AggregationReply, TreeAggregation
 
 if TYPE_CHECKING:
-    from collections.abc import Generator
+    from collections.abc import Callable, Generator
 
 _MAX_STEPS = 80
 # The target for the relative duality gap. It also serves as the tolerance when an infeasible problem is
@@ -45,10 +50,12 @@ def run_interior_point(task: PriceSearchTask) -> Generator[TreeAggregation | Pri
     after each iteration.
     """
     member = (task.coefficients != 0) * 1.0
+    # SciPy brings its own BLAS. Load it before a wave, so that its threads are limited before its first use.
+    factorise = load_sparse_solver(task.program)
     units, (overlap, count) = yield from agree_on_scales(
         task, np.outer(member, member), np.array([float(len(task.program.h))])
     )
-    method = _InteriorPoint(task, units, overlap, count[0])
+    method = _InteriorPoint(task, units, overlap, count[0], factorise)
     for step in range(_MAX_STEPS + 1):
         yield (yield from method.run_predictor(step))
         if step == _MAX_STEPS or method.multiplier_magnitude > (
@@ -69,7 +76,12 @@ class _InteriorPoint:
     """
 
     def __init__(
-        self, task: PriceSearchTask, units: CommonScales, overlap: Array, inequalities: float
+        self,
+        task: PriceSearchTask,
+        units: CommonScales,
+        overlap: Array,
+        inequalities: float,
+        factorise: Callable[[Any], Any] | None,
     ) -> None:
         self.task, self.units = task, units
         program, limits = task.program, task.limits
@@ -80,7 +92,7 @@ class _InteriorPoint:
         self.money = float(self.unit.min()) if task.soft else units.money
         self.tolerance = _FINE_GAP if task.soft else task.tolerance
         self.weights = task.coefficients / self.unit[:, 0]
-        self.own = PrivateVariables(program.scale_cost(1 / self.money))
+        self.own = PrivateVariables(program.scale_cost(1 / self.money), factorise)
         penalty = np.repeat(self.unit / self.money, periods) if task.soft else None
         self.rows = SharedVariables(
             (limits.lower / self.unit).ravel(),
@@ -95,7 +107,7 @@ class _InteriorPoint:
         self.active_use = program.U[self.active]
         # The right-hand sides of the agent's Newton system, one per column. Column 0 holds the residuals.
         # Each further column belongs to one period in ``self.active``.
-        self.sides = np.zeros((len(self.own.matrix), 1 + len(self.active)))
+        self.sides = np.zeros((self.own.matrix.shape[0], 1 + len(self.active)))
         self.sides[: len(program.q), 1:] = self.active_use.T
         self.pair_factors = (self.weights[self.pairs[0]] * self.weights[self.pairs[1]] / 2)[:, None]
         # The agent sends the slopes of its demand curve as the upper triangle of a (periods, periods) matrix.
@@ -133,7 +145,7 @@ class _InteriorPoint:
         price, use = self._own_price(rows.free), own.program.use(own.z)
         own.linearise(price)
         self.sides[:, 0] = own.right_side(-own.s * own.m, residuals=True)
-        solved = solve_linear_or_nan(own.matrix, self.sides)
+        solved = own.solve(self.sides)
         self.prediction, self.response = solved[:, 0], solved[:, 1:]
         slopes, entries = self.active_use @ self.response[: len(own.z)], np.zeros(len(self.bid_entries))
         entries[self.bid_entries] = (slopes + slopes.T)[self.triangle]
@@ -200,7 +212,7 @@ class _InteriorPoint:
         private = own.direction(self.prediction + self._response_to_price_change(self.move), -own.s * own.m)
         shared = rows.direction(self.move, -rows.s * rows.m)
         right = np.array([own.right_side(-private.s * private.m), own.right_side(1.0)]).T
-        corrections = solve_linear_or_nan(own.matrix, right)
+        corrections = own.solve(right)
 
         def clear_corrections(sums: list[Array]) -> list[Array]:
             sides = np.column_stack([rows.right_side(-shared.s * shared.m), rows.right_side(rows.weight)])
