@@ -384,16 +384,17 @@ def resolve_scenario(
         _sizes.check_built_size(spec, graph, utilities)
         if is_masked(spec):
             _privacy_checks.load_masking_support(spec).check_inputs(spec, utilities)
+        loaded = LoadedScenario(spec, path, text, graph, directed, utilities)
         notes = graph.graph.get("notes", ())
         added = (
             *table.notes,
             *expanded,
             *_privacy_checks.describe_masked_exposure(spec, graph),
+            *environment._list_notices(loaded),
             *warn_of_default_sampling(path, spec, environment, graph, utilities),
         )
         if added:
             graph.graph["notes"] = (*notes, *(f"{path.name}: {note}" for note in added))
-        loaded = LoadedScenario(spec, path, text, graph, directed, utilities)
         if notices := loading.record_user_files(loaded._user_code_paths(), loaded._bundle):
             graph.graph["notes"] = [*loaded.notes, *(f"{path}: {notice}" for notice in notices)]
         if spec.recovery.capacity == "members" and (reason := loaded._why_indivisible()):

@@ -9,8 +9,8 @@ if TYPE_CHECKING:
     from vicinal.interface.legend import Quantity
     from vicinal.topologies import LoadedScenario
 
-_AMOUNTS = frozenset({"allocation", "optimum", "value", "found", "load", "upper", "lower", "use"})
-_PRICES = frozenset({"price", "tariff"})
+_AMOUNTS = frozenset({"allocation", "optimum", "value", "found", "load", "upper", "lower", "equal", "use"})
+_PRICES = frozenset({"price", "tariff", "export_price"})
 _MONEY = frozenset(
     {"tax", "market_tax", "payment", "utility", "payoff", "tariff_cost", "congestion_payment", "total"}
 )

@@ -43,7 +43,9 @@ def read_table(result: Result, name: str) -> dict[str, list[object]]:
 def _name_agent(column: str, labels: Mapping[str, str]) -> str:
     """Replace the agent's id in a column name such as ``use.ID`` or ``use.ID.vehicle``."""
     kind, *rest = column.split(".")
-    return ".".join([kind, labels.get(rest[0], rest[0]), *rest[1:]]) if kind == "use" and rest else column
+    if not rest or kind not in ("use", "stored", "temperature"):
+        return column
+    return ".".join([kind, labels.get(rest[0], rest[0]), *rest[1:]])
 
 
 def format_table(result: Result, name: str) -> list[tuple[str, bool, list[str]]]:

@@ -139,15 +139,30 @@ def _print_outcome(result: Result, console: Console, limit: int | None, *, brief
 
 def _print_declared_table(result: Result, console: Console, name: str, *, whole: bool) -> None:
     table = format_declared_table(result, name, None)
-    widths = [max(map(cell_len, column)) + 2 for column in zip(table.header, *table.rows, strict=True)]
-    fitting = max(1, sum(end <= _TABLE_WIDTH + 2 for end in accumulate(widths)))
+    headings, columns = [table.header], list(range(len(table.header)))
+
+    def list_fitting() -> list[int]:
+        widths = [max(cell_len(row[k]) for row in (*headings, *table.rows)) + 2 for k in columns]
+        return sorted(columns[: max(1, sum(end <= _TABLE_WIDTH + 2 for end in accumulate(widths)))])
+
+    prices = [k for k in columns if table.header[k].startswith("price ")]
+    if not set(prices) <= set(list_fitting()):
+        # Prices explain the payments. Make room for them: move the units down, and omit other columns first.
+        split = [title.rpartition(" (") if " (" in title else (title, "", "") for title in table.header]
+        units = [f"({unit}" if unit else "" for _, _, unit in split]
+        headings = [[title for title, _, _ in split], *[units] * any(units)]
+        columns.sort(
+            key=lambda k: 0 if k < prices[0] - 1 else 1 if k in prices else 2 if k + 1 in prices else 3
+        )
+    kept = list_fitting()
     rows = table.rows if whole or len(table.rows) <= _WHOLE else table.rows[:_FIRST]
-    shown = OutcomeText([], table.header[:fitting], table.numeric[:fitting], [r[:fitting] for r in rows], 0)
+    header, *body = ([row[k] for k in kept] for row in (*headings, *rows))
+    shown = OutcomeText([], header, [table.numeric[k] for k in kept], body, 0)
     lines = list(align_cells(shown))
     if len(rows) < len(table.rows):
         lines.append(f"and {len(table.rows) - len(rows):,} more {name}; --agents prints all")
-    if fitting < len(widths):
-        lines.append(f"and {len(widths) - fitting:,} more columns; vicinal export --table {name} writes all")
+    if omitted := len(columns) - len(kept):
+        lines.append(f"and {omitted:,} more columns; vicinal export --table {name} writes all")
     console.print(Text(f"\n{name}", style="bold"))
     _print_indented(lines, console)
 

@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from vicinal.interface.section import Section
     from vicinal.node.protocol import AgentId
     from vicinal.topologies._tables.named_values import NamedValues
+    from vicinal.topologies import LoadedScenario
     from vicinal.topologies.model import Scenario
 
 
@@ -98,6 +99,10 @@ class Environment(Plugin):
         for errors in the scenario.
         """
         raise NotImplementedError(f"environment {self.kind!r} has no build()")
+
+    def _list_notices(self, loaded: LoadedScenario) -> Iterable[str]:
+        """Return notices on the private inputs that ``build`` returned."""
+        return ()
 
     def resolve(self, spec: Scenario, own: Mapping[AgentId, PrivateInput]) -> dict[str, Any]:
         """Return the scenario sections with all sampled or externally loaded values written out. They are

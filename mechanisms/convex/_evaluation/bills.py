@@ -8,15 +8,18 @@ from typing import TYPE_CHECKING
 import numpy as np
 
 from vicinal.mechanisms.convex._evaluation.period_times import period_start_times
+from vicinal.mechanisms.convex._protocol.batteries import locate_batteries
 from vicinal.mechanisms.convex._protocol.convex_program import Array, broadcast_to_vector, largest_entry
-from vicinal.mechanisms.convex._protocol.device_programs import build_part_programs, list_devices
+from vicinal.mechanisms.convex._protocol.device_programs import list_devices, split_variables
 from vicinal.mechanisms.convex._protocol.schema import typed_inputs, typed_rules
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Iterator, Mapping
 
     from vicinal.interface.game import Game
     from vicinal.mechanisms.convex._protocol.schema import ClearingInput, ClearingResultData
+
+_NEGLIGIBLE_SHORTFALL = 1e-4  # rounding may withhold this fraction of a need, to keep the plan feasible
 
 
 def tabulate_bills_and_periods(
@@ -48,11 +51,9 @@ def tabulate_bills_and_periods(
             "total": cost + tax,
         }
     bought, sold = (hours * (sign * np.array([*uses.values()])).clip(0).sum(0) for sign in (1, -1))
-    devices = {
-        i: _split_use(private[i], np.array(results[i]["variables"]))
-        for i in uses
-        if private[i]["device"]["device"] == "household"
-    }
+    missing = {i: _find_missing_energy(private[i], results[i]) for i in uses}
+    if any(missing.values()):
+        bills = {i: bill | {"missing": missing[i]} for i, bill in bills.items()}
     power = largest_entry(np.abs([*uses.values()]), np.abs([*loads.values()]))
     price = largest_entry(np.abs([tariff, export]), np.abs([*prices.values()]))
     columns = {"tariff": (tariff, price)}
@@ -65,7 +66,14 @@ def tabulate_bills_and_periods(
     columns |= {"bought": (bought, power * hours), "sold": (sold, power * hours)}
     for agent, use in uses.items():
         columns[f"use.{agent}"] = use, power
-        columns |= {f"use.{agent}.{name}": (part, power) for name, part in devices.get(agent, {}).items()}
+        columns |= {
+            name: (values, power if name.startswith("use.") else largest_entry(np.abs(values)))
+            for name, values in _tabulate_devices(
+                agent, private[agent], np.array(results[agent]["variables"])
+            )
+        }
+    # Keep the uses together, before the states.
+    columns = dict(sorted(columns.items(), key=lambda item: item[0].startswith(("stored.", "temperature."))))
     energy = max(max(bill["bought"], bill["sold"]) for bill in bills.values())
     money = max(abs(bill[key]) for bill in bills.values() for key in ("tariff_cost", "total"))
     return {
@@ -82,7 +90,7 @@ def tabulate_bills_and_periods(
             for t in range(periods)
         ],
         "column_scales": {
-            "bills": dict.fromkeys(("bought", "sold"), energy)
+            "bills": dict.fromkeys(("bought", "sold", "missing"), energy)
             | dict.fromkeys(("tariff_cost", "congestion_payment", "total"), money),
             "periods": {name: scale for name, (_, scale) in columns.items()},
         },
@@ -107,10 +115,24 @@ def name_devices(private: ClearingInput) -> dict[str, str]:
     }
 
 
-def _split_use(private: ClearingInput, z: Array) -> dict[str, Array]:
-    """Return the use of each device of a household."""
-    uses, start = {}, 0
-    for name, part in zip(name_devices(private), build_part_programs(private), strict=True):
-        uses[name] = part.use(z[start : start + len(part.q)])
-        start += len(part.q)
-    return uses
+def _find_missing_energy(private: ClearingInput, result: ClearingResultData) -> float:
+    """Return the energy that an agent's vehicles asked for and do not get after rounding."""
+    needs = [device["energy"] for device in list_devices(private["device"]) if "min_power" in device]
+    pairs = zip(needs, result.get("energies", ()), strict=False)
+    return math.fsum(
+        need - got for need, got in pairs if not math.isclose(need, got, rel_tol=_NEGLIGIBLE_SHORTFALL)
+    )
+
+
+def _tabulate_devices(agent: str, private: ClearingInput, z: Array) -> Iterator[tuple[str, Array]]:
+    """Yield the columns of an agent's devices: their uses in a household, and each period's final state."""
+    household, batteries = private["device"]["device"] == "household", iter(locate_batteries(private))
+    parts = split_variables(private, z)
+    for (name, kind), (part, own) in zip(name_devices(private).items(), parts, strict=True):
+        label = f"{agent}.{name}" if household else agent
+        if household:
+            yield f"use.{label}", part.use(own)
+        if kind == "battery":
+            yield f"stored.{label}", next(batteries).stored_energy(z)
+        elif kind == "heat-pump":
+            yield f"temperature.{label}", own[private["periods"] :]

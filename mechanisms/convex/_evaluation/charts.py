@@ -11,6 +11,7 @@ from vicinal.interface._chart import PeriodChart
 from vicinal.mechanisms.convex._evaluation.bills import label_periods, name_devices
 from vicinal.mechanisms.convex._protocol.convex_program import Array, broadcast_to_vector, largest_entry
 from vicinal.mechanisms.convex._protocol.schema import typed_inputs, typed_rules
+from vicinal.runner._judge.result import get_units
 
 if TYPE_CHECKING:
     from vicinal.interface.game import Game
@@ -44,11 +45,13 @@ def list_charts(game: Game, found: Result) -> list[PeriodChart]:
         return [*charts, *uses.values()]
     tariff = broadcast_to_vector(next(iter(typed_inputs(game.private).values()))["tariff"], rules["periods"])
 
+    unit = get_units(found).price or "money per energy"
+
     def chart_prices(title: str, limits: list[str], subject: str = "") -> PeriodChart:
         lines = {name: prices[name] for name in limits} | (
             {"(tariff)": tariff.tolist()} if tariff.any() else {}
         )
-        return PeriodChart("prices", title, "money per energy", {}, lines, subject, times=label_periods(game))
+        return PeriodChart("prices", title, unit, {}, lines, subject, times=label_periods(game))
 
     charts.append(chart_prices("Prices of the limits", names[:_MAX_SERIES]))
     return [*charts, *uses.values(), *(chart_prices(f"Price of {name}", [name], name) for name in uses)]
@@ -107,6 +110,5 @@ def _chart_power_use(game: Game, found: Result, limit: str) -> PeriodChart:
         if largest_entry(np.abs(bound)) <= _MAX_BOUND_TO_PEAK * height:
             lines[side] = broadcast_to_vector(bound, rules["periods"]).tolist()
     stacked = {label: layer.tolist() for label, layer in layers.items()}
-    return PeriodChart(
-        "loads", f"Use under {limit}", "power", stacked, lines, limit, times=label_periods(game)
-    )
+    unit = get_units(found).amount or "power"
+    return PeriodChart("loads", f"Use under {limit}", unit, stacked, lines, limit, times=label_periods(game))

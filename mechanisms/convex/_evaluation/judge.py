@@ -5,18 +5,21 @@ optimum need not be unique.
 from __future__ import annotations
 
 import math
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
 from vicinal.interface._comparison import relative_error
 from vicinal.interface.checks import DEVIATION, EFFICIENCY, FEASIBILITY, TAXES, measured, shown, unchecked
+from vicinal.interface.errors import format_name_list
 from vicinal.mechanisms._result_fields import ExpectedField, compare_result_fields
 from vicinal.mechanisms.convex._evaluation.bills import label_periods, tabulate_bills_and_periods
 from vicinal.mechanisms.convex._evaluation.planner import ConvexPlanner
 from vicinal.mechanisms.convex._protocol.agent import single_threaded_blas
 from vicinal.mechanisms.convex._protocol.batteries import STORAGE_TOLERANCE, locate_batteries
 from vicinal.mechanisms.convex._protocol.convex_program import Array, largest_entry, measure_violation
+from vicinal.mechanisms.convex._protocol.device_programs import compute_export_premium
+from vicinal.mechanisms.convex._protocol.min_power import POWER_TOLERANCE, measure_power_gap
 from vicinal.mechanisms.convex._protocol.price_search import FEASIBILITY_TOLERANCE
 from vicinal.mechanisms.convex._protocol.schema import typed_inputs, typed_results, typed_rules
 from vicinal.mechanisms.convex._protocol.smallest_prices import NEAREST_ZERO, UNDECIDED
@@ -74,27 +77,38 @@ def evaluate_run(run: FinishedRun) -> dict[str, object]:
     # stalled unless all agents accepted the solution.
     if not all(result["satisfied"] for result in results.values()):
         status = "stalled"
+    private = typed_inputs(run.game.private)
+    premiums = {i: compute_export_premium(private[i], use) for i, use in outcome.uses.items()}
+    costs = {i: cost - premiums[i] for i, cost in outcome.costs.items()}
     numbers: dict[str, object] = {
         "status": status,
-        "price_rule": next(iter(typed_inputs(run.game.private).values()))["rule"],
+        "price_rule": next(iter(private.values()))["rule"],
         "steps": outcome.first["steps"],
         "tolerance": tolerance,
         "allocation": {i: list(result["allocation"]) for i, result in results.items()},
         "taxes": {i: result["tax"] for i, result in results.items()},
         "loads": outcome.by_limit(outcome.load),
-        "costs": outcome.costs,
-        "cost": math.fsum(outcome.costs.values()),
-        "welfare": -math.fsum(outcome.costs.values()),
+        "costs": costs,
+        "cost": math.fsum(costs.values()),
+        "welfare": -math.fsum(costs.values()),
         "violation": largest_entry(outcome.violation, outcome.excess / planner.units.size),
     }
     if status == "infeasible":
         return numbers | _explain_overload(outcome, tolerance, label_periods(run.game))
-    least, repair = _find_least_cost(planner, outcome.turnover), 0.0
-    if least is not None and any(result.get("charging") for result in results.values()):
-        unrepaired: dict[str, ClearingResultData] = {i: {**r, "charging": ()} for i, r in results.items()}
-        bound = _find_least_cost(ConvexPlanner(run.game.among(results), unrepaired), outcome.turnover)
-        repair = 0.0 if bound is None else max(least - bound, 0.0)
-        least = bound
+    least, extra = _find_least_cost(planner, outcome.turnover), {"repair_cost": 0.0}
+    if premium := math.fsum(premiums.values()):
+        numbers["export_premium"] = premium
+    if any("min_power_vehicles" in own for own in private.values()):
+        extra["rounding_cost"] = 0.0
+        gaps = {i: measure_power_gap(private[i], np.array(results[i]["variables"])) for i in results}
+        numbers["min_power_gaps"] = gaps
+    # Lift the constraints of the repair and then those of the rounding, to learn what each costs.
+    freed: Any = results
+    for key, name in (("charging", "repair_cost"), ("running", "rounding_cost")):
+        if least is not None and any(result.get(key) for result in results.values()):
+            freed = {i: {**result, key: ()} for i, result in freed.items()}
+            bound = _find_least_cost(ConvexPlanner(run.game.among(results), freed), outcome.turnover)
+            least, extra[name] = bound, 0.0 if bound is None else max(least - bound, 0.0)
     prices = outcome.by_limit(outcome.price / planner.hours)
     if status == "optimal":
         loads = outcome.by_limit(outcome.load)
@@ -105,7 +119,7 @@ def evaluate_run(run: FinishedRun) -> dict[str, object]:
     ]
     return numbers | {
         "optimal_cost": least,
-        "repair_cost": repair,
+        **extra,
         "price_choice": outcome.first.get("price_choice"),
         "turnover": outcome.turnover,
         "regret": None if np.isnan(gains).any() else math.fsum(max(gain, 0.0) for gain in gains),
@@ -186,14 +200,18 @@ def list_checks(found: Result) -> Iterator[Check]:
             EFFICIENCY, "the central solver found no optimum; best-deviation bounds the excess cost"
         )
     else:
-        repair = found.numbers.get("repair_cost", 0.0)
-        error = relative_error(found.cost - repair - found.optimal_cost, found.turnover)
+        repair, rounding, premium = (
+            found.numbers.get(key, 0.0) for key in ("repair_cost", "rounding_cost", "export_premium")
+        )
+        error = relative_error(found.cost + premium - repair - rounding - found.optimal_cost, found.turnover)
+        among = " with these charging periods" * ("rounding_cost" in found.numbers)
+        at = "at the planned prices" if premium > found.tolerance * found.turnover else "in total"
         yield measured(
             EFFICIENCY,
             error,
             found.tolerance,
             "distance from the least cost, relative to the turnover",
-            statement="no schedule costs less in total",
+            statement=f"no schedule{among} costs less {at}",
         )
     if found.regret is None:
         yield measured(DEVIATION, math.inf, found.tolerance, "regret", "the solver found no best response")
@@ -227,7 +245,32 @@ def list_checks(found: Result) -> Iterator[Check]:
         )
     if found.numbers.get("price_choice") == UNDECIDED:
         yield shown("prices", None, "smaller prices may support these schedules too", value=UNDECIDED)
+    if (premium := found.numbers.get("export_premium", 0.0)) > found.tolerance * found.turnover:
+        yield shown(
+            "export-premium", premium, "earned beyond the plan, where export_price exceeds the tariff"
+        )
+    yield from _list_vehicle_checks(found)
     yield from _list_battery_checks(found)
+
+
+def _list_vehicle_checks(found: Result) -> Iterator[Check]:
+    if not (gaps := found.numbers.get("min_power_gaps")):
+        return
+    worst, names = max(gaps, key=gaps.__getitem__), found.get_presentation().get("labels", {})
+    flaw = f"{names.get(worst, worst)} charges below min_power, and no rounding kept the limits; widen them"
+    yield measured(
+        "min-power",
+        gaps[worst],
+        POWER_TOLERANCE,
+        "power between 0 and min_power, relative to min_power",
+        flaw if gaps[worst] > POWER_TOLERANCE else None,
+        statement="every charger can follow its schedule",
+    )
+    extra = found.rounding_cost * (found.rounding_cost > found.tolerance * found.turnover)
+    yield shown("rounding-cost", extra, "extra cost of never charging below min_power")
+    if short := {i: x for i, bill in found.numbers.get("bills", {}).items() if (x := bill.get("missing"))}:
+        whose = format_name_list([names.get(i, i) for i in short])
+        yield shown("missing-energy", math.fsum(short.values()), f"min_power left no room for it: {whose}")
 
 
 def _list_battery_checks(found: Result) -> Iterator[Check]:

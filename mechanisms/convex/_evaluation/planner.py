@@ -18,6 +18,7 @@ from vicinal.mechanisms.convex._protocol.clarabel_solver import (
     solve_best_response,
 )
 from vicinal.mechanisms.convex._protocol.convex_program import Array, ConvexProgram, largest_entry
+from vicinal.mechanisms.convex._protocol.min_power import fix_charging_periods
 from vicinal.mechanisms.convex._protocol.price_search import (
     RESCALE_THRESHOLD,
     PriceSearchTask,
@@ -37,7 +38,7 @@ if TYPE_CHECKING:
 
 class ConvexPlanner:
     """A central solver that holds all agents' programs in normalised units. The agents' ``results``, if
-    given, affect the choice of those units, and add the constraints by which batteries were repaired.
+    given, affect the choice of those units, and add the constraints by which schedules were rounded and repaired.
     """
 
     def __init__(self, game: Game, results: Mapping[str, ClearingResultData] | None = None) -> None:
@@ -46,6 +47,9 @@ class ConvexPlanner:
         self.hours = next(iter(private.values()))["hours"]
         given = {i: PriceSearchTask.from_input(rules, private[i]) for i in sorted(private)}
         for agent, result in (results or {}).items():
+            if energies := result.get("energies"):
+                fixed = fix_charging_periods(private[agent], energies, result["running"])
+                given[agent] = PriceSearchTask.from_input(rules, fixed)
             if charging := result.get("charging"):
                 program = forbid_overfilling(given[agent].program, locate_batteries(private[agent]), charging)
                 given[agent] = replace(given[agent], program=program)

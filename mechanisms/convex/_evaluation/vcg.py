@@ -46,11 +46,16 @@ class ClearingWithVcg(VcgMechanism):
 
     def explain_refusal(self, game: Game) -> str | None:
         rules, private = typed_rules(game.rules), typed_inputs(game.private)
+        common = next(iter(private.values()))
+        if "min_power_vehicles" in common:
+            return "mechanism.payments: VCG payments need exact optima; expected no vehicle with min_power"
+        if np.greater(common.get("export_price", -np.inf), common["tariff"]).any():
+            return "environment.export_price: VCG payments need exact optima; expected at most the tariff"
         limits = [
             {i: own["coefficients"][name] for i, own in private.items() if name in own["coefficients"]}
             for name in rules["limits"]
         ]
-        if next(iter(private.values()))["rule"] == "newton":
+        if common["rule"] == "newton":
             key, bid = "mechanism.prices", count_newton_bid(limits, rules["periods"])
             advice = 'prices = "admm", whose bids are smaller'
         else:

@@ -21,6 +21,7 @@ from threadpoolctl import ThreadpoolController
 from vicinal.broker.codec import SIZE_LIMIT
 from vicinal.interface.outcome import AgentResult
 from vicinal.mechanisms.convex._protocol.batteries import locate_batteries, repair_battery_schedules
+from vicinal.mechanisms.convex._protocol.min_power import round_vehicle_schedules
 from vicinal.mechanisms.convex._protocol.price_search import PriceSearchTask, find_schedule_and_prices
 from vicinal.mechanisms.convex._protocol.schema import typed_input, typed_rules
 from vicinal.mechanisms.convex._protocol.smallest_prices import UNDECIDED, choose_smallest_prices
@@ -91,6 +92,19 @@ class RefinedResult(ClearingResult):
     charging: tuple[tuple[bool, ...], ...]
 
 
+@dataclass(frozen=True, kw_only=True)
+class RoundedResult(RefinedResult):
+    """An agent's result in a run in which some vehicle has a minimum power.
+
+    Attributes:
+        running: if the schedules were rounded, for each such vehicle the periods in which it charges.
+        energies: the energy that each of them then receives.
+    """
+
+    running: tuple[tuple[bool, ...], ...]
+    energies: tuple[float, ...]
+
+
 @vectorised("vicinal.mechanisms.convex._protocol.single_process")
 def clearing(config: AgentConfig, resume: None = None, strategy: Strategy | None = None) -> Protocol:
     """Run one agent of the clearing mechanism. The agent takes no snapshots, so after a restart its logged
@@ -108,7 +122,7 @@ def set_up_task_and_tree(
     """
     with single_threaded_blas():
         task = PriceSearchTask.from_input(typed_rules(config.rules), typed_input(config.private))
-    task = replace(task, program=task.program.scale_cost(claimed_cost_factor(strategy)))
+    task = replace(task, program=task.program.scale_cost(claimed_cost_factor(strategy)), agent=config.agent)
     member = (task.coefficients != 0) * 1.0
     if task.masked:
         masked = yield from elect_masked_tree(config)
@@ -167,17 +181,22 @@ def compute_payments_and_result(
     )
     if task.private is None:
         return result
-    return RefinedResult(**vars(result), price_choice=solution.price_choice, charging=solution.charging)
+    result = RefinedResult(**vars(result), price_choice=solution.price_choice, charging=solution.charging)
+    if "min_power_vehicles" not in task.private:
+        return result
+    return RoundedResult(**vars(result), running=solution.running, energies=solution.energies)
 
 
 def _search_and_refine(rule: str, task: PriceSearchTask) -> Search:
-    """Find the optimum, make it one that batteries can follow, and choose among its prices."""
+    """Find the optimum, make it one that chargers and batteries can follow, and choose among its prices."""
     search = partial(find_schedule_and_prices, import_object(SEARCH_PATHS[rule]))
     found = yield from search(task)
-    if found.status != "optimal" or task.private is None:
+    if found.status != "optimal" or (private := task.private) is None:
         return found
-    if task.private.get("lossy_batteries"):
-        found = yield from repair_battery_schedules(search, task, locate_batteries(task.private), found)
+    if "min_power_vehicles" in private:
+        task, found = yield from round_vehicle_schedules(search, task, found)
+    if private.get("lossy_batteries"):
+        found = yield from repair_battery_schedules(search, task, locate_batteries(private), found)
     try:
         return (yield from choose_smallest_prices(task, found))
     except FloatingPointError:

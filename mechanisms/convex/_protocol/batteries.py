@@ -151,7 +151,10 @@ def repair_battery_schedules(
         allowed = task.tolerance * found.turnover
         if cost[0] > best_cost - allowed:
             break
-        best, best_cost = replace(found, charging=charging), cost[0]
+        best, best_cost = (
+            replace(found, charging=charging, running=best.running, energies=best.energies),
+            cost[0],
+        )
         if best_cost <= least[0] + allowed:
             break
     z = best.z

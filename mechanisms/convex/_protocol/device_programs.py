@@ -36,6 +36,25 @@ def build_part_programs(private: ClearingInput) -> list[ConvexProgram]:
     ]
 
 
+def split_variables(private: ClearingInput, z: Array) -> list[tuple[ConvexProgram, Array]]:
+    """Return the program of each of an agent's devices, with its part of the agent's variables ``z``."""
+    parts = build_part_programs(private)
+    return list(zip(parts, np.split(z, np.cumsum([len(part.q) for part in parts])), strict=False))
+
+
+def split_use(private: ClearingInput, z: Array) -> list[Array]:
+    """Return the use of each of an agent's devices."""
+    return [part.use(own) for part, own in split_variables(private, z)]
+
+
+def compute_export_premium(private: ClearingInput, use: Array) -> float:
+    """Return what an agent earns beyond its program's cost, which counts energy sold at no more than the
+    tariff in order to stay convex.
+    """
+    premium = np.subtract(private.get("export_price", private["tariff"]), private["tariff"])
+    return private["hours"] * float((premium.clip(0) * (-use).clip(0)).sum())
+
+
 def build_device_program(private: ClearingInput) -> ConvexProgram:
     """Build the convex program for all devices in an agent's private input. Its cost includes the tariff.
 
@@ -132,12 +151,21 @@ def _vehicle_program(
     depart: int | None = None,
     efficiency: float = 1.0,
     quadratic: float = 0.0,
+    min_power: float = 0.0,
+    floor: Profile = 0.0,
 ) -> ConvexProgram:
+    """Build a vehicle's program. It ignores ``min_power``, which is not convex. Rounding turns that into
+    ``floor``, the least power in each period of the stay, which is no key of a scenario.
+    """
     use = np.eye(periods)[:, arrive:depart].copy()
     n = use.shape[1]
     charged = np.full((1, n), efficiency * hours), broadcast_to_vector(energy, 1)
     return _box_constrained_program(
-        np.zeros(n), broadcast_to_vector(power, n), use, square=quadratic * hours, equal=[charged]
+        broadcast_to_vector(floor, n),
+        broadcast_to_vector(power, n),
+        use,
+        square=quadratic * hours,
+        equal=[charged],
     )
 
 
@@ -165,6 +193,35 @@ def _battery_program(
     )
 
 
+def bound_temperatures(
+    periods: int,
+    hours: float,
+    *,
+    power: float,
+    cop: float,
+    resistance: float,
+    capacitance: float,
+    outside: Profile,
+    start: float,
+    low: Profile,
+    high: Profile,
+    end: float | None = None,
+) -> tuple[Array, Array]:
+    """Return the lower and upper bounds of a room's temperature, shape (2, periods): those that are asked for,
+    and those that can be kept. The latter are wider where a pump that is off or at full power falls short.
+    """
+    asked = np.array([broadcast_to_vector(low, periods), broadcast_to_vector(high, periods)])
+    if end is not None:
+        asked[0, -1] = max(asked[0, -1], end)
+    retained, kept = np.exp(-hours / (resistance * capacitance)), asked.copy()
+    reach, heating = np.array([start, start]), np.array([0.0, resistance * cop * power])
+    for t, air in enumerate(broadcast_to_vector(outside, periods)):
+        reach = retained * reach + (1 - retained) * (air + heating)
+        kept[:, t] = min(asked[0, t], reach[1]), max(asked[1, t], reach[0])
+        reach = reach.clip(*kept[:, t])
+    return asked, kept
+
+
 def _heat_pump_program(
     periods: int,
     hours: float,
@@ -178,13 +235,30 @@ def _heat_pump_program(
     low: Profile,
     high: Profile,
     discomfort: float = 0.0,
+    end: float | None = None,
 ) -> ConvexProgram:
     """Build a heat pump's program. Its variables are each period's electric power and room temperature."""
     eye, retained = np.eye(periods), np.exp(-hours / (resistance * capacitance))
-    coldest, warmest = broadcast_to_vector(low, periods), broadcast_to_vector(high, periods)
+    _, (coldest, warmest) = bound_temperatures(
+        periods,
+        hours,
+        power=power,
+        cop=cop,
+        resistance=resistance,
+        capacitance=capacitance,
+        outside=outside,
+        start=start,
+        low=low,
+        high=high,
+        end=end,
+    )
     dynamics = np.hstack([-(1 - retained) * resistance * cop * eye, eye - retained * np.eye(periods, k=-1)])
     inflow = (1 - retained) * broadcast_to_vector(outside, periods) + retained * start * eye[0]
-    ideal, weight, zeros = (coldest + warmest) / 2, discomfort * hours, np.zeros(periods)
+    ideal, weight, zeros = (
+        broadcast_to_vector(np.add(low, high) / 2, periods),
+        discomfort * hours,
+        np.zeros(periods),
+    )
     program = _box_constrained_program(
         np.r_[zeros, coldest],
         np.r_[broadcast_to_vector(power, periods), warmest],

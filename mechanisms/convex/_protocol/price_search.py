@@ -95,6 +95,7 @@ class PriceSearchTask:
         may_rescale: whether the search will be repeated if the units turn out too large.
         private: the agent's input, or None to neither repair batteries nor choose among prices.
         masked: whether the sums are masked.
+        agent: its id, which breaks ties when schedules are rounded.
     """
 
     program: ConvexProgram
@@ -108,6 +109,7 @@ class PriceSearchTask:
     may_rescale: bool = False
     private: ClearingInput | None = None
     masked: bool = False
+    agent: str = ""
 
     @classmethod
     def from_input(cls, rules: ClearingRules, private: ClearingInput) -> PriceSearchTask:
@@ -128,7 +130,7 @@ class PriceSearchTask:
 @dataclass(frozen=True)
 class PriceSearchState:
     """One agent's state in the price search. All agents hold the same values, except for ``z``,
-    ``verified``, ``scaled`` and ``charging``.
+    ``verified``, ``scaled``, ``charging``, ``running`` and ``energies``.
 
     Attributes:
         z: the agent's variables.
@@ -138,6 +140,7 @@ class PriceSearchState:
         verified: whether the agent's own residuals show that z is its best schedule at these prices.
         scaled: the agent's normalised program, and the unit of each variable in it.
         charging: after a repair, the directions that ``forbid_overfilling`` took for the agent's batteries.
+        running, energies: after rounding, the arguments of ``fix_charging_periods``.
         price_choice: whether the prices are known to be the supporting ones nearest to zero.
     """
 
@@ -155,6 +158,8 @@ class PriceSearchState:
     scaled: tuple[ConvexProgram, Array] | None = None
     charging: tuple[tuple[bool, ...], ...] = ()
     price_choice: str | None = None
+    running: tuple[tuple[bool, ...], ...] = ()
+    energies: tuple[float, ...] = ()
 
 
 @dataclass(frozen=True)

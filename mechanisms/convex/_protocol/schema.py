@@ -38,6 +38,12 @@ class DeviceData(TypedDict):
     efficiency: NotRequired[float]
     capacity: NotRequired[float]
     start: NotRequired[float]
+    energy: NotRequired[float]
+    arrive: NotRequired[int]
+    depart: NotRequired[int]
+    min_power: NotRequired[float]
+    floor: NotRequired[list[float]]  # set by ``fix_charging_periods``
+    high: NotRequired[float | list[float]]
     devices: NotRequired[list[DeviceData]]  # the devices of a "household"
     q: NotRequired[list[float]]
     b: NotRequired[list[float]]
@@ -59,6 +65,7 @@ class ClearingInput(TypedDict):
     endowments: NotRequired[dict[str, float]]  # the agent's fraction of each limit that has unequal parts
     search_only: NotRequired[bool]  # set by standing networks with fallback shares, which correct the prices
     lossy_batteries: NotRequired[bool]  # whether any agent has one
+    min_power_vehicles: NotRequired[bool]  # whether any agent has one
 
 
 class ClearingResultData(TypedDict):
@@ -77,6 +84,8 @@ class ClearingResultData(TypedDict):
     play_rounds: int
     price_choice: NotRequired[str | None]
     charging: NotRequired[Sequence[Sequence[bool]]]
+    running: NotRequired[Sequence[Sequence[bool]]]
+    energies: NotRequired[Sequence[float]]
 
 
 def typed_rules(rules: Mapping[str, object]) -> ClearingRules:

@@ -12,7 +12,11 @@ from vicinal.interface.environment import Environment
 from vicinal.interface.errors import format_key_path, invalid
 from vicinal.interface.legend import Legend
 from vicinal.mechanisms.convex._protocol.batteries import is_lossy_battery
-from vicinal.mechanisms.convex._protocol.device_programs import build_device_program, list_devices
+from vicinal.mechanisms.convex._protocol.device_programs import (
+    build_device_program,
+    compute_export_premium,
+    list_devices,
+)
 from vicinal.mechanisms.convex._protocol.schema import typed_input, typed_inputs
 from vicinal.mechanisms.convex._scenario.cvxpy_models import compile_model
 from vicinal.mechanisms.convex._scenario.sections import ConvexEnvironment
@@ -20,7 +24,6 @@ from vicinal.mechanisms.convex._scenario.validation import (
     ScenarioTable,
     check_agent_names,
     check_device,
-    check_export_price,
     read_endowments,
     read_limit_coefficients,
 )
@@ -34,6 +37,7 @@ if TYPE_CHECKING:
     from vicinal.interface.game import Amounts, Game, PrivateInput
     from vicinal.interface.section import Section
     from vicinal.mechanisms.convex._protocol.schema import DeviceData
+    from vicinal.topologies import LoadedScenario
     from vicinal.topologies.model import Scenario
 
 # The maximum number of prices for the "newton" search. There is one price per shared limit and period, and
@@ -80,7 +84,8 @@ class ConvexDevices(Environment):
                 format_key_path(("environment", *keys)), values, section["periods"], section["hours"]
             )
 
-        check_export_price(locate(section))
+        for name in ("tariff", "export_price"):
+            locate(section).read_per_period(name)
         _replace_names_with_ids(section["limits"], graph)
         check_agent_names("environment.agents", section["agents"], graph)
         members = {
@@ -111,6 +116,8 @@ class ConvexDevices(Environment):
                 private[agent]["endowments"] = fractions
         if any(is_lossy_battery(one) for own in private.values() for one in list_devices(own["device"])):
             private = {agent: {**own, "lossy_batteries": True} for agent, own in private.items()}
+        if any("min_power" in one for own in private.values() for one in list_devices(own["device"])):
+            private = {agent: {**own, "min_power_vehicles": True} for agent, own in private.items()}
         rule = _choose_price_search(
             "admm" if is_masked(spec) else spec.mechanism.prices,
             private,
@@ -118,6 +125,13 @@ class ConvexDevices(Environment):
             section["periods"],
         )
         return {agent: {**own, "rule": rule} for agent, own in private.items()}
+
+    def _list_notices(self, loaded: LoadedScenario) -> Iterable[str]:
+        from vicinal.mechanisms.convex._scenario.notices import list_notices
+
+        times = loaded.spec.environment.model_dump(include={"start", "timezone", "hours"}, exclude_none=True)
+        rules = {"periods": loaded.spec.environment.periods} | ({"times": times} if "start" in times else {})
+        return list_notices(typed_inputs(loaded.utilities), rules, loaded.labels)
 
     def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, object]:
         """Return the [environment] section with each cvxpy model replaced by its compiled matrices."""
@@ -142,7 +156,8 @@ class ConvexDevices(Environment):
         """
         from vicinal.mechanisms.convex._evaluation.planner import least_cost_of_use
 
-        return -least_cost_of_use(build_device_program(typed_input(own)), np.array(amounts))
+        private, use = typed_input(own), np.array(amounts)
+        return compute_export_premium(private, use) - least_cost_of_use(build_device_program(private), use)
 
     def vary_entry(self, game: Game, agent: str, entry: Any, factor: float) -> Iterable[object]:
         """Return the devices that differ from ``entry`` in one number. Times move by whole periods."""
@@ -175,10 +190,7 @@ class ConvexDevices(Environment):
 
 
 def _read_device(table: ScenarioTable, folder: Path) -> Mapping[str, Any]:
-    if table.values.get("min_power"):
-        expected = "no minimum in a single run, whose problem must be convex; a study supports it"
-        raise table.error("min_power", f"{expected}: vicinal run NETWORK --inputs TABLE --virtual")
-    table.values = {key: value for key, value in table.values.items() if key != "min_power"}
+    table.values = {key: value for key, value in table.values.items() if key != "min_power" or value}
     if table.values["device"] == "model":
         table.values = compile_model(table, folder)
     check_device(table)

@@ -61,7 +61,7 @@ class ConvexDevice(Section):
     energy: float | None = _optional_field(_AMOUNT, title="the energy that a vehicle needs", ge=0)
     min_power: float | None = _optional_field(
         "a finite number from 0 to power",
-        title="the power below which a vehicle's charger pauses; only in standing networks with `price_cap`",
+        title="the power below which a vehicle's charger pauses; a standing network needs `price_cap` for it",
         ge=0,
     )
     _dump_min_power = omit_absent_from_dumps("min_power")
@@ -79,7 +79,11 @@ class ConvexDevice(Section):
     start: float | None = _optional_field(
         "a finite number", title="the initial stored energy or room temperature"
     )
-    end: float | None = _optional_field(_AMOUNT, title="a battery's least final energy", ge=0)
+    end: float | None = _optional_field(
+        _AMOUNT,
+        title="a battery's least final energy, or the least final temperature of a heat pump's room",
+        ge=0,
+    )
     wear: float | None = _optional_field(
         _CONVEX, title="the cost per unit of energy charged or discharged", ge=0
     )
@@ -181,7 +185,8 @@ class ConvexEnvironment(Section):
         default=0.0, title="the price of a unit of energy, paid to the outside", description=_PROFILE
     )
     export_price: _Profile | None = _optional_field(
-        _PROFILE, title="the price of a unit of energy that an agent sells; by default the tariff"
+        _PROFILE,
+        title="the price of a unit of energy that an agent sells; by default the tariff. Plans count at most the tariff",
     )
     price_cap: float | None = _optional_field(
         f"{_POSITIVE}: the highest price of a unit of energy",

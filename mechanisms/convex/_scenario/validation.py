@@ -117,21 +117,11 @@ def read_endowments(table: ScenarioTable, members: Collection[str]) -> dict[str,
     return {agent: part / total for agent, part in parts.items()}
 
 
-def check_export_price(table: ScenarioTable) -> None:
-    """Reject a price for energy sold that exceeds the tariff."""
-    tariff, export = table.read_per_period("tariff"), table.read_per_period("export_price", -np.inf)
-    for period in np.flatnonzero(export > tariff):
-        raise invalid(
-            f"{table.key}.export_price",
-            f"got {export[period]:g} in period {period}",
-            f"at most the tariff, which is {tariff[period]:g} then; {NOT_CONVEX_HINT}",
-        )
-
-
 def check_device(table: ScenarioTable) -> None:
     """Raise ``Invalid`` unless the device is convex and has a feasible, bounded schedule."""
     kind = table.values["device"]
-    keys = list(inspect.signature(DEVICE_BUILDERS[kind]).parameters.values())[2:]
+    parameters = inspect.signature(DEVICE_BUILDERS[kind]).parameters
+    keys = [key for name, key in parameters.items() if name not in ("periods", "hours", "floor")]
     table.check_keys([key.name for key in keys], [key.name for key in keys if key.default is key.empty])
     power = table.values.get("power", 0.0)
     if kind != "load" and (isinstance(power, list) or power < 0):
@@ -155,6 +145,8 @@ def _check_vehicle(table: ScenarioTable) -> None:
             "depart" if "depart" in own else "arrive",
             f"arrive ({arrive}) < depart <= {table.periods}; {advice}",
         )
+    if own.get("min_power", 0.0) > own["power"]:
+        raise table.error("min_power", f"a number from 0 to power, which is {own['power']:g}")
     most = (depart - arrive) * table.hours * own["power"] * own.get("efficiency", 1.0)
     if _exceeds(own["energy"], most):
         raise table.error(
@@ -173,21 +165,11 @@ def _check_battery(table: ScenarioTable) -> None:
 
 
 def _check_heat_pump(table: ScenarioTable) -> None:
-    own, (low, high) = table.values, table.read_bounds("low", "high")
-    retained = math.exp(-table.hours / (own["resistance"] * own["capacitance"]))
-    coldest = warmest = own["start"]
-    for period, outside in enumerate(table.read_per_period("outside")):
-        coldest = retained * coldest + (1 - retained) * outside
-        warmest = retained * warmest + (1 - retained) * (
-            outside + own["resistance"] * own["cop"] * own["power"]
-        )
-        if _exceeds(low[period], warmest):
-            raise table.error("low", f"at most {warmest:g} in period {period}, which full power reaches")
-        if _exceeds(coldest, high[period]):
-            raise table.error(
-                "high", f"at least {coldest:g} in period {period}, the temperature without heating"
-            )
-        coldest, warmest = max(coldest, low[period]), min(warmest, high[period])
+    """Accept temperatures that the pump cannot keep, because its program widens them."""
+    table.read_per_period("outside")
+    _, high = table.read_bounds("low", "high")
+    if table.values.get("end", -math.inf) > high[-1]:
+        raise table.error("end", f"at most high, which is {high[-1]:g} in the last period")
 
 
 def _check_generator(table: ScenarioTable) -> None:

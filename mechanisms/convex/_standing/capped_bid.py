@@ -13,13 +13,14 @@ from vicinal._standing.adapters.bids import count_rounding_units
 from vicinal._standing.member.mechanism_interface import AggregationTerms, Proposal
 from vicinal.mechanisms.convex._protocol.schema import typed_input
 from vicinal.mechanisms.convex._standing.bids import FirstPeriodBid
-from vicinal.mechanisms.convex._standing.rounding import (
+from vicinal.mechanisms.convex._protocol.rounding import (
     LAST_RANK,
     LOTS,
     PowerClaim,
     divide_scarce_pool,
     rank_vehicle,
 )
+from vicinal.node.consensus._tree_aggregation import aggregate_over_tree
 from vicinal.node.consensus.spanning_tree import convergecast
 
 if TYPE_CHECKING:
@@ -29,6 +30,8 @@ if TYPE_CHECKING:
     from vicinal.interface.game import PrivateInput, Rules
     from vicinal.mechanisms.convex._protocol.convex_program import Array
     from vicinal.mechanisms.convex._standing.device_plans import ChargingWindow, DevicePlan
+    from vicinal.node.consensus._tree_aggregation import AggregationReply, TreeAggregation
+    from vicinal.node.consensus.spanning_tree import ConvergecastResult
     from vicinal.node.protocol import AgentConfig, Heard, Say
 
 # Planned energy below this fraction of a period at the minimum power is taken for the solver's noise.
@@ -107,7 +110,7 @@ class CappedBid(FirstPeriodBid):
                 # An error of the search must not get a load or a heat pump refused altogether.
                 planned = np.floor(claim.planned * self._scale_factor_to_fit(first_rank, pool))
                 claim = PowerClaim(claim.least, planned, claim.wanted)
-            share, used = yield from divide_scarce_pool(tree, claim, pool)
+            share, used = yield from _run_waves(tree, divide_scarce_pool(claim, pool))
         credit = used * own / np.where(fallbacks > 0.0, fallbacks, 1.0)
         return share, credit, np.where(scarce, tree.maxima, 0.0) + 0.0
 
@@ -154,3 +157,15 @@ class CappedBid(FirstPeriodBid):
         if movable <= _NEGLIGIBLE_FRACTION * window.min_power and movable <= plan.sum() / 2:
             return 0.0
         return movable if window.has_quadratic_cost else movable / (1 - window.delay)
+
+
+def _run_waves(
+    tree: ConvergecastResult, waves: Generator[TreeAggregation, AggregationReply, tuple[Array, Array]]
+) -> Generator[Say, Heard, tuple[Array, Array]]:
+    try:
+        wave = next(waves)
+        while True:
+            wave = waves.send((yield from aggregate_over_tree(tree, wave)))
+    except StopIteration as stop:
+        share, used = stop.value
+        return share, used

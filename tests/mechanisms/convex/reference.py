@@ -27,6 +27,9 @@ def model_device(device, periods, hours):
                 use <= own["power"] * present,
                 efficiency * hours * cp.sum(use) == own["energy"],
             ]
+            if own.get("min_power"):
+                on = cp.Variable(periods, boolean=True)
+                rules += [use >= own["min_power"] * on, use <= own["power"] * on]
         case "battery":
             flows = cp.Variable((2, periods), nonneg=True)
             stored = own["start"] + hours * cp.cumsum(efficiency * flows[0] - flows[1] / efficiency)
@@ -43,7 +46,9 @@ def model_device(device, periods, hours):
             steady = own["outside"] + own["resistance"] * own["cop"] * use
             rules = [use >= 0, use <= own["power"], room[1:] >= own["low"], room[1:] <= own["high"]]
             rules += [room[0] == own["start"], room[1:] == kept * room[:-1] + (1 - kept) * steady]
-            cost = own.get("discomfort", 0.0) * cp.sum_squares(room[1:] - (own["low"] + own["high"]) / 2)
+            rules += [room[-1] >= own["end"]] if "end" in own else []
+            if own.get("discomfort"):
+                cost = own["discomfort"] * cp.sum_squares(room[1:] - (own["low"] + own["high"]) / 2)
         case "generator":
             rules = [-use >= own.get("low", 0.0), -use <= own["high"]]
             cost = cp.sum(cp.multiply(own.get("linear", 0.0), -use))
@@ -74,4 +79,6 @@ def solve_centrally(environment, *, overload=False):
     if "export_price" in environment and not overload:
         terms += [(tariff - environment["export_price"]) @ cp.neg(use) for use, _, _ in models.values()]
     problem = cp.Problem(cp.Minimize(hours * cp.sum(cp.hstack(terms))), rules)
+    if problem.is_mixed_integer():
+        return problem.solve(solver="SCIPY", scipy_options={"mip_rel_gap": 1e-3, "time_limit": 5})
     return problem.solve(solver="CLARABEL", tol_gap_abs=1e-10, tol_gap_rel=1e-10, tol_feas=1e-10)

@@ -141,7 +141,6 @@ def test_bills_and_periods_are_exported_and_checked(tmp_path, capsys):
 @pytest.mark.parametrize(
     ("key", "value", "message"),
     [
-        ("environment.export_price", 0.15, "got 0.15 in period 1.*expected at most the tariff"),
         ("environment.limits.transformer.endowments", {"huose": 0}, "did you mean house"),
         ("environment.limits.transformer.endowments", {"car": 0, "van": 0, "house": 0}, "a positive part"),
         (CAR, [IDLE, {**VEHICLE, "energy": 99}], r"car\[1\].energy"),

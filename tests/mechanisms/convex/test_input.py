@@ -36,8 +36,6 @@ PUMP = {"device": "heat-pump", "power": 1, "cop": 3, "resistance": 1, "capacitan
         ("agents", {"car": PLANT}, "a relay is"),
         ("agents.car", {**BATTERY, "start": 6}, "from 0 to the capacity, 5"),
         ("agents.car", {**BATTERY, "end": 4}, "at most 3"),
-        ("agents.car", {**PUMP, "outside": 0, "low": 19, "high": 22}, "which full power reaches"),
-        ("agents.car", {**PUMP, "outside": 35, "low": 19, "high": 22}, "without heating"),
         ("agents.car", {**PLANT, "low": 6}, "at least low"),
         ("agents.car", {**PLANT, "low": [0, 0, 5], "high": [0, 5, 5], "ramp": 2}, "in period 2"),
         ("agents.car", {**PLANT, "points": [[0, 0], [1, 2], [2, 3]]}, "not convex"),

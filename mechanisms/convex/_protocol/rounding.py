@@ -1,7 +1,7 @@
-"""Turn the first period of a convex plan into shares that are 0 or at least each charger's minimum power.
+"""Turn one period of a convex plan into shares that are 0 or at least each charger's minimum power.
 
 All amounts are whole rounding units (steps), with one entry for each shared limit. The members exchange only
-sums. Rounding errors need no account, because the next plan starts from the energy that is still missing.
+sums. Rounding errors need no account, because the next claim starts from the energy that is still missing.
 """
 
 from __future__ import annotations
@@ -11,14 +11,13 @@ from typing import TYPE_CHECKING
 
 import numpy as np
 
-from vicinal.node.consensus._tree_aggregation import TreeAggregation, aggregate_over_tree
+from vicinal.node.consensus._tree_aggregation import TreeAggregation
 
 if TYPE_CHECKING:
     from collections.abc import Generator
 
     from vicinal.mechanisms.convex._protocol.convex_program import Array
-    from vicinal.node.consensus.spanning_tree import ConvergecastResult
-    from vicinal.node.protocol import Heard, Say
+    from vicinal.node.consensus._tree_aggregation import AggregationReply
 
 # A car is urgent if it can pause for fewer periods than this. Urgent cars are ranked by half periods.
 _URGENT_LAXITY = 2
@@ -60,42 +59,43 @@ def rank_vehicle(laxity: float, periods: int, *, running: bool) -> int:
 
 
 def divide_scarce_pool(
-    tree: ConvergecastResult, claim: PowerClaim, pool: Array
-) -> Generator[Say, Heard, tuple[Array, Array]]:
+    claim: PowerClaim, pool: Array
+) -> Generator[TreeAggregation, AggregationReply, tuple[Array, Array]]:
     """Return this member's share of a pool that does not cover all wants, and the sum of all shares.
 
     Planned claims are admitted in order, and refused cars try once more with their minimum. The rest goes to
     the members that run, in proportion to their unmet wants. This takes at most seven waves.
     """
-    share = claim.planned * (yield from _admit(tree, claim, claim.planned, pool))
-    room = pool - (yield from _sum_over_members(tree, share))
+    share = claim.planned * (yield from _admit(claim, claim.planned, pool))
+    room = pool - (yield from sum_over_members(share))
     retry = claim.least * (not share.any() and bool((claim.least <= room).all()))
-    share = share + retry * (yield from _admit(tree, claim, retry, room))
+    share = share + retry * (yield from _admit(claim, retry, room))
     unmet = (claim.wanted - share) * bool((share >= claim.least).all())
-    used, total_unmet = yield from _sum_over_members(tree, np.array([share, unmet]))
+    used, total_unmet = yield from sum_over_members(np.array([share, unmet]))
     fraction = np.min((pool - used)[unmet > 0] / total_unmet[unmet > 0], initial=1.0)
     share = share + np.floor(unmet * fraction)
-    return share, (yield from _sum_over_members(tree, share))
+    return share, (yield from sum_over_members(share))
 
 
 def _admit(
-    tree: ConvergecastResult, claim: PowerClaim, amount: Array, room: Array
-) -> Generator[Say, Heard, bool]:
+    claim: PowerClaim, amount: Array, room: Array
+) -> Generator[TreeAggregation, AggregationReply, bool]:
     """Return whether ``amount`` fits into ``room`` together with all amounts that are ahead of it or tied."""
     by_rank = np.zeros((LAST_RANK + 1, len(room)))
     by_rank[claim.rank] = amount
-    totals = yield from _sum_over_members(tree, by_rank)
+    totals = yield from sum_over_members(by_rank)
     whole = np.cumsum(totals, axis=0) <= room
     marginal = whole.sum(axis=0)  # for each limit, the first rank that does not fit in full
     fits = claim.rank < marginal
     if not whole.all():
         by_lot = np.zeros((LOTS, len(room)))
         by_lot[claim.lot] = amount * (claim.rank == marginal)
-        ahead = np.cumsum((yield from _sum_over_members(tree, by_lot)), axis=0)[claim.lot]
+        ahead = np.cumsum((yield from sum_over_members(by_lot)), axis=0)[claim.lot]
         fits |= (claim.rank == marginal) & (ahead <= room - (totals * whole).sum(axis=0))
     return bool((fits | (amount == 0)).all())
 
 
-def _sum_over_members(tree: ConvergecastResult, array: Array) -> Generator[Say, Heard, Array]:
-    (total,), _ = yield from aggregate_over_tree(tree, TreeAggregation([array]))
+def sum_over_members(array: Array) -> Generator[TreeAggregation, AggregationReply, Array]:
+    """Return the sum of all members' arrays, in one wave."""
+    (total,), _ = yield TreeAggregation([array])
     return total

@@ -1,0 +1,70 @@
+"""Tell the user where a convex scenario is planned differently than it is written."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from vicinal.interface.errors import format_name_list
+from vicinal.mechanisms.convex._evaluation.period_times import period_start_times
+from vicinal.mechanisms.convex._protocol.convex_program import Array, broadcast_to_vector
+from vicinal.mechanisms.convex._protocol.device_programs import bound_temperatures, list_devices
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping
+
+    from vicinal.mechanisms.convex._protocol.schema import ClearingInput
+
+_NOTICEABLE_DEGREES = 1e-9
+
+
+def list_notices(
+    private: Mapping[str, ClearingInput], rules: Mapping[str, Any], names: Mapping[str, str]
+) -> Iterator[str]:
+    """Yield the notices on the price of exports and on temperatures that a heat pump cannot keep."""
+    common, times = next(iter(private.values())), period_start_times(rules)
+    periods, tariff = common["periods"], broadcast_to_vector(common["tariff"], common["periods"])
+
+    def locate(marked: Array) -> str:
+        first, count = int(marked.argmax()), int(marked.sum())
+        start = f"at {times[first]:%Y-%m-%d %H:%M}" if times else f"in period {first}"
+        return start if count == 1 else f"in {count} periods, first {start}"
+
+    devices: list[tuple[str, Any]] = [
+        (names.get(i, i), device) for i, own in private.items() for device in list_devices(own["device"])
+    ]
+    sellers = dict.fromkeys(
+        name
+        for name, device in devices
+        if device["device"] in ("generator", "battery") or np.min(device.get("power", 0.0)) < 0
+    )
+    if sellers and "export_price" not in common and tariff.any():
+        yield (
+            f"energy from {format_name_list(list(sellers))} is sold at the full tariff, including any fees "
+            "in it; environment.export_price changes that"
+        )
+    if (dearer := broadcast_to_vector(common.get("export_price", tariff), periods) > tariff).any():
+        yield (
+            f"export_price exceeds the tariff {locate(dearer)}; the plan counts energy sold then at the "
+            "tariff, and the bills at export_price"
+        )
+    for name, device in devices:
+        if device["device"] == "heat-pump":
+            keys = {key: x for key, x in device.items() if key not in ("device", "discomfort")}
+            asked, kept = bound_temperatures(periods, common["hours"], **keys)
+            for excess, bound, words in (
+                (asked[0] - kept[0], kept[0], "at full power, but the room stays below `{}`"),
+                (kept[1] - asked[1], kept[1], "off, but the room rises above `high`"),
+            ):
+                if (marked := excess > _NOTICEABLE_DEGREES).any():
+                    worst = excess.argmax()
+                    key = (
+                        "end"
+                        if marked.argmax() == periods - 1 and device.get("end") == asked[0][-1]
+                        else "low"
+                    )
+                    yield (
+                        f"the heat pump of {name} is planned {words.format(key)} {locate(marked)}; "
+                        f"it misses by up to {excess[worst]:.3g} degrees, at {bound[worst]:.4g}"
+                    )
