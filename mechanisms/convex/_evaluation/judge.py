@@ -19,7 +19,11 @@ from vicinal.mechanisms.convex._protocol.agent import single_threaded_blas
 from vicinal.mechanisms.convex._protocol.batteries import STORAGE_TOLERANCE, locate_batteries
 from vicinal.mechanisms.convex._protocol.convex_program import Array, largest_entry, measure_violation
 from vicinal.mechanisms.convex._protocol.device_programs import compute_export_premium
-from vicinal.mechanisms.convex._protocol.min_power import POWER_TOLERANCE, measure_power_gap
+from vicinal.mechanisms.convex._protocol.min_power import (
+    POWER_TOLERANCE,
+    is_priced_before_rounding,
+    measure_power_gap,
+)
 from vicinal.mechanisms.convex._protocol.price_search import FEASIBILITY_TOLERANCE
 from vicinal.mechanisms.convex._protocol.schema import typed_inputs, typed_results, typed_rules
 from vicinal.mechanisms.convex._protocol.smallest_prices import NEAREST_ZERO, UNDECIDED
@@ -102,13 +106,18 @@ def evaluate_run(run: FinishedRun) -> dict[str, object]:
         extra["rounding_cost"] = 0.0
         gaps = {i: measure_power_gap(private[i], np.array(results[i]["variables"])) for i in results}
         numbers["min_power_gaps"] = gaps
-    # Lift the constraints of the repair and then those of the rounding, to learn what each costs.
+    # Lift the constraints of the rounding and then those of the repair, to learn what each costs.
     freed: Any = results
-    for key, name in (("charging", "repair_cost"), ("running", "rounding_cost")):
+    lost = 0.0  # the part of the agents' possible gains that rounding rules out
+    for key, name in (("running", "rounding_cost"), ("charging", "repair_cost")):
         if least is not None and any(result.get(key) for result in results.values()):
             freed = {i: {**result, key: ()} for i, result in freed.items()}
-            bound = _find_least_cost(ConvexPlanner(run.game.among(results), freed), outcome.turnover)
-            least, extra[name] = bound, 0.0 if bound is None else max(least - bound, 0.0)
+            wider = ConvexPlanner(run.game.among(results), freed)
+            before, least = least, _find_least_cost(wider, outcome.turnover)
+            if least is not None:
+                extra[name] = max(before - least, 0.0)
+                if key == "running" and is_priced_before_rounding(planner.limits):
+                    planner, lost = wider, math.fsum(outcome.costs.values()) - least
     prices = outcome.by_limit(outcome.price / planner.hours)
     if status == "optimal":
         loads = outcome.by_limit(outcome.load)
@@ -122,7 +131,9 @@ def evaluate_run(run: FinishedRun) -> dict[str, object]:
         **extra,
         "price_choice": outcome.first.get("price_choice"),
         "turnover": outcome.turnover,
-        "regret": None if np.isnan(gains).any() else math.fsum(max(gain, 0.0) for gain in gains),
+        "regret": None
+        if np.isnan(gains).any()
+        else max(math.fsum(max(gain, 0.0) for gain in gains) - lost, 0.0),
         "limit_prices": prices,
         **_inspect_batteries(run),
     }
@@ -221,7 +232,8 @@ def list_checks(found: Result) -> Iterator[Check]:
             relative_error(found.regret, found.turnover),
             found.tolerance,
             "all agents' possible gains, relative to the turnover",
-            statement="each schedule is the best at these prices",
+            statement="each schedule is the best at these prices"
+            + ", but for its rounding" * ("rounding_cost" in found.numbers),
         )
     allowed = FEASIBILITY_TOLERANCE if found.price_rule == "newton" else found.tolerance
     yield measured(

@@ -38,7 +38,7 @@ if TYPE_CHECKING:
 
 class ConvexPlanner:
     """A central solver that holds all agents' programs in normalised units. The agents' ``results``, if
-    given, affect the choice of those units, and add the constraints by which schedules were rounded and repaired.
+    given, affect the choice of those units, and add the constraints that rounded and repaired schedules.
     """
 
     def __init__(self, game: Game, results: Mapping[str, ClearingResultData] | None = None) -> None:

@@ -21,7 +21,11 @@ from threadpoolctl import ThreadpoolController
 from vicinal.broker.codec import SIZE_LIMIT
 from vicinal.interface.outcome import AgentResult
 from vicinal.mechanisms.convex._protocol.batteries import locate_batteries, repair_battery_schedules
-from vicinal.mechanisms.convex._protocol.min_power import round_vehicle_schedules
+from vicinal.mechanisms.convex._protocol.min_power import (
+    is_priced_before_rounding,
+    lift_charging_periods,
+    round_vehicle_schedules,
+)
 from vicinal.mechanisms.convex._protocol.price_search import PriceSearchTask, find_schedule_and_prices
 from vicinal.mechanisms.convex._protocol.schema import typed_input, typed_rules
 from vicinal.mechanisms.convex._protocol.smallest_prices import UNDECIDED, choose_smallest_prices
@@ -193,10 +197,28 @@ def _search_and_refine(rule: str, task: PriceSearchTask) -> Search:
     found = yield from search(task)
     if found.status != "optimal" or (private := task.private) is None:
         return found
+    unrounded = task
     if "min_power_vehicles" in private:
         task, found = yield from round_vehicle_schedules(search, task, found)
     if private.get("lossy_batteries"):
         found = yield from repair_battery_schedules(search, task, locate_batteries(private), found)
+    if task is unrounded or not is_priced_before_rounding(task.limits):
+        return (yield from _choose_prices(task, found))
+    free = lift_charging_periods(task, found)
+    priced = yield from search(free)
+    if priced.status == "optimal":
+        priced = yield from _choose_prices(free, priced)
+    return replace(
+        found,
+        status=priced.status,
+        price=priced.price,
+        price_choice=priced.price_choice,
+        verified=found.verified and priced.verified,
+        steps=found.steps + priced.steps,
+    )
+
+
+def _choose_prices(task: PriceSearchTask, found: PriceSearchState) -> Search:
     try:
         return (yield from choose_smallest_prices(task, found))
     except FloatingPointError:

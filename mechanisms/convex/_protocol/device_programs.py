@@ -207,8 +207,8 @@ def bound_temperatures(
     high: Profile,
     end: float | None = None,
 ) -> tuple[Array, Array]:
-    """Return the lower and upper bounds of a room's temperature, shape (2, periods): those that are asked for,
-    and those that can be kept. The latter are wider where a pump that is off or at full power falls short.
+    """Return the lower and upper bounds of a room's temperature, shape (2, periods): those asked for, and
+    those that can be kept. The latter are wider where a pump that is off or at full power falls short.
     """
     asked = np.array([broadcast_to_vector(low, periods), broadcast_to_vector(high, periods)])
     if end is not None:

@@ -2,7 +2,8 @@
 
 The choice between 0 and at least ``min_power`` is not convex. The agents therefore plan without it, and round
 that plan period by period to learn when each vehicle charges. A further search with these periods fixed is
-convex again, and gives the final schedules and prices.
+convex again, and gives the final schedules. The prices remain those of a plan without the minimum, so that a
+household that rounding moves to a dearer period is compensated through its congestion payment.
 """
 
 from __future__ import annotations
@@ -13,6 +14,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from vicinal.mechanisms.convex._protocol.batteries import forbid_overfilling, locate_batteries
 from vicinal.mechanisms.convex._protocol.convex_program import Array, broadcast_to_vector, largest_entry
 from vicinal.mechanisms.convex._protocol.device_programs import build_device_program, list_devices, split_use
 from vicinal.mechanisms.convex._protocol.rounding import (
@@ -27,7 +29,12 @@ from vicinal.node.consensus._tree_aggregation import TreeAggregation
 if TYPE_CHECKING:
     from collections.abc import Callable, Generator, Sequence
 
-    from vicinal.mechanisms.convex._protocol.price_search import PriceSearchState, PriceSearchTask, Search
+    from vicinal.mechanisms.convex._protocol.price_search import (
+        PriceSearchState,
+        PriceSearchTask,
+        Search,
+        SharedLimits,
+    )
     from vicinal.mechanisms.convex._protocol.schema import ClearingInput, DeviceData
     from vicinal.node.consensus._tree_aggregation import AggregationReply
 
@@ -66,29 +73,30 @@ class _Vehicle:
         return np.asarray((self.stay if stage == _ANY else self.plan > 0) & (self.unmet > self.noise))
 
     def ask(self, stage: int, t: int, later: Array, priced: bool) -> Array:
-        """Return the least, planned and wanted further power in period ``t``. ``later`` marks the periods
-        that this pass has yet to visit, and ``priced`` says whether the room in ``t`` should be used up.
+        """Return the least and the wanted further power in period ``t``. ``later`` marks the periods that
+        this pass has yet to visit, and ``priced`` says whether the room in ``t`` should be used up.
         """
         on, plan = self.granted > 0, self.plan[later]
-        least, planned, wanted = self.least * (not on[t]), self.unmet, self.unmet
-        if stage == _FAVOURED and priced:
-            planned, wanted = self.unmet - plan.sum(), self.unmet - plan[plan >= self.least].sum()
-        elif stage == _FAVOURED:
-            planned = wanted = self.plan[t] * (t in self.favoured)
+        least, wanted = self.least * (not on[t]), self.unmet
+        if stage == _FAVOURED:
+            wanted = (
+                wanted - plan[plan >= self.least].sum() if priced else self.plan[t] * (t in self.favoured)
+            )
         elif stage == _PLANNED and not on[t]:
-            planned = wanted = least
+            wanted = least
         if not on[t] and on.sum() >= self.most_periods:
             # One more period would overcharge the vehicle, so this one can only replace its weakest.
             weakest = self.granted[on].min(initial=np.inf)
-            least, planned, wanted = weakest + self.noise, *[weakest + self.unmet] * 2
+            least, wanted = weakest + self.noise, weakest + self.unmet
             if stage != _ANY or least > self.power:
-                return np.zeros(3)
+                return np.zeros(2)
         asking = self.list_candidates(stage)[t] and wanted > self.noise
-        return np.asarray(np.clip([least, planned, wanted], least, self.power - self.granted[t]) * asking)
+        return np.asarray(np.clip([least, wanted], least, self.power - self.granted[t]) * asking)
 
-    def rank(self, stage: int, t: int, later: Array) -> int:
+    def rank(self, stage: int, later: Array) -> int:
+        """Return the vehicle's urgency. Keeping running vehicles first would leave more cheap room unused."""
         laxity = self.list_candidates(stage)[later].sum() + 1 - self.unmet / self.power
-        return rank_vehicle(laxity, len(self.plan), running=bool(self.granted[max(t - 1, 0) : t + 2].any()))
+        return rank_vehicle(laxity, len(self.plan), running=False)
 
     def choose_energy(self, settling: bool) -> float:
         """Return the energy to plan for the granted periods: all that they can take, or if ``settling`` just
@@ -124,8 +132,9 @@ def fix_charging_periods(
     in the periods that ``running`` marks. Without ``running``, it may charge at any power in its whole stay.
     """
     devices = [device.copy() for device in list_devices(private["device"])]
-    for k, device in enumerate(device for device in devices if "min_power" in device):
-        device["energy"] = energies[k]
+    vehicles = [device for device in devices if "min_power" in device]
+    for k, (device, energy) in enumerate(zip(vehicles, energies, strict=True)):
+        device["energy"] = energy
         if running:
             on = np.array(running[k])[device.get("arrive", 0) : device.get("depart")]
             device["floor"], device["power"] = (
@@ -154,14 +163,36 @@ def round_vehicle_schedules(
     # First ask for all energy, for which other devices may make room. Then settle for what was granted.
     for settling in (False, True):
         energies = tuple(car.choose_energy(settling) for car in vehicles)
-        fixed = build_device_program(fix_charging_periods(private, energies, running))
-        # Keep the task's costs, which a strategy may have changed.
-        rounded = replace(task, program=replace(task.program, A=fixed.A, b=fixed.b, G=fixed.G, h=fixed.h))
+        rounded = _constrain(task, fix_charging_periods(private, energies, running))
         found = yield from search(rounded)
         steps += found.steps
         if found.status == "optimal":
             return rounded, replace(found, steps=steps, running=running, energies=energies)
     return task, replace(relaxed, steps=steps)
+
+
+def is_priced_before_rounding(limits: SharedLimits) -> bool:
+    """Return whether rounded schedules are billed at the prices without minimum powers. An equation's price
+    must instead pay whoever balances the rounded schedules.
+    """
+    return not (limits.lower == limits.upper).any()
+
+
+def lift_charging_periods(task: PriceSearchTask, rounded: PriceSearchState) -> PriceSearchTask:
+    """Return the task that led to ``rounded``, with the same energies but without the minimum powers."""
+    assert task.private is not None
+    free = _constrain(task, fix_charging_periods(task.private, rounded.energies, ()))
+    if not rounded.charging:
+        return free
+    return replace(
+        free, program=forbid_overfilling(free.program, locate_batteries(task.private), rounded.charging)
+    )
+
+
+def _constrain(task: PriceSearchTask, private: ClearingInput) -> PriceSearchTask:
+    """Return the task with the constraints of another input. A strategy may have changed its costs."""
+    new = build_device_program(private)
+    return replace(task, program=replace(task.program, A=new.A, b=new.b, G=new.G, h=new.h))
 
 
 def _grant_periods(
@@ -182,25 +213,22 @@ def _grant_periods(
     price = limits.clip_prices(relaxed.price)
     cost = hours * broadcast_to_vector(private["tariff"], periods)
     cost += np.where(limits.lower == limits.upper, price, price.clip(None, 0)).sum(0)
-    priced = (np.abs(price[weights > 0]) > _NEGLIGIBLE * largest_entry(np.abs(cost))).any(0)
+    priced = np.abs(price[weights > 0]).sum(0) > _NEGLIGIBLE * largest_entry(np.abs(cost))
     order = np.argsort(cost, kind="stable")
     for stage in (_FAVOURED, _PLANNED, _ANY):
         room += reserve * (stage == _PLANNED)  # generators may raise their output once the plans are used up
         asking = yield from sum_over_members(sum((car.list_candidates(stage) for car in vehicles), 0 * own))
         for position in np.flatnonzero(asking[order]):
             t, later = order[position], order[position + 1 :]
-            asks = np.reshape([car.ask(stage, t, later, priced[t]) for car in vehicles], (-1, 3))
-            powers = asks[:, 2]
+            asks = np.reshape([car.ask(stage, t, later, priced[t]) for car in vehicles], (-1, 2))
+            powers = asks[:, 1]
             used = yield from sum_over_members(np.round(np.outer(powers, weights)).sum(0))
             if (scarce := used > room[:, t]).any():
-                claims = [
-                    PowerClaim(
-                        *np.round(np.outer(ask, weights[scarce])),
-                        car.rank(stage, t, later),
-                        (zlib.crc32(f"{t}/{task.agent}/{k}".encode()) >> 8) % LOTS,
-                    )
-                    for k, (car, ask) in enumerate(zip(vehicles, asks, strict=True))
-                ]
+                claims = []
+                for k, (car, ask) in enumerate(zip(vehicles, asks, strict=True)):
+                    least, wanted = np.round(np.outer(ask, weights[scarce]))
+                    lot = (zlib.crc32(f"{t}/{task.agent}/{k}".encode()) >> 8) % LOTS
+                    claims.append(PowerClaim(least, least, wanted, car.rank(stage, later), lot))
                 shares = yield from _divide_for_claims(claims, room[scarce, t])
                 if (bound := weights[scarce] > 0).any():
                     allowed = (shares[:, bound] / weights[scarce][bound]).min(1)
@@ -216,7 +244,8 @@ def _divide_for_claims(
     claims: list[PowerClaim], pool: Array
 ) -> Generator[TreeAggregation, AggregationReply, Array]:
     """Return the share of each of an agent's claims, which take part as members of their own."""
-    members = [divide_scarce_pool(claim, pool) for claim in (PowerClaim(*[0 * pool] * 3), *claims)]
+    idle = PowerClaim(0 * pool, 0 * pool, 0 * pool)  # an agent without a vehicle must join the waves too
+    members = [divide_scarce_pool(claim, pool) for claim in (idle, *claims)]
     shares: list[Array] = []
     reply: Any = None
     while True:

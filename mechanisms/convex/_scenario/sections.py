@@ -186,7 +186,7 @@ class ConvexEnvironment(Section):
     )
     export_price: _Profile | None = _optional_field(
         _PROFILE,
-        title="the price of a unit of energy that an agent sells; by default the tariff. Plans count at most the tariff",
+        title="the price of a unit of energy sold; by default the tariff, which also caps it in the plan",
     )
     price_cap: float | None = _optional_field(
         f"{_POSITIVE}: the highest price of a unit of energy",

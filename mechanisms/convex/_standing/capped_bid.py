@@ -11,8 +11,6 @@ import numpy as np
 
 from vicinal._standing.adapters.bids import count_rounding_units
 from vicinal._standing.member.mechanism_interface import AggregationTerms, Proposal
-from vicinal.mechanisms.convex._protocol.schema import typed_input
-from vicinal.mechanisms.convex._standing.bids import FirstPeriodBid
 from vicinal.mechanisms.convex._protocol.rounding import (
     LAST_RANK,
     LOTS,
@@ -20,6 +18,8 @@ from vicinal.mechanisms.convex._protocol.rounding import (
     divide_scarce_pool,
     rank_vehicle,
 )
+from vicinal.mechanisms.convex._protocol.schema import typed_input
+from vicinal.mechanisms.convex._standing.bids import FirstPeriodBid
 from vicinal.node.consensus._tree_aggregation import aggregate_over_tree
 from vicinal.node.consensus.spanning_tree import convergecast
 

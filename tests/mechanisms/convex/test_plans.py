@@ -17,6 +17,7 @@ from vicinal._cli.entry_point import main
 from vicinal.mechanisms.convex._evaluation.planner import least_cost_of_use
 from vicinal.mechanisms.convex._protocol.device_programs import build_device_program
 from vicinal.runner._show.result_table import print_result
+from vicinal.runner.errors import UserError
 from vicinal.topologies import ScenarioError, load_scenario
 
 CAR = {"device": "vehicle", "energy": 15.0, "power": 11.0, "min_power": 4.14}
@@ -84,6 +85,10 @@ def test_a_rounded_garage_charges_every_car_near_the_integer_optimum(seed):
     bound = solve_centrally(environment)  # no integer schedule is cheaper
     assert result.cost - result.rounding_cost == pytest.approx(bound, rel=1e-5)
     assert bound - 1e-4 <= result.cost <= 1.03 * bound
+    # A car that is moved to a dearer period is compensated, so no bill moves by more than rounding costs.
+    assert totals(result) == pytest.approx(
+        totals(run(instances.scenario(environment))), abs=result.rounding_cost + 1e-4
+    )
 
 
 def test_the_extra_cost_of_rounding_is_that_of_the_integer_optimum():
@@ -105,7 +110,7 @@ def test_energy_that_no_charger_can_deliver_is_reported():
     agents = {"car": CAR | {"energy": 12.0}, "house": LOAD}
     result = run(instances.scenario(street(agents, 4, upper=[7.0, 4.0, 4.0, 4.0])))
     assert (result.bills["car"]["bought"], result.bills["car"]["missing"]) == pytest.approx((6, 6), abs=1e-4)
-    assert [check.explanation[-3:] for check in result.checks if check.name == "missing-energy"] == ["car"]
+    assert [check.reason[-3:] for check in result.checks if check.name == "missing-energy"] == ["car"]
 
 
 def test_a_car_behind_one_meter_draws_on_the_grid_to_reach_its_minimum():
@@ -221,7 +226,7 @@ def test_a_heat_pump_ends_at_its_end_temperature_and_the_table_shows_the_states(
     ],
 )
 def test_bad_input_is_named(overrides, message):
-    with pytest.raises(ScenarioError, match=message):
+    with pytest.raises((ScenarioError, UserError), match=message):
         run(STREET, overrides)
 
 
