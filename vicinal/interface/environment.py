@@ -18,8 +18,8 @@ if TYPE_CHECKING:
     from vicinal.interface.game import Amounts, Game, PrivateInput, Results
     from vicinal.interface.section import Section
     from vicinal.node.protocol import AgentId
-    from vicinal.topologies._tables.named_values import NamedValues
     from vicinal.topologies import LoadedScenario
+    from vicinal.topologies._tables.named_values import NamedValues
     from vicinal.topologies.model import Scenario
 
 
