@@ -14,7 +14,12 @@ from dataclasses import asdict
 from typing import TYPE_CHECKING, Any
 
 from vicinal._cli.exit_handling import EXIT_FAILED, EXIT_OK, print_error
-from vicinal._standing.service.comparison_text import describe_bills, describe_total, format_debt
+from vicinal._standing.service.comparison_text import (
+    describe_bills,
+    describe_findings,
+    describe_total,
+    format_debt,
+)
 from vicinal._standing.service.outcomes import PAYMENT, extract_outcome
 from vicinal._standing.service.owner_messages import FORMAT, PER_RESOURCE_FIELDS, decision_to_json
 from vicinal._standing.service.statement import LedgerStatement, open_ledgers
@@ -129,6 +134,7 @@ def _summarise_statement(statement: LedgerStatement) -> list[str]:
             lines.append(describe_total(found))
         if found.peak:
             lines.append(f"Largest sum of the recorded limits: {_format_numbers(found.peak)}")
+    lines += map(replace_control_characters, describe_findings(statement.findings, None))
     if len(statement.resources) > 1:
         lines.append(f"Amounts are listed as {replace_control_characters(' / '.join(statement.resources))}")
     return lines
@@ -136,7 +142,8 @@ def _summarise_statement(statement: LedgerStatement) -> list[str]:
 
 def _table_row(member: str, decision: Decision) -> tuple[str, str, str, str, str, str, str, str]:
     result = "" if decision.limit else _describe_result(decision)
-    notes = decision.tag, decision.reason, decision.late and "confirmed late", result
+    notes: tuple[object, ...] = decision.tag, decision.reason, decision.late and "confirmed late", result
+    notes += decision.excess and "excess", decision.doubt and "doubtful energy"
     return (
         f"{_local_time(decision):%Y-%m-%d %H:%M:%S}",
         member,

@@ -6,6 +6,7 @@ import datetime
 import json
 import sys
 from collections import deque
+from dataclasses import asdict
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -20,7 +21,8 @@ DESCRIPTION = """\
 Work out what each member of a standing network owes or receives, from the
 statements that the members wrote with vicinal ledger --statement. A row that a
 member lacks or denies is rebuilt from the others. The exit code is 1 if that
-was necessary, or if payments do not balance."""
+was necessary, or if payments do not balance. Chargers that exceeded their
+limits and doubtful meter readings are named, but change no amount or exit code."""
 EXAMPLES = """examples:
   vicinal ledger b/ --statement 2027-01 > b.json       # each owner
   vicinal settle a.json b.json c.json
@@ -41,7 +43,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def main(arguments: argparse.Namespace) -> int:
     """Print the bills. Return 1 if the statements contradict each other."""
-    from vicinal._standing.service.comparison_text import describe_bills
+    from vicinal._standing.service.comparison_text import describe_bills, describe_findings
     from vicinal._standing.service.statement import LedgerStatement
     from vicinal._standing.service.statement_file import covered_periods, describe_periods, read_statements
     from vicinal.runner._show.outcome_text import replace_control_characters
@@ -53,13 +55,15 @@ def main(arguments: argparse.Namespace) -> int:
     if arguments.json:
         periods = [[time.isoformat() for time in period] for period in covered_periods(files)]
         head = {"format": _FORMAT, "network": merged.network, "periods": periods}
-        sys.stdout.write(json.dumps({**head, "settled": not found.conflicts, **found.as_dict()}) + "\n")
+        body = {**found.as_dict(), "findings": [asdict(finding) for finding in merged.findings]}
+        sys.stdout.write(json.dumps({**head, "settled": not found.conflicts, **body}) + "\n")
     else:
         decisions = found.complete + len(found.rebuilt)
         counts = f"{decisions:,} confirmed decisions; conflicts: {len(found.conflicts):,}"
         lines = [
             *describe_bills(found),
             f"{merged.network}, {describe_periods(files)}: {counts}",
+            *describe_findings(merged.findings, files[0].since.tzinfo),
             *_list_conflicts(found, files[0].since.tzinfo, None if arguments.all else _LISTED_CONFLICTS),
         ]
         sys.stdout.write("".join(f"{replace_control_characters(line)}\n" for line in lines))

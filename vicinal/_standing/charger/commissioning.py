@@ -5,9 +5,8 @@ from __future__ import annotations
 import math
 
 from vicinal._standing.charger.profiles import BACKDATE_SECONDS, MIN_AMPERES, Periods, limits_between
+from vicinal._standing.charger.readings import CHARGING_KILOWATTS
 
-# A car counts as charging above this power in kW. One phase at 6 A and 120 V gives 0.72 kW.
-_CHARGING_KILOWATTS = 0.5
 _STAGES = ("charge", "pause", "resume", "stop")
 
 
@@ -50,5 +49,5 @@ class CommissioningTest:
     def observe(self, time: float, power: float) -> None:
         """Take note of the power in kW at a Unix time."""
         stage = int((time - self._start) // self._stage_seconds)
-        if (power > _CHARGING_KILOWATTS) == (stage % 2 == 0):
+        if (power > CHARGING_KILOWATTS) == (stage % 2 == 0):
             self._seen.add(stage)

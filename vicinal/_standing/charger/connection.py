@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import logging
 from collections import deque
 from typing import TYPE_CHECKING, Any
@@ -45,16 +44,20 @@ class ChargerConnection:
     """One charger's connection.
 
     Requests from the charger are not validated against the schemas, because many chargers violate them in
-    harmless ways, and repeat a request for as long as it is refused.
+    harmless ways, and repeat a request for as long as it is refused. Nor are their settings, because one slip
+    would discard the whole answer.
 
     Args:
         name: the charger's identity.
         socket: its WebSocket.
         clock: returns Unix time.
+    Attributes:
+        heard_at: the Unix time of the charger's latest message.
     """
 
     def __init__(self, name: str, socket: ServerConnection, clock: Callable[[], float]) -> None:
         self.name, self._socket, self._clock = name, socket, clock
+        self.heard_at = clock()
         self._requests: deque[tuple[str, dict[str, Any]]] = deque()
         self._peer = ChargePoint(name, socket, _RESPONSE_SECONDS, LIBRARY_LOG)
         for action in (*_FIXED_RESPONSES, "BootNotification", "Heartbeat", "StartTransaction"):
@@ -67,9 +70,10 @@ class ChargerConnection:
         self, on_request: Callable[[str, dict[str, Any]], None], on_malformed: Callable[[], None]
     ) -> None:
         """Handle messages until the connection closes. Call ``on_request`` with the action and payload of
-        each request, after it has been answered.
+        each request, after it has been answered. ``StartTransaction`` has the id that it was given.
         """
         async for text in self._socket:
+            self.heard_at = self._clock()
             if self._is_expected(text):
                 await self._peer.route_message(text)
             else:
@@ -95,8 +99,9 @@ class ChargerConnection:
 
     def _create_handler(self, action: str) -> Callable[..., object]:
         def handle(**payload: Any) -> object:
-            self._requests.append((action, payload))
-            return getattr(call_result, action)(**self._respond(action))
+            response = self._respond(action)
+            self._requests.append((action, payload | response if action == "StartTransaction" else payload))
+            return getattr(call_result, action)(**response)
 
         return handle
 
@@ -111,7 +116,6 @@ class ChargerConnection:
         if action == "Heartbeat":
             return {"current_time": format_timestamp(now)}
         if action == "StartTransaction":
-            # The agent keeps no transactions, so one that outlives either side needs no care.
             return {"transaction_id": int(now) % 2**31, **_FIXED_RESPONSES["Authorize"]}
         return _FIXED_RESPONSES[action]
 
@@ -126,12 +130,15 @@ class ChargerConnection:
 
     async def read_setting(self, key: str) -> str:
         """Return the value of a configuration key, or "" if the charger does not tell."""
-        with contextlib.suppress(TimeoutError, OCPPError, UnknownCallErrorCodeError, RecursionError):
-            answer = await self._peer.call(call.GetConfiguration([key]), suppress=False)
-            for entry in answer.configuration_key or ():
-                if entry["key"].lower() == key.lower():
-                    return str(entry.get("value", "")).strip()
-        return ""
+        try:
+            request = call.GetConfiguration([key])
+            answer = await self._peer.call(request, suppress=False, skip_schema_validation=True)
+            values = {str(each["key"]).lower(): each.get("value", "") for each in answer.configuration_key}
+        except (TimeoutError, OCPPError, UnknownCallErrorCodeError, RecursionError):
+            return ""
+        except (AttributeError, KeyError, TypeError):  # the answer has another structure
+            return ""
+        return str(values.get(key.lower(), "")).strip()
 
 
 def _nesting(data: object, limit: int) -> int:

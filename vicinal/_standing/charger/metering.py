@@ -1,8 +1,7 @@
-"""Pass the energy that a charger's meter counts on to the member's ledger and to its plan."""
+"""Pass what a charger's meter has shown on to the member's ledger and to its plan."""
 
 from __future__ import annotations
 
-import logging
 import math
 from typing import TYPE_CHECKING
 
@@ -12,84 +11,59 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from vicinal._standing.adapters.base import StandingAdapter
-    from vicinal._standing.charger.readings import MeterReading
     from vicinal._standing.charger.record import ChargerRecord
+    from vicinal._standing.charger.register import RegisterChange, RegisterCheck
     from vicinal._standing.member.member import Member
-
-_log = logging.getLogger("vicinal.agent")
-# No AC charger reaches this power in kW. A register that grows faster, by more than the coarsest resolution
-# of a meter in kWh, has been replaced or has sent a wrong value.
-_IMPLAUSIBLE_KILOWATTS, _RESOLUTION_KWH = 100.0, 1.0
 
 
 class EnergyAccount:
-    """The energy that the meter has counted, but that is not yet in the ledger or the plan.
+    """The energy and the findings that are not yet in the ledger or the plan.
 
     Args:
         member: the member that owns the charger.
         record: holds the register across restarts, so that energy drawn while the agent was down counts.
+        register: the source of the energy.
+    Attributes:
+        excess, doubt: the findings to be booked; see ``Decision``.
     """
 
-    def __init__(self, member: Member, record: ChargerRecord) -> None:
-        self._member, self._record = member, record
-        self._register, self._arrived = record.register_kwh, record.register_time
-        self._taken = -math.inf
+    def __init__(self, member: Member, record: ChargerRecord, register: RegisterCheck) -> None:
+        self._member, self._record, self._register = member, record, register
         self._unbooked = self._unplanned = 0.0
+        self.excess: str | None = None
+        self.doubt: str | None = None
         # The input from which ``_unplanned`` is to be subtracted. Any other one comes from the owner.
         self._input: InputUpdate | None = member.input_update
 
-    def seconds_silent(self, now: float) -> float:
-        """Return the time since the register was last reported."""
-        return now - self._arrived
-
-    def add_reading(self, reading: MeterReading, now: float) -> None:
-        """Count the increase of the register."""
-        if reading.register is None:
-            return
-        increase = 0.0 if self._register is None else reading.register - self._register
-        if increase < 0 and reading.time <= self._taken:  # an old reading that was delivered late
-            return
-        if not self._is_plausible(increase, now):
-            _log.info(
-                "%s: the charger's register jumped by %.6g kWh, which is not counted",
-                self._member.name,
-                increase,
-            )
-            increase = 0.0
-        self._register, self._arrived, self._taken = reading.register, now, reading.time
-        self._unbooked += increase
+    def add(self, change: RegisterChange) -> None:
+        """Count the energy of one reading."""
+        self._unbooked += change.counted
+        self.doubt = self.doubt or change.doubt
         if self._input is self._member.input_update:
-            self._unplanned += increase
+            self._unplanned += change.delivered
         else:  # the owner's new value for the energy already reflects what was drawn before it
             self._input, self._unplanned = self._member.input_update, 0.0
 
-    def add_transaction_value(self, reading: MeterReading, now: float) -> None:
-        """Count the register at the start or end of a transaction, unless it is on another scale than the
-        meter values. Some chargers start every transaction at 0.
-        """
-        if self._register is None or self._is_plausible((reading.register or 0.0) - self._register, now):
-            self.add_reading(reading, now)
-
-    def _is_plausible(self, increase: float, now: float) -> bool:
-        return 0 <= increase <= _RESOLUTION_KWH + _IMPLAUSIBLE_KILOWATTS * abs(now - self._arrived) / 3600
-
     def book(self, now: float, on_booked: Callable[[], object]) -> None:
-        """Add the counted energy to the ledger's current interval. Once it is on disk, update the record and
-        call ``on_booked``. If the write fails, the next call tries again.
+        """Add the energy and the findings to the ledger's current interval. Once they are on disk, update the
+        record and call ``on_booked``. If the write fails, the next call tries again.
         """
-        energy, self._unbooked = self._unbooked, 0.0
-        register, arrived = self._register, self._arrived
+        energy, excess, doubt = self._unbooked, self.excess, self.doubt
+        self._unbooked, self.excess, self.doubt = 0.0, None, None
+        record, state = self._record, (self._register.value, self._register.arrived, self._register.surplus)
 
         def finish(error: BaseException | None) -> None:
             if error is not None:
                 self._unbooked += energy
+                self.excess, self.doubt = excess or self.excess, doubt or self.doubt
             else:
-                self._record.register_kwh, self._record.register_time = register, arrived
+                record.register_kwh, record.register_time, record.surplus_kwh = state
                 on_booked()
 
-        if energy:
-            self._member.record_energy(math.floor(now / self._member.config.interval), energy, finish)
-        elif register != self._record.register_kwh:
+        if energy or excess or doubt:
+            number = math.floor(now / self._member.config.interval)
+            self._member.record_energy(number, energy, finish, excess=excess, doubt=doubt)
+        else:
             finish(None)
 
     def update_plan(self, adapter: StandingAdapter, now: float, *, departed: bool = False) -> None:

@@ -17,6 +17,8 @@ Periods = tuple[tuple[int, float], ...]
 MIN_AMPERES = 6.0
 # A profile starts this many seconds in the past, so that it also applies if the charger's clock is behind.
 BACKDATE_SECONDS = 60
+# A profile replaces any other with its id, so this avoids the small ids that an installer is likely to use.
+_PROFILE_ID = 118
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,7 +79,9 @@ def format_timestamp(time: float) -> str:
     return datetime.fromtimestamp(math.floor(time), UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
 
 
-def build_profile(periods: Periods, wiring: Wiring, *, in_watts: bool) -> dict[str, object]:
+def build_profile(
+    periods: Periods, wiring: Wiring, *, in_watts: bool, connector: int = 0
+) -> dict[str, object]:
     """Return the profile for ``SetChargingProfile``. It has no end, and replaces the previous one. It uses
     stack level 0, because some chargers have no other.
     """
@@ -91,7 +95,7 @@ def build_profile(periods: Periods, wiring: Wiring, *, in_watts: bool) -> dict[s
         for time, amperes in periods
     ]
     return {
-        "charging_profile_id": 1,
+        "charging_profile_id": _PROFILE_ID + connector,
         "stack_level": 0,
         "charging_profile_purpose": "TxDefaultProfile",
         "charging_profile_kind": "Absolute",

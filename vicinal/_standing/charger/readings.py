@@ -16,6 +16,8 @@ _FACTORS = {
     CURRENT: {"": 1.0, "a": 1.0},
 }
 _PHASES = ("L1", "L2", "L3")
+# A car counts as charging above this power in kW. One phase at 6 A and 120 V gives 0.72 kW.
+CHARGING_KILOWATTS = 0.5
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,6 +33,11 @@ class MeterReading:
     time: float
     register: float | None
     power: float | None
+
+
+def longest_silence(sample_seconds: float) -> float:
+    """Return the seconds after which a meter that reports at this interval counts as silent."""
+    return 3 * sample_seconds + 5
 
 
 def parse_timestamp(text: object) -> float | None:
@@ -60,6 +67,8 @@ def _parse_entry(entry: Any, volts: float, now: float) -> MeterReading:
         fields = {key: str(value).strip() for key, value in sample.items() if value is not None}
         measurand = fields.get("measurand") or REGISTER
         if measurand not in _FACTORS or fields.get("format") == "SignedData" or not fields.get("value"):
+            continue
+        if fields.get("context") == "Transaction.Begin":  # some chargers repeat it beside the present value
             continue
         value = float(fields["value"]) * _FACTORS[measurand][fields.get("unit", "").lower()]
         if not math.isfinite(value):

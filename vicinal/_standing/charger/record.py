@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from typing import TYPE_CHECKING, Literal
 
-from pydantic import BaseModel, ConfigDict, ValidationError
+from pydantic import BaseModel, ConfigDict, Field
 
 from vicinal.runner.errors import UserError
 
@@ -13,10 +13,12 @@ if TYPE_CHECKING:
     from pathlib import Path
 
 RECORD_FILE = "charger.json"
+# Stands for the limit of a charger that has not accepted a profile from this agent.
+UNKNOWN_AMPERES = 1e6
 
 
 class ChargerRecord(BaseModel):
-    """The contents of ``charger.json``.
+    """The contents of ``charger.json``. Format 1 ends with ``register_time``.
 
     Attributes:
         name: the charger's identity in OCPP.
@@ -26,11 +28,21 @@ class ChargerRecord(BaseModel):
         in_watts: whether it takes limits in watts.
         register_kwh: the meter's register, as far as its energy is in the ledger.
         register_time: the Unix time at which that value arrived.
+        surplus_kwh: ``RegisterCheck.surplus`` at that time.
+        resolution_kwh: the smallest increase of the register so far, but at most 1.
+        register_fault: how the register disagrees with the reported power, or None.
+        register_too_fast: whether it counts so fast that its unit must be wrong.
+        ceiling: the (Unix time, amperes) steps of ``CurrentCeiling``.
+        transaction: the id of the running transaction, or None.
+        status: the last known status of the connector, or None.
+        car_present: whether a car has been plugged in and has not left.
+        resting: whether that car has declined power.
+        stopped: whether its transaction was stopped for an excess.
     """
 
     model_config = ConfigDict(extra="forbid", allow_inf_nan=False)
 
-    format: Literal[1] = 1
+    format: Literal[1, 2] = 2
     name: str = ""
     product: str = ""
     wiring: tuple[int, float] = (0, 0.0)
@@ -38,10 +50,20 @@ class ChargerRecord(BaseModel):
     in_watts: bool = False
     register_kwh: float | None = None
     register_time: float = 0.0
+    surplus_kwh: float = 0.0
+    resolution_kwh: float = 1.0
+    register_fault: str | None = None
+    register_too_fast: bool = False
+    ceiling: tuple[tuple[float, float], ...] = Field(((0.0, UNKNOWN_AMPERES),), min_length=1)
+    transaction: int | None = None
+    status: str | None = None
+    car_present: bool = False
+    resting: bool = False
+    stopped: bool = False
 
     def encode(self) -> bytes:
         """Return the contents of the file."""
-        return json.dumps(self.model_dump(), indent=1).encode()
+        return json.dumps({**self.model_dump(), "format": 2}, indent=1).encode()
 
 
 def read_record(path: Path) -> ChargerRecord:
@@ -51,12 +73,15 @@ def read_record(path: Path) -> ChargerRecord:
         UserError: if the file is damaged or has another format.
     """
     try:
-        return ChargerRecord.model_validate_json(path.read_bytes())
+        record = ChargerRecord.model_validate_json(path.read_bytes())
+        if record.format == 2 and record.model_fields_set != ChargerRecord.model_fields.keys():
+            raise ValueError("keys are missing")
     except FileNotFoundError:
         return ChargerRecord()
     except OSError as error:
         raise UserError(f"{path}: cannot be read ({error.strerror})") from None
-    except ValidationError:
+    except ValueError:
         raise UserError(
             f"{path}: is damaged or was written by a newer version; delete it to commission the charger again"
         ) from None
+    return record

@@ -27,6 +27,7 @@ if TYPE_CHECKING:
 # A larger message closes the connection.
 MAX_CHARGER_MESSAGE_BYTES = 65_536
 _NAME = re.compile(r"[ -9;-~]{1,64}")
+_PROTOCOL = Subprotocol("ocpp1.6")
 
 
 async def start_server(
@@ -50,8 +51,8 @@ async def start_server(
         if not _has_password(request, settings.password):
             status, reason = HTTPStatus.UNAUTHORIZED, "the password is missing or wrong"
         elif not _NAME.fullmatch(name):
-            status, reason = HTTPStatus.NOT_FOUND, "the URL must end with the charger's name"
-        elif "ocpp1.6" not in offered:
+            status, reason = HTTPStatus.NOT_FOUND, "the URL must end with a name of up to 64 ASCII characters"
+        elif offered and "ocpp1.6" not in offered:
             status, reason = HTTPStatus.BAD_REQUEST, "the charger must use OCPP 1.6J"
         elif connected_name() not in (None, name):
             status, reason = HTTPStatus.CONFLICT, "another charger is connected; each needs its own agent"
@@ -73,7 +74,8 @@ async def start_server(
             settings.host,
             settings.port,
             process_request=admit,
-            subprotocols=[Subprotocol("ocpp1.6")],
+            select_subprotocol=lambda _, offered: _PROTOCOL if _PROTOCOL in offered else None,
+            ping_interval=None,  # some chargers answer no ping; see ``ChargerSession.check_alive``
             compression=None,
             max_size=MAX_CHARGER_MESSAGE_BYTES,
             close_timeout=1,
@@ -88,7 +90,7 @@ async def start_server(
 
 
 def _charger_name(request: Request) -> str:
-    return unquote(request.path.partition("?")[0].rstrip("/").rpartition("/")[2])
+    return unquote(request.path.partition("?")[0].rstrip("/").rpartition("/")[2]) or "charger"
 
 
 def _has_password(request: Request, password: str) -> bool:

@@ -1,4 +1,10 @@
-"""The state of a charger during one connection, and the requests that configure it."""
+"""The state of a charger during one connection, and the requests that configure it.
+
+Chargers differ, so the agent asks for little. It uses stack level 0, and sends neither ``ChangeAvailability``
+nor ``GetCompositeSchedule``. It sends watts if the charger announces that unit, or if it announces none and
+rejects amperes. It triggers boot and status messages that do not come, asks for the current of each phase if
+there is no power, and ignores a status that a newer one has overtaken.
+"""
 
 from __future__ import annotations
 
@@ -15,11 +21,13 @@ if TYPE_CHECKING:
     from vicinal._standing.charger.connection import ChargerConnection
     from vicinal._standing.charger.profiles import Periods
 
-_PLUGGED_IN = ("Preparing", "Charging", "SuspendedEV", "SuspendedEVSE")
+PLUGGED_IN = ("Preparing", "Charging", "SuspendedEV", "SuspendedEVSE")
 # Chargers reject a list with a measurand that they lack, so these lists are tried in order.
 _MEASURANDS = ((REGISTER, POWER), (REGISTER, CURRENT), (POWER,))
 # Seconds to wait for a new connection's BootNotification. A charger that only reconnects sends none.
 _BOOT_SECONDS = 2.0
+# After this many seconds without a message, which is more than a heartbeat, the charger is asked for one.
+_QUIET_SECONDS = 90.0
 
 
 @dataclass
@@ -36,6 +44,11 @@ class ChargerSession:
         status: the status of its connector.
         status_since: the Unix time at which that status arrived.
         connector_metered: whether it sends meter values for its connector, and not only for itself.
+        cleared: whether other controllers' profiles have been removed since it connected or misbehaved.
+        unread: the settings that it has not told.
+        highest_connector: the highest connector for which it has sent a status.
+        stop_at: the Unix time before which it is not asked again to stop its transaction.
+        stop_result: what came of the latest such request.
     """
 
     connection: ChargerConnection
@@ -49,13 +62,18 @@ class ChargerSession:
     status: str | None = None
     status_since: float = 0.0
     connector_metered: bool = False
+    cleared: bool = False
+    unread: list[str] = field(default_factory=list)
+    highest_connector: int = 0
+    stop_at: float = -math.inf
+    stop_result: str = ""
     _status_sent: float = -math.inf
     _start_requested: bool = False
 
     @property
     def plugged_in(self) -> bool:
         """Whether a car is connected that may want to charge."""
-        return self.status in _PLUGGED_IN
+        return self.status in PLUGGED_IN
 
     def note_boot(self) -> None:
         """Record a BootNotification. The charger's clock may have been reset."""
@@ -80,14 +98,18 @@ class ChargerSession:
 
     async def read_unit(self) -> None:
         """Ask in which unit the charger takes limits."""
-        text = await self.connection.read_setting("ChargingScheduleAllowedChargingRateUnit")
+        text = await self.connection.read_setting(key := "ChargingScheduleAllowedChargingRateUnit")
         units = {unit.strip() for unit in text.lower().split(",")}
         self.unit = "A" if units & {"current", "a"} else "W" if units & {"power", "w"} else None
+        self.unread += [] if self.unit else [key]
 
     async def read_count(self, key: str) -> int:
         """Return the value of a numeric setting, or 0 if the charger does not tell."""
         text = await self.connection.read_setting(key)
-        return int(text) if text.isascii() and text.isdigit() and len(text) < 10 else 0
+        if text.isascii() and text.isdigit() and len(text) < 10:
+            return int(text)
+        self.unread.append(key)
+        return 0
 
     async def configure_meter(self, seconds: int) -> int:
         """Ask for energy and power every ``seconds``, and return the interval that the charger uses."""
@@ -106,6 +128,25 @@ class ChargerSession:
             await trigger(requested_message="BootNotification")
         if self.status is None:
             await trigger(requested_message="StatusNotification", connector_id=1)
+
+    async def check_alive(self, now: float) -> None:
+        """Drop the connection if the charger has been quiet for long, and does not answer a request."""
+        if now - (heard := self.connection.heard_at) > _QUIET_SECONDS:
+            await self.connection.read_setting("HeartbeatInterval")
+            if self.connection.heard_at == heard:
+                self.connection.abort()
+
+    async def stop_transaction(self, transaction: int | None) -> None:
+        """Ask the charger to stop a transaction, and describe the outcome in ``stop_result``."""
+        if transaction is None:
+            self.stop_result = "It has named no transaction that could be stopped, so unplug the car"
+            return
+        status = await self.connection.request("RemoteStopTransaction", transaction_id=transaction)
+        self.stop_result = (
+            "It was told to stop the transaction; unplug the car if it goes on"
+            if status == "Accepted"
+            else f"It did not stop the transaction ({status or 'no answer'}), so unplug the car"
+        )
 
     async def start_transaction(self) -> None:
         """Ask the charger once to start a transaction, if a car is waiting for one."""

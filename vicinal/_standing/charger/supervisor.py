@@ -5,28 +5,23 @@ from __future__ import annotations
 import math
 from typing import TYPE_CHECKING
 
+from vicinal._standing.charger.ceiling import EARLY_SECONDS, add_tolerance
 from vicinal._standing.charger.commissioning import CommissioningTest
-from vicinal._standing.charger.profiles import (
-    BACKDATE_SECONDS,
-    MIN_AMPERES,
-    Periods,
-    Wiring,
-    limits_between,
-    shorten,
-)
+from vicinal._standing.charger.profiles import BACKDATE_SECONDS, MIN_AMPERES, Periods, Wiring, shorten
+from vicinal._standing.charger.readings import CHARGING_KILOWATTS, longest_silence
 
 if TYPE_CHECKING:
+    from vicinal._standing.charger.ceiling import CurrentCeiling
     from vicinal._standing.charger.readings import MeterReading
+    from vicinal._standing.charger.register import RegisterChange
 
-# The meter may show this much more than the limit: a factor for a voltage above the nominal one, and kW for
-# the charger's own consumption.
-_VOLTAGE_TOLERANCE, _STANDBY_KILOWATTS = 1.1, 0.2
-# A reading says nothing about the present if its time differs by more seconds than this from its arrival.
+# A reading is late, or the charger's clock is wrong, if its time is more seconds than this from its arrival.
 _FRESH_SECONDS = 5.0
-# A charger whose clock is ahead may raise its limit this many seconds early, but at most the guard time.
-_EARLY_SECONDS = 2.0
-# Stands for the profile of a charger that has not accepted one from this process.
-_UNKNOWN: Periods = ((0, math.inf),)
+# A charger that rejects the test's profile is tried with the next of these sizes. The last one holds the
+# decided limits and the return to the fallback share. Further periods only hold turns.
+_PERIOD_COUNTS = (24, 16, 6)
+_NOT_DRAWING = ("SuspendedEVSE", "SuspendedEV", "Finishing", "Available")
+_NO_ACKNOWLEDGEMENT = "no schedule is acknowledged"
 
 
 class ChargerSupervisor:
@@ -37,42 +32,51 @@ class ChargerSupervisor:
     its limit must pass the test again.
 
     Attributes:
-        guard: the network's guard time in seconds.
         needed_periods: the number of periods that the member's schedules can have.
         announced_periods: the number of periods that the charger says that it can hold.
         tested_periods: the number of periods with which it has passed the test, or 0.
         sample_seconds: the time between its meter readings.
         connectors: the number of connectors that it says that it has.
-        excess: describes how the latest reading exceeded the limit, or is None.
+        excess: describes how it exceeded its limit, until it is seen to have paused.
+        must_stop: whether the excess has outlasted the time that it had to follow a limit of 0 A.
+        clock_error: the seconds by which its clock is ahead, if that is too much for the guard time, or 0.
+        drew_at: the Unix time of the latest reading that showed a car charging.
     """
 
-    def __init__(self, wiring: Wiring, tested_periods: int) -> None:
-        self._wiring, self.tested_periods = wiring, tested_periods
-        self.guard, self.needed_periods, self.announced_periods = 0.0, 0, math.inf
+    def __init__(self, wiring: Wiring, tested_periods: int, ceiling: CurrentCeiling) -> None:
+        self._wiring, self.tested_periods, self._ceiling = wiring, tested_periods, ceiling
+        self.needed_periods, self.announced_periods = _PERIOD_COUNTS[-1], math.inf
         self.sample_seconds = self.connectors = 0
         self.excess: str | None = None
+        self.must_stop = self._unchecked = False
+        self.clock_error, self._excess_at = 0.0, 0.0
+        self.drew_at = self._checked_at = -math.inf
+        self._steady_lag = (0.0, 0.0)  # the lateness of the readings, and the Unix time since which it holds
         self._failure: str | None = None
         self._test: CommissioningTest | None = None
         self._retest_reason = self._meter_fault = ""
-        # The profiles that the charger may have followed lately, each with the time when it was replaced.
-        self._profiles: list[tuple[Periods, float]] = [(_UNKNOWN, math.inf)]
 
     @property
     def refusal(self) -> str | None:
         """Why the charger cannot keep the capacity guarantee, or None."""
         if self.connectors > 1:
             return f"it has {self.connectors} connectors, and each would get the whole limit"
-        if self.announced_periods < self.needed_periods:
+        if self.announced_periods < _PERIOD_COUNTS[-1]:
             return (
                 f"it holds {self.announced_periods} periods (ChargingScheduleMaxPeriods), "
-                f"but the schedules of this network need {self.needed_periods}"
+                f"but a schedule needs {_PERIOD_COUNTS[-1]}"
             )
         return self._failure
 
     @property
     def commissioned(self) -> bool:
         """Whether the charger may follow the member's schedules."""
-        return self.refusal is None and self.tested_periods >= self.needed_periods
+        return self.refusal is None and self.tested_periods >= self._period_count
+
+    @property
+    def trusted(self) -> bool:
+        """Whether a profile that the charger has accepted counts as an acknowledgement."""
+        return not (self.refusal or self.excess or self.clock_error or self._unchecked)
 
     @property
     def problem(self) -> str | None:
@@ -80,21 +84,35 @@ class ChargerSupervisor:
         if self.refusal:
             return (
                 f"refused, because it cannot keep to its limits while the agent is down: {self.refusal}. "
-                "It is told to stay at 0 A, and no schedule is acknowledged"
+                f"It is told to stay at 0 A, and {_NO_ACKNOWLEDGEMENT}"
             )
         if self.excess:
-            return f"{self.excess}; no schedule is acknowledged until it stops"
+            return f"{self.excess}; {_NO_ACKNOWLEDGEMENT} until it stops"
+        if self.clock_error:
+            return (
+                f"{'' if self.commissioned else 'not commissioned: '}the charger's clock is wrong by "
+                f"{self.clock_error:+,.0f} s. It is told to stay at 0 A, and {_NO_ACKNOWLEDGEMENT}"
+            )
+        if self._unchecked:
+            cause = self._meter_fault or "the meter is silent"
+            return f"it is charging, but its power cannot be checked: {cause}; {_NO_ACKNOWLEDGEMENT}"
         if self.commissioned:
             return None
         return (
             f"not commissioned{self._retest_reason}. It stays at 0 A except for the test, which needs a car "
             f"that charges and a limit of {self._wiring.to_kilowatts(MIN_AMPERES):.3g} kW "
-            f"for {3 * self._stage_seconds} s"
+            f"for {3 * self.reaction_seconds} s"
         )
 
     @property
-    def _stage_seconds(self) -> int:
-        return math.ceil(self.guard + min(self.guard, _EARLY_SECONDS)) + 3 * self.sample_seconds
+    def reaction_seconds(self) -> int:
+        """The time within which the meter must show a new limit. It is the length of a stage of the test."""
+        guard = self._ceiling.guard
+        return math.ceil(guard + min(guard, EARLY_SECONDS)) + 3 * self.sample_seconds
+
+    @property
+    def _period_count(self) -> int:
+        return int(min(self.needed_periods, self.announced_periods))
 
     def choose_profile(self, allowed: Periods, now: float, *, can_test: bool) -> Periods:
         """Return the periods that the charger must hold. They never exceed ``allowed``, the member's limits.
@@ -102,63 +120,88 @@ class ChargerSupervisor:
         Args:
             can_test: whether a car is plugged in, and the charger has been set up.
         """
-        if self.commissioned:
+        if self.commissioned and not self.clock_error:
             return shorten(allowed, self.tested_periods)
         if self._test is not None and now >= self._test.end:
             cause = self._meter_fault or f"the meter did not show the car {self._test.missing_stage}"
             self._test, self._retest_reason = None, f": in the last test, {cause}"
-        self._test = self._test or CommissioningTest(now, self._stage_seconds, self.needed_periods)
-        if can_test and not (self.refusal or self.excess) and self._test.fits(allowed, now):
+        self._test = self._test or CommissioningTest(now, self.reaction_seconds, self._period_count)
+        if can_test and self.trusted and self._test.fits(allowed, now):
             return self._test.periods
         self._test = None
-        return ((math.floor(now) - BACKDATE_SECONDS, 0.0),)
+        # A profile that begins in the charger's future would not limit it at all.
+        return ((max(0, math.floor(now + min(self.clock_error, 0)) - BACKDATE_SECONDS), 0.0),)
 
-    def note_sent(self, periods: Periods) -> None:
-        """Record that a profile is on its way. The charger may follow it before its answer arrives."""
-        unanswered = sum(until == math.inf for _, until in self._profiles) > 1
-        self._profiles = [*([(_UNKNOWN, math.inf)] if unanswered else self._profiles), (periods, math.inf)]
+    def note_rejection(self) -> None:
+        """Record that the charger has rejected the profile that was sent last."""
+        if self._test is not None:
+            count, self._test = self._test.period_count, None
+            if fewer := [size for size in _PERIOD_COUNTS if size < count]:
+                self.announced_periods = fewer[0]
+            else:
+                self._failure = f"it rejected a profile with {count} periods"
 
-    def note_answer(self, accepted: bool, now: float) -> None:
-        """Record the charger's answer to the profile that was sent last."""
-        newest = self._profiles.pop()
-        if accepted:
-            recent = now - self.guard - _FRESH_SECONDS
-            earlier = [(periods, min(until, now)) for periods, until in self._profiles if until >= recent]
-            self._profiles = [*earlier, newest]
-        elif self._test is not None:
-            self._failure = f"it rejected a profile with {self._test.period_count} periods"
+    def check_status(self, status: str | None, since: float, now: float) -> None:
+        """Judge the status that the charger has had from the Unix time ``since`` on. Some chargers send no
+        meter values while they pause, so the status counts unless a reading contradicts it.
+        """
+        silence = now - max(self._checked_at, since)
+        self._unchecked = (
+            self.commissioned and status == "Charging" and silence > longest_silence(self.sample_seconds)
+        )
+        if status == "Available" and since >= self.drew_at:
+            self.excess, self.must_stop, self.clock_error = None, False, 0.0
+        elif status in _NOT_DRAWING and self.drew_at <= since < now - self.sample_seconds:
+            self._observe(now, 0.0, self._ceiling.highest_power(now, now), counts=status == "SuspendedEVSE")
 
-    def note_unplugged(self) -> None:
-        """Record that no car is connected, so that the charger draws nothing."""
-        self.excess = None
+    def check_time(self, reading: MeterReading, now: float) -> bool:
+        """Return whether a reading that has just arrived describes the present. Readings that are steadily
+        late or early do, and show a wrong clock. Those that were stored while offline arrive in a burst.
+        """
+        lag = now - reading.time
+        if abs(lag - self._steady_lag[0]) > EARLY_SECONDS:
+            self._steady_lag = lag, now
+        if abs(lag) > _FRESH_SECONDS and now - self._steady_lag[1] < _FRESH_SECONDS:
+            return False
+        wrong = abs(lag) > max(_FRESH_SECONDS, self._ceiling.guard / 2)
+        if not wrong or abs(lag + self.clock_error) > _FRESH_SECONDS:
+            self.clock_error = -lag if wrong else 0.0
+        return True
 
-    def check_reading(self, reading: MeterReading, now: float) -> None:
+    def check_reading(self, reading: MeterReading, change: RegisterChange, now: float, *, live: bool) -> None:
         """Compare a reading that has just arrived with the limit, and advance the commissioning test."""
+        fresh = abs(now - reading.time) <= _FRESH_SECONDS
         if reading.power is None:
             self._meter_fault = "the meter reported neither power nor the current of each phase"
-            return
-        if abs(now - reading.time) > _FRESH_SECONDS:
-            self._meter_fault = "the meter's readings were late, or the charger's clock is wrong"
-            return
-        self._meter_fault = ""
-        start, end = min(reading.time, now) - self.guard, now + min(self.guard, _EARLY_SECONDS)
-        limit = self._wiring.to_kilowatts(
-            max(max(limits_between(each, start, end)) for each, until in self._profiles if until >= start)
-        )
-        if reading.power > limit * _VOLTAGE_TOLERANCE + _STANDBY_KILOWATTS:
-            self._note_excess(f"drew {reading.power:.3g} kW at a limit of {limit:.3g} kW", limit)
-            return
-        if limit == 0:
-            self.excess = None
+        else:
+            self._meter_fault = "" if fresh else "its readings were late, or the charger's clock is wrong"
+        if live and reading.power is not None:
+            self._checked_at, self._unchecked = now, False
+            self.drew_at = now if reading.power > CHARGING_KILOWATTS else self.drew_at
+            ahead = reading.time - now + 1 if self.commissioned and not self.clock_error else 0.0
+            start = min(reading.time, now) if fresh else now
+            limit = self._ceiling.highest_power(start, now, max(EARLY_SECONDS, ahead))
+            if reading.power > add_tolerance(limit):
+                advice = " (are --phases and --volts right?)" if limit else ""
+                self.note_excess(f"drew {reading.power:.3g} kW at a limit of {limit:.3g} kW", now, advice)
+            elif not (change.excess or (self.excess and change.counted)):
+                self._observe(reading.time, reading.power, limit, counts=fresh)
+
+    def note_excess(self, text: str, now: float, advice: str = "") -> None:
+        """Record that the charger has exceeded its limit. ``text`` begins with a verb."""
         if self._test is not None:
-            self._test.observe(reading.time, reading.power)
+            self._failure = f"in the test it {text}{advice}"
+        if self.excess is None:
+            self.excess, self._retest_reason, self._excess_at = f"it {text}", f": it {text}", now
+        self.must_stop = now - self._excess_at >= self.reaction_seconds
+        self.tested_periods, self._test, self.drew_at = 0, None, now
+
+    def _observe(self, time: float, power: float, limit: float, *, counts: bool) -> None:
+        """Note a power that is within the limit. ``counts`` says whether it is evidence for the test."""
+        if limit == 0:
+            self.excess, self.must_stop = None, False
+        if self._test is not None and counts:
+            self._test.observe(time, power)
             # End only after the guard time, so that a charger that stops too late has been noticed.
             if self._test.missing_stage is None and limit == 0:
                 self.tested_periods, self._test, self._retest_reason = self._test.period_count, None, ""
-
-    def _note_excess(self, text: str, limit: float) -> None:
-        if self._test is not None:
-            self._failure = f"in the test it {text}" + (" (are --phases and --volts right?)" if limit else "")
-        if self.excess is None:
-            self.excess, self._retest_reason = f"it {text}", f": it {text}"
-        self.tested_periods, self._test = 0, None

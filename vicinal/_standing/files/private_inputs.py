@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Any
 
 from pydantic import ValidationError
 
+from vicinal._standing.files.usual_request import USUAL_REQUEST_KEY, read_usual_request
 from vicinal._standing.member.mechanism_interface import InputError, MemberMechanism, NoDecision
 from vicinal.interface._masking import is_masked
 from vicinal.interface.errors import (
@@ -105,7 +106,12 @@ class MechanismWithInput(MemberMechanism):
 
     def _read_input(self, values: Mapping[str, object]) -> Mapping[str, Any]:
         """Validate an input. That of a member that takes turns must also be valid between its turns."""
-        checked = self._adapter.read_input(self._member, values, self._fallback)
+        usual = {}
+        if values.get("device") == "vehicle" and USUAL_REQUEST_KEY in values:
+            values = {"energy": 0, **values}
+            zone = self._adapter.network.written.get("timezone")
+            usual[USUAL_REQUEST_KEY] = read_usual_request(values.pop(USUAL_REQUEST_KEY), zone)
+        checked = {**self._adapter.read_input(self._member, values, self._fallback), **usual}
         if is_masked(spec := self._adapter.spec):
             load_masking_support(spec).check_inputs(spec, {self._member: checked})
         if self._takes_turns:

@@ -41,6 +41,8 @@ class Decision:
         roster: the sum of the hashes of the participants' names, which shows who took part; None without a
             result, and in entries written by version 0.2.
         energy: the kWh that the member's meter counted in this interval, or None. It is recorded afterwards.
+        excess: how the member's charger exceeded its limit, if that was noticed in this interval.
+        doubt: why ``energy`` may be wrong or incomplete, or None.
     """
 
     number: int
@@ -63,6 +65,8 @@ class Decision:
     seconds: float = 0.0
     roster: int | None = None
     energy: float | None = None
+    excess: str | None = None
+    doubt: str | None = None
 
     @property
     def imbalance(self) -> float:

@@ -30,6 +30,13 @@ _SCHEMA = f"""
 # Version 0.2 rejects an entry with fields that it does not know, but ignores this table. So it can still read
 # and continue a ledger. ``id`` shows whether it has replaced the entry to which a roster belongs.
 _DETAILS = "details(number INTEGER PRIMARY KEY, id TEXT, roster INTEGER, energy REAL)"
+# Earlier versions ignore this table too. An interval keeps the first finding of each kind.
+_FINDINGS = "findings(number INTEGER PRIMARY KEY, excess TEXT, doubt TEXT)"
+_ADD_FINDINGS = """
+    INSERT INTO findings VALUES(?, ?, ?) ON CONFLICT(number)
+    DO UPDATE SET excess = coalesce(excess, excluded.excess), doubt = coalesce(doubt, excluded.doubt)
+"""
+_OPTIONAL_COLUMNS = {"details": ("id", "roster", "energy"), "findings": ("excess", "doubt")}
 _UPSERT_ROSTER = """
     INSERT INTO details(number, id, roster) VALUES(?, ?, ?) ON CONFLICT(number)
     DO UPDATE SET id = excluded.id, roster = excluded.roster
@@ -91,10 +98,12 @@ class Ledger:
                 self._check_identity(identity)
                 self._writer.executescript("PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL")
                 self._writer.execute(f"PRAGMA wal_autocheckpoint = {_CHECKPOINT_PAGES}")
-                self._writer.execute(f"CREATE TABLE IF NOT EXISTS {_DETAILS}")
+                for table in (_DETAILS, _FINDINGS):
+                    self._writer.execute(f"CREATE TABLE IF NOT EXISTS {table}")
                 if path is not None:
                     self._reader = self._connect(connections, "ro")
-            self._has_details = bool(self._reader.execute("PRAGMA table_info(details)").fetchall())
+            tables = {name for (name,) in self._reader.execute("SELECT name FROM sqlite_master")}
+            self._optional_tables = [name for name in _OPTIONAL_COLUMNS if name in tables]
             self._connections = connections.pop_all()
 
     @classmethod
@@ -143,7 +152,7 @@ class Ledger:
                 raise OSError("the file was deleted or replaced; restart the agent")
             if decision is not None:
                 entry = decision.as_dict()
-                del entry["roster"], entry["energy"]
+                del entry["roster"], entry["energy"], entry["excess"], entry["doubt"]
                 row = decision.number, decision.status, _encode_json(entry)
                 if not database.execute(_UPSERT, row).rowcount:
                     raise ValueError(f"decision {decision.number} is already confirmed")
@@ -155,9 +164,12 @@ class Ledger:
                 database.execute("REPLACE INTO meta VALUES('terms', ?)", (_encode_json(terms),))
         self._stored_terms = terms
 
-    def add_energy(self, number: int, energy: float) -> None:
-        """Add metered kWh to a decision's ``energy``, whatever its status. If the interval has no entry,
-        because the agent was not running, add them to the nearest earlier entry, or else to the first one.
+    def add_energy(
+        self, number: int, energy: float, *, excess: str | None = None, doubt: str | None = None
+    ) -> None:
+        """Add metered kWh to a decision's ``energy``, whatever its status, and set its ``excess`` and
+        ``doubt``. If the interval has no entry, because the agent was not running, use the nearest earlier
+        entry, or else the first one.
         """
         with self._translate_errors("written"), self._writer as database:
             if not 0 <= energy < math.inf:
@@ -168,6 +180,8 @@ class Ledger:
                 (number,),
             )
             database.execute(_ADD_ENERGY, (nearest, energy))
+            if excess or doubt:
+                database.execute(_ADD_FINDINGS, (nearest, excess, doubt))
 
     def export(self, path: Path, numbers: range) -> None:
         """Copy some decisions to a new ledger file, without the member's state."""
@@ -177,9 +191,8 @@ class Ledger:
                 self._reader.backup(copy)
                 with copy:
                     bounds = numbers.start, numbers.stop
-                    copy.execute("DELETE FROM decisions WHERE number < ? OR number >= ?", bounds)
-                    if self._has_details:
-                        copy.execute("DELETE FROM details WHERE number < ? OR number >= ?", bounds)
+                    for table in ("decisions", *self._optional_tables):
+                        copy.execute(f"DELETE FROM {table} WHERE number < ? OR number >= ?", bounds)
                     copy.execute("DELETE FROM meta WHERE key = 'state'")
 
     def copy_as_backup(self, path: Path) -> None:
@@ -229,12 +242,14 @@ class Ledger:
 
     def _select(self, clause: str, *values: int) -> list[Decision]:
         with self._translate_errors("read"):
-            source = (
-                "id, roster, energy FROM decisions LEFT JOIN details USING(number)"
-                if self._has_details
-                else "NULL, NULL, NULL FROM decisions"
+            columns = ", ".join(
+                name if table in self._optional_tables else "NULL"
+                for table, names in _OPTIONAL_COLUMNS.items()
+                for name in names
             )
-            rows = self._reader.execute(f"SELECT entry, {source} {clause}", values).fetchall()
+            joins = "".join(f" LEFT JOIN {table} USING(number)" for table in self._optional_tables)
+            query = f"SELECT entry, {columns} FROM decisions{joins} {clause}"
+            rows = self._reader.execute(query, values).fetchall()
             return [_decode_row(*row) for row in rows]
 
     def _load(self, key: str) -> dict[str, Any]:
@@ -297,11 +312,9 @@ def _ledger_identity(config: NetworkConfig, member: str) -> dict[str, object]:
     }
 
 
-def _decode_row(entry: str, roster_id: str | None, roster: int | None, energy: float | None) -> Decision:
-    data = json.loads(entry)
-    return Decision.from_dict(
-        {**data, "roster": roster if roster_id == data["id"] else None, "energy": energy}
-    )
+def _decode_row(entry: str, roster_id: str | None, roster: int | None, *metered: object) -> Decision:
+    data = json.loads(entry) | dict(zip(("energy", "excess", "doubt"), metered, strict=True))
+    return Decision.from_dict({**data, "roster": roster if roster_id == data["id"] else None})
 
 
 def _encode_json(data: Mapping[str, object]) -> str:

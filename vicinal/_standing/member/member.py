@@ -86,6 +86,8 @@ class Member:
         config: the terms in force.
         problems: subject -> description of each current problem.
         rejected: the number of dropped messages, by reason.
+        adjust_input: is given the input's overrides and the start of a decision, and returns the overrides to
+            use for it. A device that knows more than the owner replaces this function.
     Raises:
         ValueError: if the member is unknown, its base input is invalid, or the ledger or key is not its own.
     """
@@ -118,6 +120,7 @@ class Member:
         self.input_warnings: list[str] = []  # about the latest update of the input
         self.config, self.name, self.ledger, self._pool = config, name, ledger, pool
         self.problems: dict[str, str] = {}
+        self.adjust_input: Callable[[Mapping[str, object], float], Mapping[str, object]] = lambda x, _: x
         self._on_schedule, self._on_decision, self._on_problem = on_schedule, on_decision, on_problem
         self._submit, self._random_bytes = submit, random_bytes
         # If two processes run the same member, the one with the larger nonce withdraws. The nonce begins with
@@ -203,6 +206,10 @@ class Member:
 
         self._process_event(record)
 
+    def withdraw_acknowledgement(self) -> None:
+        """Stop relying on the device until it acknowledges a schedule again, even if no limit changes."""
+        self._process_event(self._account.sender.reissue)
+
     def set_input(
         self,
         update: Mapping[str, object],
@@ -240,11 +247,19 @@ class Member:
         """Return the validated private input with these keys overridden, or raise ``InputError``."""
         return self._pool.check_input(values)
 
-    def record_energy(self, number: int, energy: float, on_stored: WriteCallback | None = None) -> None:
-        """Add the kWh that a meter counted in interval ``number`` to the ledger; see ``Ledger.add_energy``.
-        ``on_stored`` is called with None once they are on disk, or with the error.
+    def record_energy(
+        self,
+        number: int,
+        energy: float,
+        on_stored: WriteCallback | None = None,
+        *,
+        excess: str | None = None,
+        doubt: str | None = None,
+    ) -> None:
+        """Add what a meter showed in interval ``number`` to the ledger; see ``Ledger.add_energy``.
+        ``on_stored`` is called with None once that is on disk, or with the error.
         """
-        job = partial(self.ledger.add_energy, number, energy)
+        job = partial(self.ledger.add_energy, number, energy, excess=excess, doubt=doubt)
         self._process_event(partial(self._write, job, on_stored or (lambda error: None)))
 
     def reload(
@@ -435,7 +450,7 @@ class Member:
     def _participate(self, blank: Decision, update: InputUpdate) -> Participation:
         account, clock = self._account, self._clock
         try:
-            checked = self._pool.check_input(update.values)
+            checked = self._pool.check_input(self.adjust_input(update.values, blank.start))
             self._set_problem("input", None)
         except InputError as error:
             self._set_problem(

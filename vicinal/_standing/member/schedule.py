@@ -76,6 +76,10 @@ class ScheduleSender:
         if steps != self.schedule.steps:
             self._issue(steps, self.schedule.revision + 1)
 
+    def reissue(self) -> None:
+        """Require a new acknowledgement of the present limits."""
+        self._issue(self.schedule.steps, self.schedule.revision + 1)
+
     def acknowledge(self, schedule_id: object) -> str | None:
         """Handle the device's acknowledgement of a schedule. Return None if it is accepted, and otherwise
         the reason for rejecting it.

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 from vicinal._standing.charger.settings import read_charger_settings
 from vicinal._standing.files.network import load_network
+from vicinal._standing.files.usual_request import USUAL_REQUEST_KEY
 from vicinal._standing.member.ledger import Ledger, LedgerError
 from vicinal._standing.service.addresses import StrPath, home_broker_address
 from vicinal._standing.service.agent_service import AgentService, OwnerFiles, OwnerSettings
@@ -199,6 +200,8 @@ async def join(
             pool = loaded.pool(login.member, input)
             if loaded.config.fallback is None and (device or on_schedule or charger):
                 raise UserError(f"{network}: has no [fallback], so there are no schedules for a device")
+            if charger is None and USUAL_REQUEST_KEY in pool.check_input({}):
+                raise UserError(f"{USUAL_REQUEST_KEY} needs --ocpp, because only a charger reports a car")
             stack.enter_context(lock_folder(Path(state), "another agent is using this state folder"))
             ledger = Ledger.open(Path(state) / LEDGER_FILE, loaded.config, login.member)
             stack.callback(ledger.close)

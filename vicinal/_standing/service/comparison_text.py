@@ -3,10 +3,17 @@
 from __future__ import annotations
 
 from collections import Counter
+from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
+    from collections.abc import Sequence
+    from datetime import tzinfo
+
     from vicinal._standing.service.comparison import LedgerComparison, MemberBill
+    from vicinal._standing.service.statement import MeterFinding
+
+_FINDING_TITLES = {"excess": "the charger exceeded its limit", "doubt": "the metered energy is doubtful"}
 
 
 def format_debt(amount: float, *, plural: bool = False) -> str:
@@ -27,6 +34,16 @@ def describe_bills(comparison: LedgerComparison) -> list[str]:
         for group, amount in comparison.joint_amounts.items()
     ]
     return [*lines, describe_total(comparison)]
+
+
+def describe_findings(findings: Sequence[MeterFinding], zone: tzinfo | None) -> list[str]:
+    """Return a line for each member's excesses, and one for its doubtful readings. None is the local zone."""
+    counts = Counter((each.member, each.kind) for each in findings)
+    return [
+        f"{member}: {_FINDING_TITLES[kind]} in {_count(counts[member, kind], 'interval')}, first on "
+        f"{datetime.fromtimestamp(first.start, UTC).astimezone(zone):%Y-%m-%d %H:%M:%S}: {first.text:.200}"
+        for (member, kind), first in sorted({(x.member, x.kind): x for x in reversed(findings)}.items())
+    ]
 
 
 def describe_total(comparison: LedgerComparison) -> str:

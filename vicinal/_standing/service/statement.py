@@ -61,6 +61,17 @@ class LedgerTotals:
             self.pending += decision.payment or 0.0
 
 
+@dataclass(frozen=True, slots=True)
+class MeterFinding:
+    """A ``Decision.excess`` or ``Decision.doubt`` (the ``kind``) in the interval from Unix time ``start``."""
+
+    member: str
+    kind: str
+    number: int
+    start: float
+    text: str
+
+
 class LedgerStatement:
     """A combined view of several members' ledgers or statements. It covers the decisions whose time intervals
     start in ``[since, until)``, given in Unix time. Several sources of one member are merged.
@@ -73,6 +84,7 @@ class LedgerStatement:
         totals: each member's totals according to its own entries.
         comparison: the bills and the conflicts.
         merge_conflicts: the conflicts between the sources of one member, which ``comparison`` also lists.
+        findings: the excesses and doubtful readings, in order of time. They change no bill.
     """
 
     def __init__(
@@ -89,6 +101,7 @@ class LedgerStatement:
         self.network, self.resources = ledgers[0].network, ledgers[0].resources
         self.totals = {ledger.member: LedgerTotals() for ledger in ledgers}
         self.merge_conflicts: list[str] = []
+        self.findings: list[MeterFinding] = []
         self.comparison = LedgerComparison(
             given=frozenset(self.totals),
             known=frozenset(name for ledger in ledgers for name in ledger.known_members),
@@ -107,6 +120,11 @@ class LedgerStatement:
             self.comparison.add_interval(entries)
             for member, decision in entries.items():
                 self.totals[member].add(decision)
+                self.findings += [
+                    MeterFinding(member, kind, decision.number, decision.start, text)
+                    for kind, text in (("excess", decision.excess), ("doubt", decision.doubt))
+                    if text
+                ]
                 yield member, decision
         self.comparison.conflicts += self.merge_conflicts
         self.comparison.finish()
@@ -142,7 +160,8 @@ class LedgerStatement:
                     f"decision {best.id}: the records of {member} contradict each other"
                 )
             energy = max((each.energy for each in (best, worst) if each.energy is not None), default=None)
-            entries[member] = replace(best, energy=energy)
+            excess, doubt = best.excess or worst.excess, best.doubt or worst.doubt
+            entries[member] = replace(best, energy=energy, excess=excess, doubt=doubt)
         return entries
 
 

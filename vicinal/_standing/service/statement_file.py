@@ -5,7 +5,7 @@ from __future__ import annotations
 import bisect
 import json
 import operator
-from typing import TYPE_CHECKING, Annotated, Literal, TextIO
+from typing import TYPE_CHECKING, Annotated, Literal, NotRequired, TextIO
 
 from pydantic import AwareDatetime, ConfigDict, Field, TypeAdapter, ValidationError, with_config
 from typing_extensions import TypedDict
@@ -45,6 +45,9 @@ class _Row(TypedDict):
     payments: _Amount | None
     imbalance: _Amount
     energy: _Amount | None
+    # Only rows with such a finding have these keys. Version 0.3 ignores them.
+    excess: NotRequired[str | None]
+    doubt: NotRequired[str | None]
 
 
 @with_config(ConfigDict(allow_inf_nan=False))
@@ -92,7 +95,7 @@ def write_statement(ledgers: Sequence[Ledger], since: datetime, until: datetime,
 def _decision_to_row(decision: Decision) -> _Row:
     # The payment of a failed decision was never due, but would reveal what the member asked for.
     stands = decision.status != "fallback"
-    return {
+    row: _Row = {
         "number": decision.number,
         "id": decision.id,
         "status": decision.status,
@@ -105,6 +108,9 @@ def _decision_to_row(decision: Decision) -> _Row:
         "imbalance": decision.imbalance if stands else 0.0,
         "energy": decision.energy,
     }
+    if decision.excess or decision.doubt:
+        row["excess"], row["doubt"] = decision.excess, decision.doubt
+    return row
 
 
 class StatementFile:
@@ -163,6 +169,8 @@ class StatementFile:
             verdict={key: value for key, value in figures.items() if value is not None},
             roster=row["roster"],
             energy=row["energy"],
+            excess=row.get("excess"),
+            doubt=row.get("doubt"),
         )
 
 

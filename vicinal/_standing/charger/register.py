@@ -1,0 +1,191 @@
+"""Follow a charger's energy register, and compare it with the limits and with the reported power."""
+
+from __future__ import annotations
+
+import math
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from vicinal._standing.charger.readings import CHARGING_KILOWATTS, longest_silence
+
+if TYPE_CHECKING:
+    from vicinal._standing.charger.ceiling import CurrentCeiling
+    from vicinal._standing.charger.readings import MeterReading
+    from vicinal._standing.charger.record import ChargerRecord
+
+# No AC charger reaches this power in kW. A register that grows faster, by more than the coarsest resolution
+# of a meter in kWh, has been replaced or has sent a wrong value.
+_IMPLAUSIBLE_KILOWATTS, _COARSEST_KWH = 100.0, 1.0
+# Some registers are refreshed less often than they are reported. They may be this many seconds behind.
+_REFRESH_SECONDS = 120.0
+# Differences below this many kWh are ignored, in addition to the register's resolution.
+_NOISE_KWH = 0.005
+# The register may differ from the reported power by this fraction. They are compared anew after each kWh.
+_POWER_TOLERANCE, _COMPARED_KWH = 0.25, 1.0
+# A meter that reports the power of one phase is off by a factor of 3. A register that outruns the power by
+# more than this factor has a wrong unit, and says nothing about the limits.
+_WRONG_UNIT_FACTOR = 4.0
+
+
+@dataclass(frozen=True, slots=True)
+class RegisterChange:
+    """What one reading has shown.
+
+    Attributes:
+        counted: the kWh by which the register has grown.
+        delivered: the best estimate of the kWh that the car got.
+        excess: describes energy beyond the limits.
+        doubt: says why ``counted`` may be wrong.
+    """
+
+    counted: float = 0.0
+    delivered: float = 0.0
+    excess: str | None = None
+    doubt: str | None = None
+
+
+@dataclass(slots=True)
+class _Comparison:
+    """The kWh of an unbroken series of readings: by the register, and at least and at most by the power."""
+
+    counted: float = 0.0
+    least: float = 0.0
+    most: float = 0.0
+    peak_power: float = 0.0
+
+
+class RegisterCheck:
+    """The state of one register. All times are those of the agent's clock.
+
+    Attributes:
+        value: the latest accepted value in kWh, or None.
+        arrived: the Unix time at which it arrived.
+        surplus: the kWh that it has lately counted beyond the limits. Negative values allow for energy that
+            has been drawn, but may not have been reported yet.
+    """
+
+    def __init__(self, record: ChargerRecord, ceiling: CurrentCeiling) -> None:
+        self._record, self._ceiling = record, ceiling
+        self.value, self.arrived, self.surplus = record.register_kwh, record.register_time, record.surplus_kwh
+        self._taken, self._within_at = -math.inf, self.arrived
+        self._outlier: tuple[float, float] | None = None  # (kWh, arrival)
+        self._power, self._power_at = 0.0, -math.inf
+        self._missing_since, self._may_restart = math.inf, False
+        self._comparison = _Comparison()
+
+    def add_reading(self, reading: MeterReading, now: float, sample: float, *, live: bool) -> RegisterChange:
+        """Judge a meter value.
+
+        Args:
+            sample: the seconds between readings.
+            live: whether the reading describes the present, as opposed to one that was delivered late.
+        """
+        by_power = self._integrate_power(reading.power, now, sample) if live else 0.0
+        if reading.register is None:
+            if (reading.power or 0.0) > CHARGING_KILOWATTS:
+                self._missing_since = min(self._missing_since, now)
+            missing = now - self._missing_since > longest_silence(sample)
+            doubt = "the charger reported power, but no energy register" if missing else None
+            return RegisterChange(delivered=by_power if self._record.register_fault else 0.0, doubt=doubt)
+        self._missing_since, since = math.inf, self.arrived
+        counted, doubt = self._advance(reading.register, reading.time, now)
+        if doubt or not live or now - self._power_at > longest_silence(sample):
+            self._comparison = _Comparison()
+        elif now - since <= longest_silence(sample):
+            self._compare_with_power(counted, sample)
+        excess = self._compare_with_limits(counted, since)
+        if live and self.arrived == now:
+            unreported = abs(now - reading.time) + 1 + sample if counted else _REFRESH_SECONDS
+            self.surplus = max(self.surplus, -self._ceiling.allowed_energy(now - unreported, now))
+        fault = self._record.register_fault
+        doubt = doubt or (fault if counted or by_power else None)
+        return RegisterChange(counted, by_power if fault else counted, excess, doubt)
+
+    def add_transaction_value(
+        self, reading: MeterReading, now: float, sample: float, *, starts: bool
+    ) -> RegisterChange:
+        """Judge the register at the start or end of a transaction. It may be on another scale than the meter
+        values, because some chargers count each transaction from 0 in only one of the two.
+        """
+        self._may_restart |= starts
+        if reading.register is None:
+            return RegisterChange()
+        if self.value is None or _is_plausible(reading.register - self.value, now - self.arrived):
+            return self.add_reading(reading, now, sample, live=False)
+        rounded = -self._record.resolution_kwh <= reading.register - self.value < 0
+        paused = self._power <= CHARGING_KILOWATTS and now - self._power_at <= longest_silence(sample)
+        if starts or rounded or paused or reading.time < self._taken:
+            return RegisterChange()
+        doubt = f"a transaction ended at {reading.register:.8g} kWh, but the register was at {self.value:.8g}"
+        return RegisterChange(doubt=doubt)
+
+    def _advance(self, value: float, taken: float, now: float) -> tuple[float, str | None]:
+        """Return the register's increase, and any doubt. A jump is accepted only if the next value confirms
+        it, so a single wrong value loses nothing.
+        """
+        last, doubt = value if self.value is None else self.value, None
+        if value < last and taken <= self._taken:  # an old reading that was delivered late
+            return 0.0, None
+        if not _is_plausible(value - last, now - self.arrived):
+            outlier, self._outlier = self._outlier, (value, now)
+            if outlier is None or not _is_plausible(value - outlier[0], now - outlier[1]):
+                return 0.0, outlier and f"the register jumps about, from {last:.8g} to {value:.8g} kWh"
+            if self._may_restart and outlier[0] < min(last, _COARSEST_KWH):
+                last = 0.0
+            else:
+                last, doubt = outlier[0], f"the register jumped from {last:.8g} to {outlier[0]:.8g} kWh"
+        self.value, self.arrived, self._taken, self._outlier = value, now, taken, None
+        if value > last:
+            self._may_restart = False
+            self._record.resolution_kwh = min(self._record.resolution_kwh, max(round(value - last, 6), 0.001))
+        return value - last, doubt
+
+    def _integrate_power(self, power: float | None, now: float, sample: float) -> float:
+        """Return the kWh since the previous reading according to the power, or 0 after a gap."""
+        if power is None:
+            return 0.0
+        (low, high), seconds = sorted((self._power, power)), now - self._power_at
+        self._power, self._power_at = power, now
+        if seconds > longest_silence(sample):
+            self._comparison = _Comparison(peak_power=power)
+            return 0.0
+        self._comparison.least += low * seconds / 3600
+        self._comparison.most += high * seconds / 3600
+        self._comparison.peak_power = max(self._comparison.peak_power, high)
+        return (low + high) / 2 * seconds / 3600
+
+    def _compare_with_power(self, counted: float, sample: float) -> None:
+        record, sums = self._record, self._comparison
+        sums.counted += counted
+        if counted and sums.most and sums.peak_power > CHARGING_KILOWATTS:
+            record.register_too_fast = sums.counted > _WRONG_UNIT_FACTOR * sums.most
+        noise, behind = record.resolution_kwh + _NOISE_KWH, sums.peak_power * _REFRESH_SECONDS / 3600
+        lag = 2 * sample * sums.peak_power / 3600 if counted else behind
+        low, high = (1 - _POWER_TOLERANCE) * sums.least - lag, (1 + _POWER_TOLERANCE) * sums.most + behind
+        agrees = low - noise <= sums.counted <= high + noise + _COMPARED_KWH * (not sums.peak_power)
+        if not agrees:
+            record.register_fault = record.register_fault or (
+                f"the register counted {sums.counted:.3g} kWh while the reported power "
+                f"amounted to {(sums.least + sums.most) / 2:.3g} kWh"
+            )
+        if counted and sums.most >= _COMPARED_KWH:
+            record.register_fault = None if agrees else record.register_fault
+            self._comparison = _Comparison()
+
+    def _compare_with_limits(self, counted: float, since: float) -> str | None:
+        if self.surplus <= 0:
+            self._within_at = since
+        self.surplus += counted - self._ceiling.allowed_energy(since or self.arrived, self.arrived)
+        if self._record.register_too_fast:
+            self.surplus = min(self.surplus, 0.0)
+        if self.surplus <= self._record.resolution_kwh + _NOISE_KWH:
+            return None
+        surplus, self.surplus = self.surplus, 0.0
+        return (
+            f"drew at least {surplus:.3g} kWh more than its limits allowed within "
+            f"{self.arrived - self._within_at:,.0f} s, according to its energy register"
+        )
+
+
+def _is_plausible(increase: float, seconds: float) -> bool:
+    return 0 <= increase <= _COARSEST_KWH + _IMPLAUSIBLE_KILOWATTS * abs(seconds) / 3600
