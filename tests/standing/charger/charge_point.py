@@ -44,10 +44,16 @@ class Charger:
     profile_delay: float = 0  # it follows its profile this many seconds late
     clock_error: float = 0
     obeys: bool = True
+    stops: bool = False  # whether it follows a remote stop
     foreign_profile: bool = False  # a transaction's profile overrides the default one
+    # Further profiles, as (purpose, connector, stack level) -> amperes. They last until they are cleared.
+    others: dict = field(default_factory=dict)
+    offers: list = field(default_factory=list)  # the current after each request
+    register_factor: float = 1
     car_draws: bool = True
     register: float = 1234.0
     plugged: bool = False
+    transaction: int | None = None
     profile: list | None = None
     requests: list = field(default_factory=list)
     metered_until: float | None = None
@@ -57,7 +63,9 @@ class Charger:
         """Return the current that is offered to a car."""
         now = (self.clock() if now is None else now) + self.clock_error - self.profile_delay
         begun = [limit for start, limit in self.profile or () if start <= now]
-        limit = min(begun[-1], 16) if begun and self.obeys and not self.foreign_profile else 16
+        defaults = {key[1:]: x for key, x in self.others.items() if key[0] == "TxDefaultProfile"}
+        limit = defaults[max(defaults)] if defaults else begun[-1] if begun else 16
+        limit = min(limit, 16) if self.obeys and not self.foreign_profile else 16
         return limit if limit >= 6 else 0
 
     def power(self, now=None):
@@ -96,15 +104,17 @@ class Charger:
     async def send_boot(self):
         await self.send(call.BootNotification("Model", "Vendor", firmware_version=self.firmware))
 
-    async def send_status(self):
-        status = ("Charging" if self.power() else "SuspendedEVSE") if self.plugged else "Available"
+    async def send_status(self, status=None):
+        usual = ("Charging" if self.power() else "SuspendedEVSE") if self.plugged else "Available"
+        status = status or usual
         await self.send(call.StatusNotification(1, "NoError", status, self.timestamp()))
 
     async def plug_in(self):
         self.run_meter()
         await self.send(call.StatusNotification(1, "NoError", "Preparing", self.timestamp()))
         await self.send(call.Authorize("card"))
-        await self.send(call.StartTransaction(1, "card", int(1000 * self.register), self.timestamp()))
+        start = call.StartTransaction(1, "card", int(1000 * self.register), self.timestamp())
+        self.transaction = (await self.send(start)).transaction_id
         self.plugged = True
         await self.send_status()
 
@@ -118,7 +128,7 @@ class Charger:
         self.run_meter()
         current = self.power() / self.phases / 0.23
         samples = [
-            {"measurand": REGISTER, "value": str(int(1000 * self.register))},
+            {"measurand": REGISTER, "value": str(int(1000 * self.register_factor * self.register))},
             {"measurand": POWER, "value": f"{self.power():.3f}", "unit": "kW"},
             *(
                 {"measurand": CURRENT, "value": f" {current:.1f}", "phase": f"L{k + 1}"}
@@ -138,6 +148,7 @@ class Connection(ChargePoint):
     async def _handle_call(self, message):
         await super()._handle_call(message)
         self.charger.requests.append(message.action)
+        self.charger.offers.append(self.charger.amperes())
 
     @on("SetChargingProfile")
     def set_profile(self, connector_id, cs_charging_profiles):
@@ -145,6 +156,9 @@ class Connection(ChargePoint):
         schedule = profile["charging_schedule"]
         periods = schedule["charging_schedule_period"]
         offsets = [period["start_period"] for period in periods]
+        if connector_id == 1 and schedule["charging_rate_unit"] == charger.unit:
+            charger.others["TxDefaultProfile", 1, profile["stack_level"]] = float(periods[0]["limit"])
+            return call_result.SetChargingProfile("Accepted")
         kind = connector_id, profile["stack_level"], profile["charging_profile_kind"]
         if (
             (*kind, schedule["charging_rate_unit"], offsets[0]) != (0, 0, "Absolute", charger.unit, 0)
@@ -162,10 +176,14 @@ class Connection(ChargePoint):
         return call_result.SetChargingProfile("Accepted")
 
     @on("ClearChargingProfile")
-    def clear_profile(self, charging_profile_purpose=None):
-        if charging_profile_purpose != "TxProfile":
-            self.charger.profile = None
-        self.charger.foreign_profile = False
+    def clear_profile(self, charging_profile_purpose=None, connector_id=None):
+        def matches(purpose, connector, level=0):
+            return charging_profile_purpose in (None, purpose) and connector_id in (None, connector)
+
+        charger = self.charger
+        charger.profile = None if matches("TxDefaultProfile", 0) else charger.profile
+        charger.foreign_profile &= not matches("TxProfile", 1)
+        charger.others = {key: amperes for key, amperes in charger.others.items() if not matches(*key)}
         return call_result.ClearChargingProfile("Accepted")
 
     @on("GetConfiguration")
@@ -190,6 +208,12 @@ class Connection(ChargePoint):
             asyncio.create_task((self.charger.send_boot if boot else self.charger.send_status)())
         )
         return call_result.TriggerMessage("Accepted")
+
+    @on("RemoteStopTransaction")
+    def remote_stop(self, transaction_id):
+        self.charger.run_meter()
+        self.charger.car_draws &= not (self.charger.stops and transaction_id == self.charger.transaction)
+        return call_result.RemoteStopTransaction("Accepted")
 
     @on("RemoteStartTransaction")
     def remote_start(self, **_):

@@ -49,9 +49,9 @@ class Bench:
     def clock(self):
         return self.now
 
-    async def start(self, phases=3, autostart=False):
+    async def start(self, phases=3, autostart=False, **keys):
         self.problems, self.acknowledged = {}, []
-        pool = self.network.pool("b", {"device": "vehicle", "energy": 0, "power": 11})
+        pool = self.network.pool("b", {"device": "vehicle", "energy": 0, "power": 11, **keys})
         self.member = Member(
             self.network.config, "b", pool, self.ledger, publish=lambda *_: None, clock=self.clock
         )

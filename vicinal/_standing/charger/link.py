@@ -347,7 +347,6 @@ class ChargerLink:
             self._count_malformed()
         if supervisor.excess and not excess:  # it does not hold what it has accepted
             session.held, session.cleared, session.stop_result = None, False, ""
-            _log.warning("%s: charger: %s; this is recorded", self._member.name, supervisor.excess)
             self._energy.excess = supervisor.excess
             self._run(partial(self._energy.book, now, self._save_record))
         elif supervisor.clock_error != clock_error:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from typing import TYPE_CHECKING, Literal
 
 from pydantic import BaseModel, ConfigDict, Field
@@ -29,7 +28,7 @@ class ChargerRecord(BaseModel):
         register_kwh: the meter's register, as far as its energy is in the ledger.
         register_time: the Unix time at which that value arrived.
         surplus_kwh: ``RegisterCheck.surplus`` at that time.
-        resolution_kwh: the smallest increase of the register so far, but at most 1.
+        resolution_kwh: the smallest increase of the register so far, or a bound on it.
         register_fault: how the register disagrees with the reported power, or None.
         register_too_fast: whether it counts so fast that its unit must be wrong.
         ceiling: the (Unix time, amperes) steps of ``CurrentCeiling``.
@@ -63,7 +62,7 @@ class ChargerRecord(BaseModel):
 
     def encode(self) -> bytes:
         """Return the contents of the file."""
-        return json.dumps({**self.model_dump(), "format": 2}, indent=1).encode()
+        return self.model_dump_json(indent=1).encode()
 
 
 def read_record(path: Path) -> ChargerRecord:
@@ -84,4 +83,5 @@ def read_record(path: Path) -> ChargerRecord:
         raise UserError(
             f"{path}: is damaged or was written by a newer version; delete it to commission the charger again"
         ) from None
+    record.format = 2
     return record

@@ -17,14 +17,14 @@ if TYPE_CHECKING:
 # of a meter in kWh, has been replaced or has sent a wrong value.
 _IMPLAUSIBLE_KILOWATTS, _COARSEST_KWH = 100.0, 1.0
 # Some registers are refreshed less often than they are reported. They may be this many seconds behind.
-_REFRESH_SECONDS = 120.0
+_REFRESH_SECONDS = 60.0
 # Differences below this many kWh are ignored, in addition to the register's resolution.
 _NOISE_KWH = 0.005
 # The register may differ from the reported power by this fraction. They are compared anew after each kWh.
 _POWER_TOLERANCE, _COMPARED_KWH = 0.25, 1.0
 # A meter that reports the power of one phase is off by a factor of 3. A register that outruns the power by
-# more than this factor has a wrong unit, and says nothing about the limits.
-_WRONG_UNIT_FACTOR = 4.0
+# more than this factor, and at more kW than 63 A give, has a wrong unit and says nothing about the limits.
+_WRONG_UNIT_FACTOR, _WRONG_UNIT_KILOWATTS = 4.0, 50.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,7 +46,7 @@ class RegisterChange:
 
 @dataclass(slots=True)
 class _Comparison:
-    """The kWh of an unbroken series of readings: by the register, and at least and at most by the power."""
+    """The kWh of a series of readings: by the register, and at least and at most by the power."""
 
     counted: float = 0.0
     least: float = 0.0
@@ -80,6 +80,7 @@ class RegisterCheck:
             sample: the seconds between readings.
             live: whether the reading describes the present, as opposed to one that was delivered late.
         """
+        unbroken = live and now - min(self._power_at, self.arrived) <= longest_silence(sample)
         by_power = self._integrate_power(reading.power, now, sample) if live else 0.0
         if reading.register is None:
             if (reading.power or 0.0) > CHARGING_KILOWATTS:
@@ -89,10 +90,10 @@ class RegisterCheck:
             return RegisterChange(delivered=by_power if self._record.register_fault else 0.0, doubt=doubt)
         self._missing_since, since = math.inf, self.arrived
         counted, doubt = self._advance(reading.register, reading.time, now)
-        if doubt or not live or now - self._power_at > longest_silence(sample):
+        if doubt or (counted and not unbroken):
             self._comparison = _Comparison()
-        elif now - since <= longest_silence(sample):
-            self._compare_with_power(counted, sample)
+        elif unbroken and self.arrived == now:
+            self._compare_with_power(counted, now - since, sample)
         excess = self._compare_with_limits(counted, since)
         if live and self.arrived == now:
             unreported = abs(now - reading.time) + 1 + sample if counted else _REFRESH_SECONDS
@@ -135,6 +136,8 @@ class RegisterCheck:
             else:
                 last, doubt = outlier[0], f"the register jumped from {last:.8g} to {outlier[0]:.8g} kWh"
         self.value, self.arrived, self._taken, self._outlier = value, now, taken, None
+        if not round(value, 6).is_integer():  # so it does not count in whole kWh
+            self._record.resolution_kwh = min(self._record.resolution_kwh, 0.1)
         if value > last:
             self._may_restart = False
             self._record.resolution_kwh = min(self._record.resolution_kwh, max(round(value - last, 6), 0.001))
@@ -147,18 +150,18 @@ class RegisterCheck:
         (low, high), seconds = sorted((self._power, power)), now - self._power_at
         self._power, self._power_at = power, now
         if seconds > longest_silence(sample):
-            self._comparison = _Comparison(peak_power=power)
             return 0.0
         self._comparison.least += low * seconds / 3600
         self._comparison.most += high * seconds / 3600
         self._comparison.peak_power = max(self._comparison.peak_power, high)
         return (low + high) / 2 * seconds / 3600
 
-    def _compare_with_power(self, counted: float, sample: float) -> None:
+    def _compare_with_power(self, counted: float, seconds: float, sample: float) -> None:
         record, sums = self._record, self._comparison
         sums.counted += counted
         if counted and sums.most and sums.peak_power > CHARGING_KILOWATTS:
-            record.register_too_fast = sums.counted > _WRONG_UNIT_FACTOR * sums.most
+            impossible = record.register_too_fast or 3600 * counted > _WRONG_UNIT_KILOWATTS * seconds
+            record.register_too_fast = impossible and sums.counted > _WRONG_UNIT_FACTOR * sums.most
         noise, behind = record.resolution_kwh + _NOISE_KWH, sums.peak_power * _REFRESH_SECONDS / 3600
         lag = 2 * sample * sums.peak_power / 3600 if counted else behind
         low, high = (1 - _POWER_TOLERANCE) * sums.least - lag, (1 + _POWER_TOLERANCE) * sums.most + behind
