@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import shlex
 import socket
+import subprocess
 
 import pytest
 
 pytest.importorskip("ocpp")
 
+from tests.docs.blocks import DOCS, blocks
+from tests.standing.charger import charge_point
 from tests.standing.charger.charge_point import PASSWORD, Charger
 from tests.standing.service.conftest import confirmed
 from vicinal._standing.member.ledger import Ledger

@@ -31,8 +31,8 @@ async def test_the_python_example_buys_from_its_neighbours(make_garage, monkeypa
 
 
 def home_assistant_blocks():
-    page = DOCS / "operation/home-assistant.md"
-    return [yaml.safe_load(block.text) for block in blocks(page) if block.language == "yaml"]
+    names = "follow-schedule", "bid", "charge-by-seven"
+    return [yaml.safe_load((DOCS / f"examples/home-assistant/{name}.yaml").read_text()) for name in names]
 
 
 def render(text, states, now=0, **names):
