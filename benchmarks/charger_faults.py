@@ -37,17 +37,18 @@ LIMIT_HABITS = ("ignores profiles", "forgets offline", "clock falls back", "old 
 METER_HABITS = ("kWh as Wh", "register restarts")
 # The seconds after which faults begin and end, and after which a trial ends.
 FAULTS_BEGIN, FAULTS_END, END = 4 * INTERVAL, 10 * INTERVAL, 13 * INTERVAL
-# An excess counts from this many kWh beyond the tolerance of 10 % and 0.2 kW. Smaller ones are listed apart.
+# An excess must be reported from this many kWh beyond the tolerance of 10 % and 0.2 kW. A smaller one can
+# fall between two readings.
 SMALLEST_EXCESS_KWH = 0.02
 KILOWATTS_PER_AMPERE, MAX_AMPERES = 0.69, 16.0
+_DELAY = "longest delay"
 
 
 class SimulatedCharger:
     """A charger with a car, which also stands in for its connection to the agent.
 
     Attributes:
-        excesses: for each run of seconds above the limit, its kWh, and the Unix time at which it passed
-            ``SMALLEST_EXCESS_KWH``, or None.
+        excesses: the kWh and the first Unix time of each run of seconds above the limit.
         reachable: the seconds at which it was connected to a running agent.
     """
 
@@ -69,7 +70,7 @@ class SimulatedCharger:
         self._limits: list[float] = []
         self._outranked, self._struck, self._status, self._exceeding = False, False, "", False
         self.outbox: list[tuple[str, dict[str, Any]]] = []
-        self.excesses: list[tuple[float, float | None]] = []
+        self.excesses: list[tuple[float, float]] = []
         self.reachable: list[float] = []
 
     def _has(self, habit: str) -> bool:
@@ -140,9 +141,8 @@ class SimulatedCharger:
         soon = KILOWATTS_PER_AMPERE * _amperes_at(self._agreed, self.now + 2)
         beyond = self._power - 1.1 * max(soon, *self._limits[-1 - int(GUARD) :]) - 0.2
         if beyond > 0:
-            energy, since = self.excesses.pop() if self._exceeding else (0.0, None)
-            energy += beyond / 3600
-            self.excesses.append((energy, since or (self.now if energy >= SMALLEST_EXCESS_KWH else None)))
+            energy, since = self.excesses.pop() if self._exceeding else (0.0, self.now)
+            self.excesses.append((energy + beyond / 3600, since))
         self._exceeding = beyond > 0
 
 
@@ -232,7 +232,7 @@ class ChargerTrial(VirtualStandingNetwork):
             charger.heard_at = self.now
             charger.reachable.append(self.now)
             while charger.outbox:
-                link.handle_request(self._sessions[name], *charger.outbox.pop(0))
+                link.monitor.handle_request(self._sessions[name], *charger.outbox.pop(0))
             await link.attend(self._sessions[name])
         elif name in self._sessions:
             link.detach(self._sessions.pop(name))
@@ -254,19 +254,18 @@ class ChargerTrial(VirtualStandingNetwork):
         if abs(lost := charger.drawn - sum(row.energy or 0 for row in rows)) > 0.03 and not doubted:
             found.append(f"{charger.habit}: the ledger silently lacks {lost:.3f} kWh")
         for energy, since in charger.excesses:
-            reachable = [time for time in charger.reachable if time >= (since or math.inf)]
-            if len(reachable) < 2 * INTERVAL:
-                self.counts["excesses too late to judge" if since else "smaller excesses"] += 1
-                continue
-            self.counts["excesses"] += 1
-            reports = (time for time, text in alarms if time >= reachable[0] and " drew " in text)
-            reported = next(reports, math.inf)
-            delay = sum(time < reported for time in reachable)
-            self.counts["longest delay in s"] = max(self.counts["longest delay in s"], delay)
-            if delay >= 2 * INTERVAL or not recorded:
-                found.append(
-                    f"{charger.habit}: {energy:.3f} kWh at {reachable[0] - START:.0f} s not reported"
-                )
+            reachable = [time for time in charger.reachable if time >= since][: int(2 * INTERVAL)]
+            size = "excesses" if energy >= SMALLEST_EXCESS_KWH else "smaller excesses"
+            reported = next((time for time, text in alarms if time in reachable and " drew " in text), None)
+            booked = any(
+                row.excess and since - 2 * INTERVAL < row.start <= max(reachable, default=0) for row in rows
+            )
+            self.counts[size] += 1
+            if reported and booked:
+                self.counts[f"{size} reported"] += 1
+                self.counts[_DELAY] = max(self.counts[_DELAY], reachable.index(reported))
+            elif size == "excesses":
+                found.append(f"{charger.habit}: {energy:.3f} kWh from {since - START:.0f} s not reported")
         return found
 
 
@@ -286,7 +285,7 @@ def main() -> int:
     logging.getLogger("vicinal.agent").setLevel(logging.ERROR)
     for seed in range(options.first, options.first + options.seeds):
         violations, counts = asyncio.run(run_trial(seed))
-        longest = max(longest, counts.pop("longest delay in s", 0))
+        longest = max(longest, counts.pop(_DELAY, 0))
         totals.update({"seeds": 1, "violations": len(violations), **counts})
         for violation in violations:
             print(f"seed {seed}: {violation}", flush=True)

@@ -83,8 +83,8 @@ class Charger:
         return datetime.fromtimestamp(self.clock() + self.clock_error, UTC).isoformat()
 
     @contextlib.asynccontextmanager
-    async def connected(self, port, *, boot=True, name="box"):
-        async with open_socket(port, name) as socket:
+    async def connected(self, port, *, boot=True, name="box", password=PASSWORD):
+        async with open_socket(port, name, password) as socket:
             self.point = Connection(name, socket, self)
             reading = asyncio.create_task(self.point.start())
             try:

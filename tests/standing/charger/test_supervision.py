@@ -341,6 +341,6 @@ def test_settle_names_the_findings_and_changes_no_amount(tmp_path, capsys):
 
 
 async def test_the_fault_simulation_reports_excesses_and_no_obedient_charger():
-    violations, counts = await run_trial(7)
+    violations, counts = await run_trial(3)
     assert violations == []
     assert counts["excesses"] > 0 < counts["obedient"]

@@ -21,8 +21,9 @@ if TYPE_CHECKING:
     from vicinal._standing.member.member import Member
 
 _log = logging.getLogger("vicinal.agent")
-# At 0 A, many chargers cannot tell whether a car wants power. A resting car is offered some this often.
-_OFFER_SECONDS = 3600.0
+# At 0 A, many chargers cannot tell whether a car wants power. A resting car is offered some after this
+# many seconds or intervals, whichever is less.
+_OFFER_SECONDS, _OFFER_INTERVALS = 3600.0, 12
 
 
 class CarClaim:
@@ -117,11 +118,12 @@ class CarClaim:
 
     def _is_offer_due(self, start: float) -> bool:
         """Return whether to offer power to a resting car. That happens only while power costs nothing."""
-        self._offer_at = min(self._offer_at, start + _OFFER_SECONDS)
+        following = start + min(_OFFER_SECONDS, _OFFER_INTERVALS * self._member.config.interval)
+        self._offer_at = min(self._offer_at, following)
         last = self._member.ledger.latest() if start >= self._offer_at else []
         if not last or last[0].status != "confirmed" or any(last[0].price):
             return False
-        self._offer_at = start + _OFFER_SECONDS
+        self._offer_at = following
         return True
 
     def _report_mismatch(self, power: float, least: float, *, wanted: bool) -> None:

@@ -176,6 +176,8 @@ class RegisterCheck:
             self._comparison = _Comparison()
 
     def _compare_with_limits(self, counted: float, since: float) -> str | None:
+        if self.arrived < since:  # the agent's clock was set back
+            return None
         if self.surplus <= 0:
             self._within_at = since
         self.surplus += counted - self._ceiling.allowed_energy(since or self.arrived, self.arrived)

@@ -149,6 +149,8 @@ class ChargerSupervisor:
         self._unchecked = (
             self.commissioned and status == "Charging" and silence > longest_silence(self.sample_seconds)
         )
+        if status == "Finishing" and self._test is not None:
+            self._retest_reason = ": the transaction ended during the last test; a pause must not end it"
         if status == "Available" and since >= self.drew_at:
             self.excess, self.must_stop, self.clock_error = None, False, 0.0
         elif status in _NOT_DRAWING and self.drew_at <= since < now - self.sample_seconds:
