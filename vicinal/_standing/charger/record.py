@@ -53,7 +53,7 @@ class ChargerRecord(BaseModel):
     resolution_kwh: float = 1.0
     register_fault: str | None = None
     register_too_fast: bool = False
-    ceiling: tuple[tuple[float, float], ...] = Field(((0.0, UNKNOWN_AMPERES),), min_length=1)
+    ceiling: tuple[tuple[float, float], ...] = Field(default=((0.0, UNKNOWN_AMPERES),), min_length=1)
     transaction: int | None = None
     status: str | None = None
     car_present: bool = False
