@@ -258,6 +258,9 @@ class HorizonAdapter(StandingAdapter):
         self._files.append(self._reader.read(key, value, profile_quantity(key)))
         return series_to_json(key, self._files[-1], None, by_clock=True)
 
+    def describe_series_files(self, start: float, end: float) -> list[str]:
+        return self._reader.describe_files(start, max(end, start + self.network.interval), None)
+
     def list_time_notices(self, start: float, end: float, zone: tzinfo | None) -> list[str]:
         notices = [*self._reader.notes, *(x for file in self._files for x in file.describe_gaps(start, end))]
         profiles = {f"the limit {name}": x for name, limit in self._limits.items() for x in limit.values()}

@@ -1,10 +1,13 @@
 """Test that meter and price exports give the right powers and prices, and say what was assumed."""
 
+import logging
 from pathlib import Path
 
 import pandas as pd
 import pytest
 
+from vicinal._standing.files.network import load_network
+from vicinal._standing.service.agent_service import log_time_notices
 from vicinal.topologies import ScenarioError, load_scenario
 from vicinal.topologies._python_api.from_python import scenario_from_arguments
 from vicinal.topologies._tables import series_rows
@@ -244,3 +247,18 @@ def test_a_zone_within_a_word_does_not_refuse_files_without_a_zone():
     loaded = load({"flat": write("time,kW\n" + IN_UTC.format("")), "shop": 1}, tariff=tariff)
     assert loaded.spec.environment.agents["flat"].power == [2.5, 1.5]
     assert any("read as UTC; set environment.timezone" in note for note in loaded.notes)
+
+
+def test_a_standing_agent_logs_how_it_read_the_tariff(caplog):
+    write("HourUTC,price,unit\n" + IN_UTC.format(",ct/kWh"), "prices.csv")
+    network = """
+        name = "yard"
+        topology = { nodes = ["a", "b"], edges = [["a", "b"]] }
+        fallback = { a = 11, b = 11 }
+        decisions = { interval = 3600, guard = 10 }
+        environment = { kind = "convex", periods = 4, limits.grid.upper = 22, tariff = "prices.csv" }
+    """
+    with caplog.at_level(logging.INFO):
+        log_time_notices(load_network(Path(write(network, "network.toml"))), "a", 1.9e9)
+    assert "unit ct/kWh (from the column 'unit'); step 30 min; zone UTC" in caplog.messages[0]
+    assert "mean price 0.015 per kWh" in caplog.messages[0]

@@ -206,6 +206,10 @@ class StandingAdapter:
         smallest = min((capacity for capacity in capacities if capacity > 0.0), default=1.0)
         return float(f"1e{math.floor(math.log10(max(smallest, 1e6 * finest))) - 4}")
 
+    def describe_series_files(self, start: float, end: float) -> list[str]:
+        """Return how each file of time series was read, with its amounts between two Unix times."""
+        return []
+
     def list_time_notices(self, start: float, end: float, zone: tzinfo | None) -> list[str]:
         """Return notices about the network's time series between two Unix times, shown in ``zone``."""
         return []

@@ -170,9 +170,10 @@ def _read_input_table(
             "as at a real first start, every limit is 0 until more than half of the members are online"
         )
     until = timeline.read_end_time()
+    span = min(timeline.times), until or max(timeline.deadline, *timeline.times)
+    notes += network.adapter.describe_series_files(*span)
     notes += network.adapter.list_time_notices(
-        min(timeline.times),
-        until or max(timeline.deadline, *timeline.times),
+        *span,
         timeline.zone or datetime.fromtimestamp(min(timeline.times), UTC).astimezone().tzinfo,
     )
     return InputTable(

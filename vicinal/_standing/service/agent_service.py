@@ -51,6 +51,8 @@ _NOTICE_HORIZON_SECONDS = 86_400
 
 def log_time_notices(network: NetworkFile, member: str, now: float) -> None:
     """Warn if the network's time series have a gap or end within a day of the Unix time ``now``."""
+    for notice in network.adapter.describe_series_files(now, now + _NOTICE_HORIZON_SECONDS):
+        _log.info("%s: %s", member, notice)
     for notice in network.adapter.list_time_notices(now, now + _NOTICE_HORIZON_SECONDS, UTC):
         _log.warning("%s: %s", member, notice)
 
