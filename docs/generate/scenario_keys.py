@@ -130,7 +130,7 @@ def _table(table: Table) -> str:
 
 
 def _variant(model: type[BaseModel]) -> str:
-    """Return a variant's heading: the key and value that select it, or else its required keys."""
+    """Return a variant's heading: the key and value that select it, or else some of its keys."""
     for headings in _OWN_CODE.values():
         if model in headings:
             return headings[model]
@@ -138,7 +138,13 @@ def _variant(model: type[BaseModel]) -> str:
         if key in model.model_fields and get_origin(model.model_fields[key].annotation) is Literal:
             values = " or ".join(f'"{value}"' for value in get_args(model.model_fields[key].annotation))
             return f"`{key} = {values}`"
-    return "with " + ", ".join(f"`{key}`" for key, field in model.model_fields.items() if field.is_required())
+    for kind in plugins.environment_kinds():
+        if plugins.environment(kind).section is model:
+            return f'`kind = "{kind}"`'
+    if names := [name for name in plugins.mechanism_names() if plugins.load_mechanism(name).section is model]:
+        return "`name = " + " or ".join(f'"{name}"' for name in names) + "`"
+    required = [key for key, field in model.model_fields.items() if field.is_required()]
+    return "with " + ", ".join(f"`{key}`" for key in required or [*model.__annotations__][:2])
 
 
 def _prose(model: type[BaseModel]) -> str:

@@ -110,7 +110,7 @@ def test_blocks_that_do_not_work_are_found(tmp_path, monkeypatch):
     monkeypatch.setattr("tests.docs.blocks.ROOT", tmp_path)
     for text, complaint in [
         ("```python\nassert 1 == 2\n```", "AssertionError"),
-        ("```toml\n[stopping]\ntolerance = 2.0\n```", "ValidationError"),
+        ("```toml\n[stopping]\ntolerance = -2.0\n```", "ValidationError"),
         ("```sh\nvicinal show star-8\n```", "exit code 2"),
         ("```sh\nvicinal --version\n```\n\n```text title='out'\nvicinal\n```", None),
         ("```sh\nvicinal --version\n```\n\n```text\nvicinal 99\n```", "printed"),

@@ -194,7 +194,7 @@ def exchange_quotes(
         )
         return me.preprocess_tables(_require_complete_tables(flooded))
     contract = own.contract
-    # Multicast needs each agent's demand and prices, not just sums (docs/mechanisms/networks-multicast.md).
+    # Multicast needs each agent's demand and prices, not just sums (docs/design/network-theory.md).
     assert not isinstance(contract, MulticastContract)
     mine = {name: contract.parts(name, quotes[name]) for name in contract.summed}
     adding = sum_over_link_trees(wires.branches, mine, contract.terms, wires.height, kind)
