@@ -45,6 +45,7 @@ def locate_classes():
 def list_words():
     """Return the words of the examples, the tests and the package's code."""
     files = [*(DOCS / "examples").rglob("*.*"), *(ROOT / "topologies").rglob("*.toml")]
+    files += (ROOT / "docker").glob("*/*.py")
     files += [path for path in (ROOT / "tests").rglob("*.py") if path.name != "test_names.py"]
     texts = [path.read_text("utf-8") for path in files if path.suffix in (".py", ".toml", ".csv", ".yaml")]
     texts += [block.text for page in pages() for block in blocks(page)]
@@ -55,7 +56,7 @@ def list_words():
 @cache
 def list_callables():
     texts = [*read_sources().values(), *(block.text for page in pages() for block in blocks(page))]
-    found = re.findall(r"(?m)(\w+)\(|^class (\w+)|^(?: {4})?(\w+)(?::| =)", "\n".join(texts))
+    found = re.findall(r"(?m)(\w+)\(|^class (\w+)|^(?: {4})?(\w+)(?::| =)|[(,] ?(\w+):", "\n".join(texts))
     return {*dir(builtins), *(name for groups in found for name in groups)}
 
 
