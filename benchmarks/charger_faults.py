@@ -40,6 +40,9 @@ FAULTS_BEGIN, FAULTS_END, END = 4 * INTERVAL, 10 * INTERVAL, 13 * INTERVAL
 # An excess must be reported from this many kWh beyond the tolerance of 10 % and 0.2 kW. A smaller one can
 # fall between two readings.
 SMALLEST_EXCESS_KWH = 0.02
+# A register that hardly moves may only be coarse or slow. It must be doubted once one process of the agent
+# has watched the car draw this many kWh.
+STANDSTILL_KWH = 0.4
 KILOWATTS_PER_AMPERE, MAX_AMPERES = 0.69, 16.0
 _DELAY = "longest delay"
 
@@ -49,6 +52,7 @@ class SimulatedCharger:
 
     Attributes:
         excesses: the kWh and the first Unix time of each run of seconds above the limit.
+        watched: the kWh that it drew while it was connected to the present process of the agent.
         reachable: the seconds at which it was connected to a running agent.
     """
 
@@ -64,6 +68,7 @@ class SimulatedCharger:
         self.now = self.heard_at = START
         self.offline_until, self.plugged, self.hungry, self.stopped = 0.0, True, True, False
         self.drawn, self._register, self._power = 0.0, rng.uniform(1e5, 1e7), 0.0
+        self.watched = 0.0
         self._profile: list[tuple[float, float]] = []
         self._agreed: list[tuple[float, float]] = []  # the profile that it has accepted
         self._offered: list[float] = []
@@ -105,6 +110,7 @@ class SimulatedCharger:
         """Charge for a second, and put the resulting messages into ``outbox``."""
         self.now = now
         self.drawn += self._power / 3600
+        self.watched += online * self._power / 3600
         self._register += self._power / 3.6
         if self.habit and self._has(self.habit) and not self._struck:
             self._struck, self._outranked = True, self._has("old profile")
@@ -184,6 +190,7 @@ class ChargerTrial(VirtualStandingNetwork):
 
     def crash(self, name: str) -> None:
         super().crash(name)
+        self.chargers[name].watched = 0.0
         self._links.pop(name, None)
         self._sessions.pop(name, None)
 
@@ -252,14 +259,17 @@ class ChargerTrial(VirtualStandingNetwork):
         if charger.habit is None and (alarms or doubted or recorded or charger.stopped):
             found.append(f"false alarm: {alarms[:1]}")
         if abs(lost := charger.drawn - sum(row.energy or 0 for row in rows)) > 0.03 and not doubted:
-            found.append(f"{charger.habit}: the ledger silently lacks {lost:.3f} kWh")
+            if charger.habit == "kWh as Wh" and charger.watched < STANDSTILL_KWH:
+                self.counts["wrong units not noticed yet"] += 1
+            else:
+                found.append(f"{charger.habit}: the ledger silently lacks {lost:.3f} kWh")
         for energy, since in charger.excesses:
             reachable = [time for time in charger.reachable if time >= since][: int(2 * INTERVAL)]
             size = "excesses" if energy >= SMALLEST_EXCESS_KWH else "smaller excesses"
             reported = next((time for time, text in alarms if time in reachable and " drew " in text), None)
-            booked = any(
-                row.excess and since - 2 * INTERVAL < row.start <= max(reachable, default=0) for row in rows
-            )
+            # An interval in which the agent was down has no entry, so the nearest earlier one is marked.
+            first = max(row.start for row in rows if row.start <= since)
+            booked = any(row.excess and first <= row.start <= max(reachable, default=0) for row in rows)
             self.counts[size] += 1
             if reported and booked:
                 self.counts[f"{size} reported"] += 1

@@ -2,6 +2,12 @@
 
 All amounts are whole rounding units (steps), with one entry for each shared limit. The members exchange only
 sums. Rounding errors need no account, because the next claim starts from the energy that is still missing.
+
+If the wants of all members fit, they are granted. Otherwise each car claims what its plan needs now, raised
+to its minimum. Its laxity is the number of periods for which it could pause. Claims are granted in this
+order: other devices, cars with a laxity below 2, running cars, waiting cars, and cars that will get less than
+half of their request. Within a class the least laxity wins, and lots break ties. Refused cars try again with
+their minimum. What is left goes to the admitted cars, in proportion to their unmet wants.
 """
 
 from __future__ import annotations

@@ -90,8 +90,10 @@ class RegisterCheck:
             return RegisterChange(delivered=by_power if self._record.register_fault else 0.0, doubt=doubt)
         self._missing_since, since = math.inf, self.arrived
         counted, doubt = self._advance(reading.register, reading.time, now)
-        if doubt or (counted and not unbroken):
-            self._comparison = _Comparison()
+        if doubt or (counted and not unbroken):  # only what the register still owes can be carried over a gap
+            sums = self._comparison
+            owed = 0.0 if doubt else max(0.0, sums.least - (sums.counted + counted) / (1 - _POWER_TOLERANCE))
+            self._comparison = _Comparison(least=owed, most=owed)
         elif unbroken and self.arrived == now:
             self._compare_with_power(counted, now - since, sample)
         excess = self._compare_with_limits(counted, since)
