@@ -242,7 +242,11 @@ class ApexSection(Section):
         description="a number of tokens per round, > 0",
     )
     cap: float | None = Field(
-        default=None, gt=0, description="the highest bid, a number > 0; by default derived from the budget"
+        default=None,
+        gt=0,
+        title="the highest bid; by default the budget times 200 in votes (more with a large beta), times the "
+        "rounds (at most 4,000) for items and partners, and times 50 with a regulariser",
+        description="the highest bid, a number > 0; by default derived from the budget",
     )
     max_gain: float | None = Field(
         default=None,

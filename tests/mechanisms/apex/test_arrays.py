@@ -13,12 +13,15 @@ import pytest
 import vicinal
 from tests.mechanisms.apex.test_voting import SCORES, parts_of
 from vicinal.broker import codec
+from vicinal.interface.registry import protocol_of
 from vicinal.mechanisms.apex._evaluation.voting_replay import VotingReplay
 from vicinal.mechanisms.apex._protocol.bidding import BIDDING_RULES
 from vicinal.mechanisms.apex._protocol.vectorised_voting import block
 from vicinal.mechanisms.apex._protocol.voting import voting
-from vicinal.node.protocol import lockstep
+from vicinal.node.protocol import Say, lockstep
 from vicinal.node.protocol.block import step_protocols_in_turn
+from vicinal.runner._virtual.lockstep import run_scenario_in_lockstep
+from vicinal.topologies import load_scenario
 
 
 def random_vote(seed):
@@ -116,3 +119,26 @@ def test_a_sweep_reports_the_largest_certificate(tmp_path):
     table = vicinal.sweep("apex-voting-31", seeds=[1], out=tmp_path / "sweep", **options)
     result = vicinal.run("apex-voting-31", out=tmp_path / "run", plot=False, **options)
     assert table["certificate"].tolist() == [max(result.bounds.values())]
+
+
+@pytest.mark.parametrize("every", [1, 3, 10])
+@pytest.mark.parametrize("name", ["apex-voting-31", "apex-allocation-20"])
+def test_the_record_from_arrays_is_that_from_messages(name, every, tmp_path):
+    overrides = {"topology.agents": 4, "mechanism.rounds": 30, "record.every": every}
+    parts, records = load_scenario(name, overrides).game().parts("run"), []
+    for protocol in (protocol_of, lambda part, resume: protocol_of(part, resume)):
+        folder = tmp_path / str(len(records))
+        folder.mkdir()
+        run_scenario_in_lockstep(parts, folder, protocol=protocol, thin=True, _merged=records.append)
+    for column in ("agent", "round", "name", "value"):
+        assert getattr(records[0], column).tolist() == getattr(records[1], column).tolist() != []
+
+
+def test_a_number_that_is_not_finite_ends_a_run_without_validation():
+    def overflow(agent):
+        for step in range(9):
+            yield Say(float("inf") if agent == "b" and step > 1 else 0.0)
+
+    group = step_protocols_in_turn({i: overflow(i) for i in "ab"}, {"a": "b", "b": "a"}, _spot_check=True)
+    with pytest.raises(ValueError, match="not finite"):
+        lockstep.run_block(group, lambda *_: None)
