@@ -73,7 +73,12 @@ class _ReportedOutcome:
 
 @single_threaded_blas()  # the matrices are too small for threads to pay
 def evaluate_run(run: FinishedRun) -> dict[str, object]:
-    """Return the outcome of a finished run, with its cost, constraint violation and regret."""
+    """Return the outcome of a finished run, with its cost, constraint violation and regret.
+
+    ``regret`` is the sum of what the agents could gain by changing their final messages, beyond what rounding
+    rules out. ``battery_overruns`` and ``min_power_gaps`` say by agent how far real devices could not follow,
+    and ``simultaneous_charging`` lists the periods in which a battery's variables still waste energy.
+    """
     results, tolerance = typed_results(run.results), typed_rules(run.game.rules)["stopping"]["tolerance"]
     outcome = _ReportedOutcome(run.game, results)
     planner, status = outcome.planner, outcome.first["status"]

@@ -84,6 +84,8 @@ class _Vehicle:
             )
         elif stage == _PLANNED and not on[t]:
             wanted = least
+        if not on[t] and on.sum() == self.most_periods - 1 and stage != _ANY:
+            least = min(max(least, self.unmet), self.power)  # the last period must complete the charge
         if not on[t] and on.sum() >= self.most_periods:
             # One more period would overcharge the vehicle, so this one can only replace its weakest.
             weakest = self.granted[on].min(initial=np.inf)

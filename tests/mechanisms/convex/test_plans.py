@@ -99,6 +99,15 @@ def test_the_extra_cost_of_rounding_is_that_of_the_integer_optimum():
     assert result.rounding_cost == pytest.approx(0.2 * 3.14, abs=1e-4)
 
 
+def test_cars_that_fit_into_one_period_each_do_not_split_the_cheapest():
+    agents = {"a": CAR | {"energy": 8.0}, "b": CAR | {"energy": 8.0}}
+    environment = street(agents, 3, upper=10.5, tariff=[0.3, 0.1, 0.2])
+    result = run(instances.scenario(environment))
+    assert result.cost == pytest.approx(solve_centrally(environment), abs=1e-4)
+    assert result.limit_prices["cable"] == pytest.approx([0, 0.1, 0], abs=1e-5)
+    assert totals(result) == pytest.approx({"a": 1.2, "b": 1.2}, abs=1e-4)
+
+
 def test_identical_cars_take_turns_on_a_cable_that_fits_one():
     agents = dict.fromkeys("abc", CAR | {"energy": 8.28})
     result = run(instances.scenario(street(agents, 6, upper=4.14)))
