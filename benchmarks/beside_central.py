@@ -1,8 +1,8 @@
 """Time whole jobs in lockstep beside cvxpy, which solves the same problems centrally.
 
-``python -m benchmarks.beside_central [--scale 10]`` prints CPU seconds in one process, the best of three
-interleaved runs. A job includes loading, the rounds, the checks and saving. The exit code is 1 if the two
-answers to a problem differ.
+``python -m benchmarks.beside_central [JOB ...] [--scale 10]`` prints CPU seconds in one process, the best of
+three interleaved runs. A job includes loading, the rounds, the checks and saving. The exit code is 1 if the
+two answers to a problem differ.
 """
 
 from __future__ import annotations
@@ -12,6 +12,7 @@ import sys
 import tempfile
 import time
 from collections.abc import Callable
+from pathlib import Path
 from typing import Any
 
 import cvxpy as cp
@@ -101,21 +102,100 @@ def charge_vehicles(agents: int, rng: np.random.Generator) -> tuple[Solver, Solv
     return distributed, central
 
 
+def plan_a_street(agents: int, rng: np.random.Generator) -> tuple[Solver, Solver]:
+    """Return both solvers for the cost of a street's day, which vicinal reads from files. Half of the
+    households have a car, a third have solar panels, and a sixth have a battery.
+    """
+    names, t = [f"h{i}" for i in range(agents)], np.arange(PERIODS)
+    times = [str(np.datetime64("2027-04-14T12:00") + np.timedelta64(15 * k, "m")) for k in range(PERIODS)]
+    load = rng.uniform(0.2, 1.5, (agents, PERIODS)).round(2)
+    price = (0.28 + 0.08 * np.cos(t / 9 - 3)).round(4)
+    sun = (np.cos(2 * np.pi * t / PERIODS).clip(0) * rng.uniform(3, 8, (agents, 1))).round(2)[::3]
+    energy, arrive, depart = (rng.integers(*span, agents) for span in ((10, 35), (18, 32), (70, 80)))
+    series = {
+        "meters": (names, load),
+        "solar": (names[::3], sun),
+        "prices": (["price (EUR/kWh)"], price[None]),
+    }
+    files = {
+        f"{name}.csv": [
+            ",".join(map(str, row))
+            for row in zip(
+                ["time", *times],
+                *([head, *x] for head, x in zip(heads, values.tolist(), strict=True)),
+                strict=True,
+            )
+        ]
+        for name, (heads, values) in series.items()
+    }
+    rows = files["households.csv"] = [
+        "agent,device,power,energy,arrive,depart,efficiency,capacity,start,high"
+    ]
+    for i, name in enumerate(names):
+        rows += [f"{name},load,meters.csv,,,,,,,"]
+        rows += [f"{name},vehicle,11,{energy[i]},{times[arrive[i]]},{times[depart[i]]},0.92,,,"] * (
+            i % 2 == 0
+        )
+        rows += [f"{name},generator,,,,,,,,solar.csv"] * (i % 3 == 0)
+        rows += [f"{name},battery,5,,,,0.95,10,3,"] * (i % 6 == 0)
+    files["street.toml"] = [
+        'utilities.file = "households.csv"\n[environment]\nkind = "convex"\ntariff = { file = "prices.csv" }',
+        f"export_price = 0.08\nlimits.transformer.upper = {2.5 * agents}",
+    ]
+
+    def distributed() -> NDArray[np.float64]:
+        with tempfile.TemporaryDirectory() as folder:
+            for name, lines in files.items():
+                Path(folder, name).write_text("\n".join(lines) + "\n")
+            result = vicinal.run(Path(folder, "street.toml"), lockstep=True, plot=False, out=f"{folder}/run")
+        if not result.passed:
+            raise RuntimeError(result.verdict)
+        return np.array([result.cost])
+
+    def central() -> NDArray[np.float64]:
+        cars, roofs, stores = (np.eye(agents)[:, ::k] for k in (2, 3, 6))
+        car, solar, charge, discharge, level = (
+            cp.Variable((owners.shape[1], PERIODS), nonneg=True) for owners in (cars, roofs, *[stores] * 3)
+        )
+        use = load + cars @ car - roofs @ solar + stores @ (charge - discharge)
+        gain = HOURS * (0.95 * charge - discharge / 0.95)
+        parked = (t >= arrive[::2, None]) & (t < depart[::2, None])
+        limits = [car <= POWER * parked, 0.92 * HOURS * cp.sum(car, 1) == energy[::2], solar <= sun]
+        limits += [
+            charge <= 5,
+            discharge <= 5,
+            level <= 10,
+            level[:, -1] >= 3,
+            cp.sum(use, 0) <= 2.5 * agents,
+        ]
+        limits += [level[:, 0] == 3 + gain[:, 0], cp.diff(level, axis=1) == gain[:, 1:]]
+        cost = HOURS * cp.sum(use @ price + cp.neg(use) @ (price - 0.08))
+        return np.array([cp.Problem(cp.Minimize(cost), limits).solve(cp.CLARABEL)])
+
+    return distributed, central
+
+
 JOBS = {
     "summary": (share_a_good, 10_000),
     "unicast": (share_a_link, 200),
     "vehicles": (charge_vehicles, 200),
+    "street": (plan_a_street, 24),
+    "long-street": (plan_a_street, 240),
 }
 
 
 def main() -> int:
     """Print one row for each job, and return the exit code."""
     parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("jobs", nargs="*", metavar="JOB", help=f"by default all of: {', '.join(JOBS)}")
     parser.add_argument("--scale", type=float, default=1.0, help="multiplies the number of agents")
     parser.add_argument("--repeats", type=int, default=3)
     options, rng, differ = parser.parse_args(), np.random.default_rng(7), False
+    if unknown := set(options.jobs) - set(JOBS):
+        parser.error(f"unknown job {min(unknown)}; expected {', '.join(JOBS)}")
     print("| job | agents | CPU s | cvxpy, CPU s | multiple |\n|---|---|---|---|---|")
-    for name, (build, usual) in JOBS.items():
+    for name in options.jobs or JOBS:
+        build, usual = JOBS[name]
         agents = round(usual * options.scale)
         solvers = build(agents, rng)
         seconds, answers = np.empty((options.repeats, 2)), []
