@@ -69,7 +69,7 @@ def test_every_run_is_repeated_by_its_table_of_faults(name, fifo):
     setup, rng = build_setup(graph, agent, duration=1.2, fifo=fifo)[0], random.Random(0)
     planner = Planner(setup, rng, list(FAULT_CLASSES), drift=0.1 * fifo, until=1.1, may_end_early=False)
     classifier, strikes = StepClassifier(setup.configs), 0
-    for number in range(20):
+    for number in range(26):
         struck = StruckWorld(setup, planner.draw(number, classifier.counts), classifier, rng)
         struck.run_plan(10**6)
         classifier.count_run(struck.seen)
