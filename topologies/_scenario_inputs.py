@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from pydantic import BaseModel, ValidationError
 
+from vicinal.broker.topics import LEVEL
 from vicinal.interface import plugins
 from vicinal.interface.errors import Invalid, format_name_list, invalid
 from vicinal.topologies._files.table_loading import normalise_name
@@ -65,6 +66,10 @@ def inline_utilities_file(data: dict[str, Any], folder: Path) -> ParsedAgents:
     """
     if not is_file_reference(data.get("utilities")):
         return ParsedAgents()
+    if "environment" not in data:
+        implied = fill_default_plugins({**data, "environment": {}})["environment"]
+        if "kind" in implied:  # the table is all that a user's own mechanism needs
+            data["environment"] = implied
     table, section = data.pop("utilities"), fill_default_plugins(data).get("environment")
     if not isinstance(section, dict):
         # Do not raise here if [environment] is malformed or its `kind` is unknown. Scenario validation
@@ -110,12 +115,25 @@ def expand_environment(data: dict[str, Any], folder: Path) -> list[str]:
             kind = plugins.environment(str(filled.get("kind", plugins.DEFAULT_PLUGIN_NAME)))
         except KeyError:
             return notes  # validation reports the unknown kind
+        _replace_names_with_ids(data, kind.plugin_hooks.agent_table or "", folder)
         token = NODE_NAMES.set(lambda: map_ids_to_node_names(data, folder))
         try:
             kind.plugin_hooks.expand_section(section, folder, notes)
         finally:
             NODE_NAMES.reset(token)
     return notes
+
+
+def _replace_names_with_ids(data: dict[str, Any], key: str, folder: Path) -> None:
+    """In the table of agents under the dotted ``key``, replace node names that are not valid ids."""
+    table: Any = data
+    for part in key.split("."):
+        table = table.get(part) if isinstance(table, dict) else None
+    if isinstance(table, dict) and (names := [name for name in table if not LEVEL.match(str(name))]):
+        ids = {name: agent for agent, name in (map_ids_to_node_names(data, folder) or {}).items()}
+        for name in names:
+            if name in ids and ids[name] not in table:
+                table[ids[name]] = table.pop(name)
 
 
 def warn_of_default_sampling(

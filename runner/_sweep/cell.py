@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from vicinal.runner import _limits
 from vicinal.runner._sweep.measurement import measure_scenario
+from vicinal.runner._sweep.options import METRICS as METRICS
 from vicinal.runner._sweep.source import SweepSource, load_sweep_scenario
 from vicinal.runner.errors import Interrupted, UserError
 
@@ -18,31 +19,6 @@ if TYPE_CHECKING:
 
 MetricsRow = dict[str, Any]
 
-# The metrics that a sweep records for each run, with their descriptions. A metric is null in the result table
-# if it does not apply to the run.
-METRICS = {
-    "rounds": "all rounds, including discovery and agreement",
-    "play_rounds": "rounds of the mechanism itself, as in the result of a run",
-    "steps": "networks: steps of the mechanism, each of several rounds",
-    "messages": "messages received, without duplicates",
-    "bytes": "payload bytes of the messages received; null in lockstep",
-    "published": "messages published",
-    "retransmissions": "messages published again",
-    "restarts": "number of agent restarts",
-    "agents": "number of agents",
-    "diameter": "diameter of the graph, or of the spanning tree",
-    "distance": "allocation error relative to the largest share; otherwise error or certificate",
-    "price_error": "price error relative to the largest price",
-    "welfare": "welfare, as in the result of a run",
-    "welfare_missing": "optimal welfare minus achieved welfare",
-    "tax_sum": "sum of taxes or payments",
-    "tax_scale": "sum of |tax|",
-    "bound": "the contraction bound",
-    "regret": "networks: best one-shot deviation found",
-    "overshoot": "networks: largest excess over a capacity",
-    "virtual_seconds": "duration of the run in virtual time",
-    "cpu_seconds": "processor time used",
-}
 STATUS_COLUMNS = ("kept", "verdict", "error", "hash")
 
 

@@ -1,5 +1,30 @@
 """Defaults, limits and notices that ``vicinal sweep`` and ``vicinal.sweep`` share."""
 
+# The metrics that a sweep records for each run, with their descriptions. A metric is null in the result table
+# if it does not apply to the run.
+METRICS = {
+    "rounds": "all rounds, including discovery and agreement",
+    "play_rounds": "rounds after the set-up; for APEX, its decisions",
+    "steps": "networks: steps, each of several rounds",
+    "messages": "messages received, without duplicates",
+    "bytes": "payload bytes of the messages received; null in lockstep",
+    "published": "messages published",
+    "retransmissions": "messages published again",
+    "restarts": "number of agent restarts",
+    "agents": "number of agents",
+    "diameter": "diameter of the graph, or of the spanning tree",
+    "distance": "relative allocation error; else the error or certificate",
+    "price_error": "price error relative to the largest price",
+    "welfare": "sum of the utilities, less any cost",
+    "welfare_missing": "optimal welfare minus achieved welfare",
+    "tax_sum": "sum of taxes or payments",
+    "tax_scale": "sum of |tax|",
+    "bound": "the contraction bound",
+    "regret": "networks: best one-shot deviation found",
+    "overshoot": "networks: largest excess over a capacity",
+    "virtual_seconds": "duration of the run in virtual time",
+    "cpu_seconds": "processor time used",
+}
 # The metrics shown if the user names none.
 DEFAULT_METRICS = ("rounds", "messages", "distance")
 ASYNC_AGENT_METRICS = ("messages", "bytes", "virtual_seconds")  # the default for runs without rounds

@@ -96,6 +96,16 @@ def test_a_scenario_lists_the_graphs_that_python_does(topology, graph, validator
     assert any("1 self-loop dropped" in note for note in mine.notes) == ("[2, 2]" in topology)
 
 
+def test_a_scenario_calls_agents_by_the_names_of_its_nodes():
+    Path("bids.csv").write_text("agent,value\nZoë,10\nBen K.,8\n", "utf-8")
+    auction = """topology.edges = [["Zoë", "Ben K."]]
+mechanism.name = "tests.runner.deviate.textbook:FirstPrice"
+"""
+    for inputs in ('utilities.file = "bids.csv"', 'environment.values = { "Zoë" = 10.0, "Ben K." = 8.0 }'):
+        Path("auction.toml").write_text(auction + inputs, "utf-8")
+        assert load_scenario("auction.toml").private == {"Ben_K": {"value": 8.0}, "Zoe": {"value": 10.0}}
+
+
 def test_every_command_takes_the_newest_run_of_a_folder(capsys):
     result = vicinal.run("star-9", lockstep=True, plot=False)
     for command in (["show", "--json"], ["export"], ["export", "--table", "record"]):

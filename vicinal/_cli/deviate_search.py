@@ -83,7 +83,8 @@ def _describe_finding(finding: FalseInput, loaded: LoadedScenario) -> str:
     elif not finding.usable_runs:
         text = f"{name} is untested: its {format_count(finding.runs, 'run')} failed or were unusable"
     else:
-        text = f"{name} gains nothing beyond the accuracy of the runs, {finding.noise:.1e}"
+        text = f"{name} gains nothing"
+        text += f" beyond the accuracy of the runs, {finding.noise:.1e}" if finding.noise else ""
     if finding.bound is not None:
         capped = getattr(loaded.spec.environment, "price_cap", None) is not None
         which = "false input that keeps prices within price_cap" if capped else "false input"

@@ -16,6 +16,7 @@ from vicinal.runner._sweep.options import (
     ASYNC_AGENT_METRICS,
     DEFAULT_METRICS,
     MAX_JOBS,
+    METRICS,
     SEEDS_IRRELEVANT_NOTICE,
 )
 from vicinal.runner.errors import UserError
@@ -40,7 +41,11 @@ EXAMPLES = """examples:
   vicinal sweep summary-tree-31 --grid topology.agents=31,127 --grid mechanism.variant=anchored,weighted \\
       --seeds 0-9 --lockstep --jobs 2 --metric play_rounds --metric messages
   vicinal sweep consensus-ratio-er-31 --seeds 0-99 --interval bootstrap --out averages
+
+metrics (a mechanism may add more):
 """
+_METRICS = METRICS | {"gain": "the most that deviate --search finds an agent to gain"}
+EXAMPLES += "".join(f"  {name:<16} {meaning}\n" for name, meaning in _METRICS.items())
 MAX_METRICS = 6
 
 
@@ -69,7 +74,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         metavar="NAME",
         help=(
             f"metric to print and plot (repeatable; default: {', '.join(DEFAULT_METRICS)}); "
-            "the Parquet file contains all metrics except gain, which runs deviate --search for every run"
+            "the Parquet file contains all metrics but gain only if it is named"
         ),
     )
     parser.add_argument(
@@ -171,10 +176,9 @@ def select_metrics(
         UserError: if a metric or interval is unknown. The message suggests the nearest name.
     """
     from vicinal.interface.suggestions import did_you_mean
-    from vicinal.runner._sweep.cell import METRICS as EVERYWHERE
     from vicinal.runner._sweep.statistics import INTERVAL_METHODS
 
-    known = list(dict.fromkeys([*EVERYWHERE, "gain", *measures]))
+    known = {**_METRICS, **measures}
     names = tuple(dict.fromkeys(arguments.metrics or default))
     for name in names:
         if name not in known:

@@ -128,7 +128,7 @@ def test_committed_deviation_pays_against_learners_but_not_fixed_messages():
 def test_hiding_demand_on_corn_pays_without_a_mechanism_and_costs_at_its_equilibrium():
     report = tried("unicast", "exaggerate", 0.7, 1.0)
     lie, honest = report.points
-    # Check the figures in docs/guides/deviate.md: hiding demand gains 15.3 % without a mechanism,
+    # Hiding demand gains 15.3 % without a mechanism,
     # and loses 1.1 % at the mechanism's equilibrium.
     assert lie.naive["a3"] / report.naive["a3"] == pytest.approx(0.153, abs=5e-4)
     assert lie.held["a3"] / report.honest.payoffs["a3"] == pytest.approx(-0.011, abs=5e-4)

@@ -18,7 +18,6 @@ from vicinal.runner._sweep.statistics import MeanEstimate
 
 SMALL = ["sweep", "summary-tree-31", "--set", "topology.agents=7", "--jobs", "1", "--quiet"]
 GRID = ["--grid", "environment.eta=26.0,40.0", "--seeds", "0-2"]
-PAGE = (Path(__file__).parents[3] / "docs" / "guides/sweep.md").read_text("utf-8")
 
 
 @pytest.fixture
@@ -294,6 +293,9 @@ def test_missing_matplotlib_is_reported_before_anything_runs(tmp_path, capsys, m
     assert [*heard[1:], errors] == ["", ""]
 
 
-def test_every_metric_is_documented():
-    for name in METRICS:
-        assert f"`{name}`" in PAGE, name
+def test_the_help_lists_every_metric_and_no_single_seed(capsys):
+    with pytest.raises(SystemExit):
+        entry_point.main(["sweep", "--help"])
+    text = capsys.readouterr().out
+    assert [name for name in (*METRICS, "gain") if f"\n  {name} " not in text] == []
+    assert "--seed " not in text
