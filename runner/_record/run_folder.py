@@ -19,4 +19,6 @@ def resolve_newest_run(path: Path) -> Path:
     """Return the newest run if ``path`` is a folder of runs, otherwise ``path`` itself."""
     if os.path.exists(path / "meta.json") or not (os.path.isdir(path) and os.access(path, os.X_OK)):
         return path
-    return next(iter(list_run_directories(path)), path)
+    # The output of ``vicinal deviate`` resembles a run, but has no result.
+    runs = sorted(list_run_directories(path), key=lambda run: (run / "deviation.json").exists())
+    return runs[0] if runs else path

@@ -108,6 +108,11 @@ mechanism.name = "tests.runner.deviate.textbook:FirstPrice"
 
 def test_every_command_takes_the_newest_run_of_a_folder(capsys):
     result = vicinal.run("star-9", lockstep=True, plot=False)
+    lie = (
+        "deviate star-9 --agent a01 --strategy scale --size 2 --set record.plot=false --set topology.agents=3"
+    )
+    assert main(lie.split()) == 0
+    capsys.readouterr()
     for command in (["show", "--json"], ["export"], ["export", "--table", "record"]):
         assert main([*command, result.run_dir]) == 0
         direct = capsys.readouterr().out
