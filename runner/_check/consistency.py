@@ -105,7 +105,7 @@ def _diameter_lower_bound(graph: nx.DiGraph) -> int:
 
 def _find_disagreements(evidence: RecordedRun) -> Iterator[str]:
     for name in ("agents", "diameter", *evidence.loaded.family.agreed):
-        # Skip the agents' convergence flags (`satisfied`), which have their own check, `stop_round`. In
+        # Skip the agents' convergence flags (`satisfied`), which have their own check, `stop-round`. In
         # asynchronous mode, also skip the round counts, because each agent counts its own steps.
         if name == "satisfied" or (evidence.free and name in ("play_rounds", "rounds")):
             continue

@@ -111,7 +111,6 @@ class RunProgressDisplay:
         self._said_down: frozenset[str] = frozenset()
         self._said_at = -DOWN_PAUSE
         self._absent: dict[str, Mapping[str, str]] = {}
-        self._notes: dict[str, str] = {}
         self._began = clock()
         self._pace_since = (self._began, 0)
         self._drawn = -1.0
@@ -173,25 +172,6 @@ class RunProgressDisplay:
         if self._together is None:
             self._changed()
 
-    def mark_finished(self, agent: str) -> None:
-        """Mark an agent as finished, and forget which neighbours it suspected to be down."""
-        if agent in self._rounds:
-            self._enter_phase(agent, STOPPING)
-            self._update_suspects(agent, {})
-            self._changed()
-
-    def set_status_note(self, who: str, text: str) -> None:
-        """Show a status note for a subprocess, such as the recorder or one that runs agents. An empty text
-        removes the note.
-        """
-        if text:
-            self._notes[who] = text
-            if self._live is None:
-                self._print_line(f"{who}: {text}")
-        else:
-            self._notes.pop(who, None)
-        self._changed()
-
     def panel_lines(self) -> dict[str, str]:
         """Return the lines of the terminal's progress panel as label -> text."""
         count = len(self._rounds)
@@ -228,7 +208,7 @@ class RunProgressDisplay:
         if absent := _reporters_by_suspect(self._absent):
             named = [f"{other} (reported by {', '.join(by[:3])})" for other, by in sorted(absent.items())]
             shown["excluded"] = "; ".join(named[:5]) + (" ..." if len(named) > 5 else "")
-        return shown | self._notes
+        return shown
 
     def _enter_phase(self, agent: str, phase: str) -> None:
         _move_count(self._in_phase, self._phases[agent], phase)

@@ -42,7 +42,6 @@ _RESTART_COUNTS_NOTE = "agent restarts; counts may miss the last 0.2 s before ea
 PLOT_FILE = "convergence.png"
 _WHOLE, _FIRST = 20, 10  # With more than _WHOLE agents, the outcome table lists only _FIRST of them.
 _TABLE_WIDTH = 96  # Further tables omit the columns beyond this many characters.
-_MAX_LISTED_COMPONENTS = 8  # maximum number of connected components to list
 
 
 @dataclass(frozen=True, slots=True)

@@ -62,12 +62,6 @@ class SharingProblem:
         """Return what ``x`` units of the good are worth to an agent of this type."""
         return value(self.form, x, self.types[kind])
 
-    def objective_term(self, z: float) -> float:
-        """Return what one agent's valuation z contributes to the objective of fair sharing: z - eps z^2,
-        where eps is the fairness parameter.
-        """
-        return z - self.eps * z * z
-
     def supply_cost(self, total: float) -> float:
         """Return the cost of supplying this total amount of the good."""
         return self.cost * total * total if self.form == "grid" else 0.0

@@ -100,8 +100,8 @@ def test_gain_from_truth_equals_the_planners_loss_from_a_misreport(setting, agen
             worth = [setting.value(x, j) for j, x in enumerate(shares)]
             own = setting.value(shares[report], true)
             return (
-                sum(n * setting.objective_term(v) for n, v in zip(counts, worth, strict=True))
-                + setting.objective_term(own)
+                sum(n * (v - setting.eps * v * v) for n, v in zip(counts, worth, strict=True))
+                + (own - setting.eps * own * own)
                 - cost
             )
 

@@ -354,4 +354,4 @@ def test_entry_is_forwarded_once_and_not_back_to_its_sender():
     found = stop.value.value
     assert found.tables == {"l": {"a": (1.0, 2.0), "b": (3.0, 4.0), "c": (6.0, 7.0)}}
     assert found.missing == {}
-    assert found.last_round_with_news == 2
+    assert max(found.rounds.values()) == 2

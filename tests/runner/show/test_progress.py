@@ -47,7 +47,7 @@ def test_the_network_is_in_the_phase_of_its_last_agent():
         ]:
             shown.update(agent, told)
             phases.append(shown.phase)
-        shown.mark_finished("b")
+        shown.update("b", info(90, state="gone"))
         phases.append(shown.phase)
     assert phases == ["starting"] * 2 + ["discovery"] * 2 + ["agreeing"] * 2 + ["running"] * 3 + ["stopping"]
 
@@ -67,7 +67,6 @@ def test_progress_statistics_cover_all_agents():
         shown.update("c", info(100, state="gone"))
         clock.now = 8.0
         shown.update("a", info(104, record={"residual": 3e-4, **FACTS}, rejected={"undecodable": 2}))
-        shown.set_status_note("recorder", "failed")
         assert shown.panel_lines() == {
             "phase": "running",
             "agents": "3 of 3 connected, 1 finished",
@@ -75,10 +74,7 @@ def test_progress_statistics_cover_all_agents():
             "largest residual": "5.00e-03",
             "contraction bound": "0.992717 per round, at xi 0.9927, delta 15.96",
             "dropped": "3 undecodable",
-            "recorder": "failed",
         }
-        shown.set_status_note("recorder", "")
-        assert "recorder" not in shown.panel_lines()
 
 
 def test_without_a_terminal_each_phase_is_one_line():
@@ -88,11 +84,9 @@ def test_without_a_terminal_each_phase_is_one_line():
             shown.update("a", info(k, "survey"))
         for k in range(50, 90):
             shown.update("a", info(k, record=FACTS))
-        shown.set_status_note("recorder", "disk full")
     assert file.getvalue().splitlines() == [
         "discovery: 1 agents, round 0, 0.0 s",
         "running: 1 agents, round 50, 0.0 s; contraction bound 0.992717 per round, at xi 0.9927, delta 15.96",
-        "recorder: disk full",
     ]
 
 
@@ -120,7 +114,6 @@ def test_quiet_says_nothing():
         where, file = console(terminal)
         with RunProgressDisplay(where, ["a"], quiet=True) as shown:
             shown.update("a", info(3))
-            shown.set_status_note("recorder", "disk full")
         assert file.getvalue() == ""
 
 
@@ -196,7 +189,7 @@ def test_suspicions_of_a_finished_agent_are_not_shown():
         shown.update("a", info(3, suspects={"b": "down"}))
         assert "suspected down" in shown.panel_lines()
         clock.now += 2
-        shown.mark_finished("a")
+        shown.update("a", info(3, state="gone"))
         assert "suspected down" not in shown.panel_lines()
     assert file.getvalue().splitlines() == ["suspected down: b (reported by a)", "responding again: b"]
 

@@ -64,11 +64,6 @@ class FloodResult:
     rounds: Mapping[str, int]
     towards: Mapping[str, tuple[int, AgentId]]
 
-    @property
-    def last_round_with_news(self) -> int:
-        """The last round of the flood in which this agent received new data."""
-        return max(self.rounds.values(), default=0)
-
 
 def flood_quotes(
     me: AgentId,
