@@ -34,6 +34,8 @@ class ClearingDeviations(DeviationModel):
         first = next(iter(reported.values()))
         if (status := first["status"]) != "optimal":
             raise UserError(f"the honest run is {status}; deviations need a scenario that has a solution")
+        if "running" in first:
+            raise UserError("schedules are rounded to min_power; deviations need a scenario without that key")
         planner = ConvexPlanner(game, reported)
         price = planner.read_prices(first) * planner.hours
 

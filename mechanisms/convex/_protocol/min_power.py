@@ -160,10 +160,11 @@ def round_vehicle_schedules(
         yield from sum_over_members(np.array([measure_power_gap(private, relaxed.z) > POWER_TOLERANCE]) * 1.0)
     ):
         return task, relaxed
-    vehicles = yield from _grant_periods(task, private, relaxed)
-    running, steps = tuple(tuple((car.granted > 0).tolist()) for car in vehicles), relaxed.steps
-    # First ask for all energy, for which other devices may make room. Then settle for what was granted.
-    for settling in (False, True):
+    steps = relaxed.steps
+    # Count on other devices to make room, then only within the granted periods, and at last not at all.
+    for borrowing, settling in ((True, False), (False, False), (False, True)):
+        vehicles = yield from _grant_periods(task, private, relaxed, borrowing)
+        running = tuple(tuple((car.granted > 0).tolist()) for car in vehicles)
         energies = tuple(car.choose_energy(settling) for car in vehicles)
         rounded = _constrain(task, fix_charging_periods(private, energies, running))
         found = yield from search(rounded)
@@ -198,9 +199,12 @@ def _constrain(task: PriceSearchTask, private: ClearingInput) -> PriceSearchTask
 
 
 def _grant_periods(
-    task: PriceSearchTask, private: ClearingInput, relaxed: PriceSearchState
+    task: PriceSearchTask, private: ClearingInput, relaxed: PriceSearchState, borrowing: bool
 ) -> Generator[TreeAggregation, AggregationReply, list[_Vehicle]]:
-    """Divide the room that other devices leave below the upper bounds, beginning with the cheapest period."""
+    """Divide the room that other devices leave below the upper bounds, beginning with the cheapest period.
+
+    If ``borrowing``, vehicles that still lack energy in the end also get the room of flexible devices.
+    """
     limits, periods, hours = task.limits, private["periods"], private["hours"]
     parts = list(zip(list_devices(private["device"]), split_use(private, relaxed.z), strict=True))
     vehicles = [_Vehicle(device, use, hours) for device, use in parts if "min_power" in device]
@@ -210,15 +214,18 @@ def _grant_periods(
     room = np.where(np.isfinite(limits.upper), limits.upper - relaxed.load, 0.0) / step
     room = np.round(room + (yield from sum_over_members(np.outer(weights, own)))).clip(0)
     idle = sum((use + device["high"] for device, use in parts if device["device"] == "generator"), 0 * own)
+    flexible = sum((use.clip(0) for device, use in parts if device["device"] != "load"), -own)
     reserve = np.round((yield from sum_over_members(np.outer(weights, idle))))
+    borrowed = np.round((yield from sum_over_members(np.outer(weights, flexible))))
     # The price of an upper bound is a rent, which says nothing about the cost of using the period.
     price = limits.clip_prices(relaxed.price)
     cost = hours * broadcast_to_vector(private["tariff"], periods)
     cost += np.where(limits.lower == limits.upper, price, price.clip(None, 0)).sum(0)
     priced = np.abs(price[weights > 0]).sum(0) > _NEGLIGIBLE * largest_entry(np.abs(cost))
     order = np.argsort(cost, kind="stable")
-    for stage in (_FAVOURED, _PLANNED, _ANY):
-        room += reserve * (stage == _PLANNED)  # generators may raise their output once the plans are used up
+    # Generators may raise their output once the plans are used up.
+    for stage, added in [(_FAVOURED, 0), (_PLANNED, reserve), (_ANY, 0), *[(_ANY, borrowed)] * borrowing]:
+        room += added
         asking = yield from sum_over_members(sum((car.list_candidates(stage) for car in vehicles), 0 * own))
         for position in np.flatnonzero(asking[order]):
             t, later = order[position], order[position + 1 :]

@@ -108,6 +108,15 @@ def test_cars_that_fit_into_one_period_each_do_not_split_the_cheapest():
     assert totals(result) == pytest.approx({"a": 1.2, "b": 1.2}, abs=1e-4)
 
 
+def test_a_flexible_device_makes_room_for_a_minimum_power(capsys):
+    result = run(STREET, {"environment.agents.van.min_power": 4.14})
+    assert (result.verdict, result.bills["van"]["bought"]) == ("kept", pytest.approx(12))
+    assert_followable(column(result, "use.van"), CAR)
+    command = f"deviate {STREET} --agent van --strategy overstate --size 1.5"
+    assert main([*command.split(), "--set", "environment.agents.van.min_power=4.14"]) == 2
+    assert "rounded to min_power" in capsys.readouterr().err
+
+
 def test_identical_cars_take_turns_on_a_cable_that_fits_one():
     agents = dict.fromkeys("abc", CAR | {"energy": 8.28})
     result = run(instances.scenario(street(agents, 6, upper=4.14)))

@@ -5,8 +5,6 @@ import random
 import pytest
 
 from tests.standing.adapters.support import START, decide, latest, make_network, start
-from vicinal.interface.errors import ScenarioError
-from vicinal.topologies.scenario import load_scenario
 
 HOUR, CAP = 3600, 0.5
 
@@ -75,14 +73,3 @@ def test_a_message_with_the_same_energy_is_a_new_reading_unless_it_is_redelivere
         world.sites["a"].member.set_input(message, may_repeat=may_repeat)
         world.run(1)
         assert latest(world)["a"].result["energy"] == pytest.approx(left, abs=0.02)
-
-
-def test_a_single_run_refuses_a_minimum_and_names_the_study(tmp_path):
-    (path := tmp_path / "day.toml").write_text(
-        'topology = { nodes = ["a", "b"], edges = [["a", "b"]] }\n'
-        '[environment]\nkind = "convex"\nlimits.grid.upper = 11\n'
-        'agents.a = { device = "vehicle", power = 11, energy = 5, min_power = 4.14 }\n'
-        'agents.b = { device = "load", power = 0 }\n'
-    )
-    with pytest.raises(ScenarioError, match=r"agents\.a\.min_power: got 4\.14.*--inputs TABLE --virtual"):
-        load_scenario(path)
