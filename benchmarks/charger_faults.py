@@ -37,21 +37,20 @@ LIMIT_HABITS = ("ignores profiles", "forgets offline", "clock falls back", "old 
 METER_HABITS = ("kWh as Wh", "register restarts")
 # The seconds after which faults begin and end, and after which a trial ends.
 FAULTS_BEGIN, FAULTS_END, END = 4 * INTERVAL, 10 * INTERVAL, 13 * INTERVAL
-# An excess must be reported from this many kWh beyond the tolerance of 10 % and 0.2 kW. A smaller one can
-# fall between two readings.
+# An excess must be reported within two intervals of reaching this many kWh beyond the tolerance of 10 % and
+# 0.2 kW. A smaller one can fall between two readings, or below the register's resolution.
 SMALLEST_EXCESS_KWH = 0.02
 # A register that hardly moves may only be coarse or slow. It must be doubted once one process of the agent
 # has watched the car draw this many kWh.
 STANDSTILL_KWH = 0.4
 KILOWATTS_PER_AMPERE, MAX_AMPERES = 0.69, 16.0
-_DELAY = "longest delay"
 
 
 class SimulatedCharger:
     """A charger with a car, which also stands in for its connection to the agent.
 
     Attributes:
-        excesses: the kWh and the first Unix time of each run of seconds above the limit.
+        excesses: for each run of seconds above the limit, the Unix time and the kWh so far of each second.
         watched: the kWh that it drew while it was connected to the present process of the agent.
         reachable: the seconds at which it was connected to a running agent.
     """
@@ -75,7 +74,7 @@ class SimulatedCharger:
         self._limits: list[float] = []
         self._outranked, self._struck, self._status, self._exceeding = False, False, "", False
         self.outbox: list[tuple[str, dict[str, Any]]] = []
-        self.excesses: list[tuple[float, float]] = []
+        self.excesses: list[list[tuple[float, float]]] = []
         self.reachable: list[float] = []
 
     def _has(self, habit: str) -> bool:
@@ -147,8 +146,8 @@ class SimulatedCharger:
         soon = KILOWATTS_PER_AMPERE * _amperes_at(self._agreed, self.now + 2)
         beyond = self._power - 1.1 * max(soon, *self._limits[-1 - int(GUARD) :]) - 0.2
         if beyond > 0:
-            energy, since = self.excesses.pop() if self._exceeding else (0.0, self.now)
-            self.excesses.append((energy + beyond / 3600, since))
+            run = self.excesses.pop() if self._exceeding else []
+            self.excesses.append([*run, (self.now, (run[-1][1] if run else 0.0) + beyond / 3600)])
         self._exceeding = beyond > 0
 
 
@@ -263,19 +262,21 @@ class ChargerTrial(VirtualStandingNetwork):
                 self.counts["wrong units not noticed yet"] += 1
             else:
                 found.append(f"{charger.habit}: the ledger silently lacks {lost:.3f} kWh")
-        for energy, since in charger.excesses:
-            reachable = [time for time in charger.reachable if time >= since][: int(2 * INTERVAL)]
-            size = "excesses" if energy >= SMALLEST_EXCESS_KWH else "smaller excesses"
-            reported = next((time for time, text in alarms if time in reachable and " drew " in text), None)
+
+        def is_reported(since: float, deadline_from: float) -> bool:
+            end = max([time for time in charger.reachable if time >= deadline_from][: int(2 * INTERVAL)])
             # An interval in which the agent was down has no entry, so the nearest earlier one is marked.
             first = max(row.start for row in rows if row.start <= since)
-            booked = any(row.excess and first <= row.start <= max(reachable, default=0) for row in rows)
+            booked = any(row.excess and first <= row.start <= end for row in rows)
+            return booked and any(since <= time <= end and " drew " in text for time, text in alarms)
+
+        for run in charger.excesses:
+            since, large = run[0][0], next((time for time, kwh in run if kwh >= SMALLEST_EXCESS_KWH), None)
+            size = "excesses" if large else "smaller excesses"
             self.counts[size] += 1
-            if reported and booked:
-                self.counts[f"{size} reported"] += 1
-                self.counts[_DELAY] = max(self.counts[_DELAY], reachable.index(reported))
-            elif size == "excesses":
-                found.append(f"{charger.habit}: {energy:.3f} kWh from {since - START:.0f} s not reported")
+            self.counts[f"{size} reported within two intervals of their start"] += is_reported(since, since)
+            if large and not is_reported(since, large):
+                found.append(f"{charger.habit}: {run[-1][1]:.3f} kWh from {since - START:.0f} s not reported")
         return found
 
 
@@ -291,18 +292,16 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
     parser.add_argument("--seeds", type=int, default=300, help="the number of trials")
     parser.add_argument("--first", type=int, default=0, help="the first seed")
-    options, totals, longest = parser.parse_args(), Counter[str](), 0
+    options, totals = parser.parse_args(), Counter[str]()
     logging.getLogger("vicinal.agent").setLevel(logging.ERROR)
     for seed in range(options.first, options.first + options.seeds):
         violations, counts = asyncio.run(run_trial(seed))
-        longest = max(longest, counts.pop(_DELAY, 0))
         totals.update({"seeds": 1, "violations": len(violations), **counts})
         for violation in violations:
             print(f"seed {seed}: {violation}", flush=True)
         if totals["seeds"] % 50 == 0:
             print(f"{totals['seeds']} of {options.seeds} seeds", file=sys.stderr, flush=True)
     print(", ".join(f"{name} {count}" for name, count in totals.items()))
-    print(f"longest delay of a report: {longest} s of being reachable")
     return int(totals["violations"] > 0)
 
 
