@@ -7,7 +7,6 @@ import re
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from vicinal.runner._record.run_folder import resolve_newest_run
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
@@ -57,13 +56,3 @@ def parse_seed_range(text: str) -> range:
     if match is None or (match[2] is not None and int(match[2]) < int(match[1])):
         raise UserError(f"--seeds {text}: expected A-B with 0 <= A <= B, or one seed")
     return range(int(match[1]), int(match[2] or match[1]) + 1)
-
-
-def is_run_directory(source: str | Path) -> bool:
-    """Return whether a SCENARIO argument is the path of a run directory, or of a folder of runs. The name of
-    a bundled scenario takes precedence.
-    """
-    from vicinal.topologies import bundled
-
-    is_run = os.path.isfile(resolve_newest_run(Path(source)) / "meta.json")
-    return is_run and all(str(source) != name for name, _, _ in bundled())

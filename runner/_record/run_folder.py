@@ -3,10 +3,7 @@
 from __future__ import annotations
 
 import os
-from typing import TYPE_CHECKING
-
-if TYPE_CHECKING:
-    from pathlib import Path
+from pathlib import Path
 
 
 def list_run_directories(folder: Path) -> list[Path]:
@@ -22,3 +19,13 @@ def resolve_newest_run(path: Path) -> Path:
     # The output of ``vicinal deviate`` resembles a run, but has no result.
     runs = sorted(list_run_directories(path), key=lambda run: (run / "deviation.json").exists())
     return runs[0] if runs else path
+
+
+def is_run_directory(source: str | Path) -> bool:
+    """Return whether a SCENARIO argument is the path of a run directory, or of a folder of runs. The name of
+    a bundled scenario takes precedence.
+    """
+    from vicinal.topologies import bundled
+
+    is_run = os.path.isfile(resolve_newest_run(Path(source)) / "meta.json")
+    return is_run and all(str(source) != name for name, _, _ in bundled())

@@ -45,7 +45,7 @@ def measure_scenario(
     else:
         from vicinal.runner.api import run
 
-        mode = {"lockstep": lockstep, "virtual": not lockstep}
+        mode: dict[str, Any] = {"lockstep": lockstep, "virtual": not lockstep}
         result = run(loaded, out=out, plot=False, progress=False, warn=warn, **mode)
     row = _extract_metrics(result, loaded)
     if gain:

@@ -8,9 +8,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from vicinal.runner._load_scenario import is_run_directory
 from vicinal.runner._record.code_consent import confirm_stored_code
-from vicinal.runner._record.run_folder import resolve_newest_run
+from vicinal.runner._record.run_folder import is_run_directory, resolve_newest_run
 from vicinal.runner._record.stored_code import verify_archived_files
 from vicinal.topologies import load_scenario
 from vicinal.topologies._sections.overrides import apply_overrides

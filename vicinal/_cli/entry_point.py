@@ -45,10 +45,9 @@ from vicinal._cli.parser import MAIN_EXAMPLES, GroupedCommandsFormatter, Suggest
 from vicinal._cli.scenario_arguments import add_scenario_arguments, scenario_from_arguments
 from vicinal._cli.standing import agent_command, ledger_command, network_command, settle_command
 from vicinal.broker._system.memory import is_out_of_memory, release_frames
-from vicinal.runner import _load_scenario as given
 from vicinal.runner._launch.platform_support import require_posix
 from vicinal.runner._record.code_consent import stored_code_policy
-from vicinal.runner._record.run_folder import resolve_newest_run
+from vicinal.runner._record.run_folder import is_run_directory, resolve_newest_run
 from vicinal.runner.errors import Interrupted, RunFailed, UserError
 
 if TYPE_CHECKING:
@@ -383,7 +382,7 @@ def _run_reproduce(arguments: argparse.Namespace) -> int:
 
 
 def _run_show(arguments: argparse.Namespace) -> int:
-    if given.is_run_directory(arguments.scenario):
+    if is_run_directory(arguments.scenario):
         from vicinal._cli.show_command import print_stored_run
 
         arguments.scenario = _resolve_newest_run(Path(arguments.scenario))
