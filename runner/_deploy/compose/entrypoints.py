@@ -52,6 +52,7 @@ def prepare_new_run(project: Path, volumes: Path, owner: tuple[int, int], user: 
     """
     state = volumes / layout.STATE
     (state / layout.ACTIVE).touch()
+    (state / layout.AGENTS).touch()
     finished = (state / layout.FINISHED).exists()
     if not _wait_for_services(state, _SHUTDOWN_SECONDS if finished else 0.0):
         if finished:

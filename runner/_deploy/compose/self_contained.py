@@ -21,16 +21,18 @@ SETUP_SERVICE = "setup"
 PROJECT, VOLUMES = "/project", "/volumes"
 # The volume `state` coordinates the containers' shutdown. It holds no secrets, and the broker and the agents
 # mount it read-only. While they run, they hold a shared lock on the file ACTIVE in this volume. They exit
-# when the recorder's container creates the file FINISHED there.
+# when the recorder's container creates the file FINISHED there. Agents also lock the file AGENTS, so that the
+# broker can outlast them. They would otherwise try to reconnect to a host name that no longer exists.
 STATE, STATE_PATH, ACTIVE, FINISHED = "state", "/run/state", "active", "finished"
-SUPERVISOR_FILE = "supervise.sh"
-SUPERVISOR_SCRIPT = f"""exec 9< {STATE_PATH}/{ACTIVE}
+AGENTS, SUPERVISOR_FILE = "agents", "supervise.sh"
+SUPERVISOR_SCRIPT = f"""exec 9< {STATE_PATH}/{ACTIVE} 8< {STATE_PATH}/{AGENTS}
 flock -s 9
+if [ "$1" = python ]; then flock -s 8; wait_for_agents=:; else wait_for_agents='flock -x 8'; fi
 [ ! -e {STATE_PATH}/{FINISHED} ] || exit 0
 "$@" &
 child=$!
 trap 'kill $child; wait $child; exit $?' TERM INT
-(until [ -e {STATE_PATH}/{FINISHED} ]; do sleep 1; done; kill $child) &
+(until [ -e {STATE_PATH}/{FINISHED} ]; do sleep 1; done; $wait_for_agents; kill $child) &
 wait $child
 code=$?
 if [ $code = 137 ] && {OOM_KILL_TEST}; then

@@ -241,9 +241,11 @@ def test_an_agent_of_another_build_ends_the_run(play):
     assert "no progress" not in played.said
 
 
-def test_a_fresh_copy_of_the_demo_runs_twice_with_docker_alone(engine, tmp_path):
+@pytest.mark.parametrize("name", ["tree-7", "transformer-8"])
+def test_a_fresh_copy_of_the_demo_runs_twice_with_docker_alone(engine, tmp_path, name):
+    scenario = TREE.parent.with_name(name) / TREE.name
     demo = shutil.copytree(
-        TREE.parent, tmp_path / "demo", ignore=shutil.ignore_patterns(".env", "runs", "secrets")
+        scenario.parent, tmp_path / "demo", ignore=shutil.ignore_patterns(".env", "runs", "secrets")
     )
     owner = os.getuid() or 1234
     os.chown(demo, owner, -1)
@@ -257,11 +259,15 @@ def test_a_fresh_copy_of_the_demo_runs_twice_with_docker_alone(engine, tmp_path)
     ]
     try:
         for _ in range(2):
-            assert "tree-7: outcome" in docker(*compose, "up")
+            said = docker(*compose, "up", "--no-color")
+            assert not re.search(r"Traceback|never retrieved|Error", said), said
+            # After the answer begins, only the recorder speaks.
+            _, answer = said.split(f"{name}: outcome")
+            assert set(re.findall(r"^(\S+) +\|", answer, re.MULTILINE)) == {"recorder-1"}, said
     finally:
         docker(*compose, "down", "--volumes")
     assert set(demo.iterdir()) - before == {demo / "runs"}
-    expected = run(TREE, virtual=True, plot=False, out=tmp_path / "virtual").as_dict()
+    expected = run(scenario, virtual=True, plot=False, out=tmp_path / "virtual").as_dict()
     results = list(demo.glob("runs/*/result.json"))
     assert [file.stat().st_uid for file in results] == [owner, owner]
     for file in results:
