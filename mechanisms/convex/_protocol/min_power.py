@@ -224,7 +224,8 @@ def _grant_periods(
     priced = np.abs(price[weights > 0]).sum(0) > _NEGLIGIBLE * largest_entry(np.abs(cost))
     order = np.argsort(cost, kind="stable")
     # Generators may raise their output once the plans are used up.
-    for stage, added in [(_FAVOURED, 0), (_PLANNED, reserve), (_ANY, 0), *[(_ANY, borrowed)] * borrowing]:
+    passes = [(_FAVOURED, 0 * reserve), (_PLANNED, reserve), (_ANY, 0 * reserve)]
+    for stage, added in passes + [(_ANY, borrowed)] * borrowing:
         room += added
         asking = yield from sum_over_members(sum((car.list_candidates(stage) for car in vehicles), 0 * own))
         for position in np.flatnonzero(asking[order]):
