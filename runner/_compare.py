@@ -96,6 +96,9 @@ def compare(
         problems |= _refuse_ignored_bounds(problems)
     elif common:
         base, problems = _copy_scenario_per_mechanism(source, common, given, named=mechanisms is not None)
+    if mechanisms is None and base and base.spec.environment.kind == PRIVATE_INPUTS:
+        own = base.spec.mechanism.name  # no installed mechanism may solve the problem of a user's class
+        entries[own], problems[own] = own, base
     if apart or private is not None or (base and base.spec.environment.kind != PRIVATE_INPUTS):
         for label, kind in direct.items():
             posed = pose_to_direct_class(kind, entries[label], source, base, {**given, "private": private})

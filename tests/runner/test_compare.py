@@ -64,6 +64,11 @@ def test_a_one_class_mechanism_may_get_other_inputs(caplog):
     assert "FirstPrice has no annotated attribute capacities or capacity" in caplog.text
 
 
+def test_a_scenario_of_a_one_class_mechanism_has_its_own_row():
+    rows = vicinal.compare("fair-unequal-3", lockstep=True).dropna(subset="welfare")
+    assert list(rows.mechanism) == ["vicinal.mechanisms:FairSharing"]
+
+
 def test_variants_have_labels_and_their_runs_can_be_kept(tmp_path):
     variants = {"strong": "unicast", "weak": {"name": "unicast", "balance": "weak"}}
     rows = compare([{"w": w} for w in (2, 3, 4)], variants, lockstep=True, out=tmp_path)
