@@ -49,6 +49,7 @@ class Charger:
     # Further profiles, as (purpose, connector, stack level) -> amperes. They last until they are cleared.
     others: dict = field(default_factory=dict)
     offers: list = field(default_factory=list)  # the current after each request
+    clears_all_connectors: bool = False
     register_factor: float = 1
     car_draws: bool = True
     register: float = 1234.0
@@ -65,6 +66,7 @@ class Charger:
         begun = [limit for start, limit in self.profile or () if start <= now]
         defaults = {key[1:]: x for key, x in self.others.items() if key[0] == "TxDefaultProfile"}
         limit = defaults[max(defaults)] if defaults else begun[-1] if begun else 16
+        limit = self.others.get(("TxProfile", 1, 0), limit)
         limit = min(limit, 16) if self.obeys and not self.foreign_profile else 16
         return limit if limit >= 6 else 0
 
@@ -157,7 +159,8 @@ class Connection(ChargePoint):
         periods = schedule["charging_schedule_period"]
         offsets = [period["start_period"] for period in periods]
         if connector_id == 1 and schedule["charging_rate_unit"] == charger.unit:
-            charger.others["TxDefaultProfile", 1, profile["stack_level"]] = float(periods[0]["limit"])
+            key = profile["charging_profile_purpose"], 1, profile["stack_level"]
+            charger.others[key] = float(periods[0]["limit"])
             return call_result.SetChargingProfile("Accepted")
         kind = connector_id, profile["stack_level"], profile["charging_profile_kind"]
         if (
@@ -178,7 +181,9 @@ class Connection(ChargePoint):
     @on("ClearChargingProfile")
     def clear_profile(self, charging_profile_purpose=None, connector_id=None):
         def matches(purpose, connector, level=0):
-            return charging_profile_purpose in (None, purpose) and connector_id in (None, connector)
+            return charging_profile_purpose in (None, purpose) and (
+                charger.clears_all_connectors or connector_id in (None, connector)
+            )
 
         charger = self.charger
         charger.profile = None if matches("TxDefaultProfile", 0) else charger.profile

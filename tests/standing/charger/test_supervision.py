@@ -124,10 +124,10 @@ async def test_a_lasting_excess_stops_the_transaction_until_the_car_has_left(ben
 
 
 @pytest.mark.parametrize("key", [("TxDefaultProfile", 1, 3), ("TxDefaultProfile", 0, 3)])
-@pytest.mark.parametrize("amperes", [0, 16])
-async def test_an_earlier_controllers_profile_is_cleared_under_a_pause(bench, key, amperes):
+@pytest.mark.parametrize(("amperes", "crude"), [(0, False), (16, False), (16, True)])
+async def test_an_earlier_controllers_profile_is_cleared_under_a_pause(bench, key, amperes, crude):
     installed = {("ChargePointMaxProfile", 0, 0): 32}
-    charger = await bench.connect(others={key: amperes, **installed})
+    charger = await bench.connect(others={key: amperes, **installed}, clears_all_connectors=crude)
     assert charger.others == installed
     assert not any(charger.offers[charger.offers.index(0) :])
     await charger.plug_in()

@@ -217,12 +217,14 @@ class ChargerLink:
         session.cleared, clear = True, partial(session.connection.request, "ClearChargingProfile")
         covered = await self._request_profile(session, pause, connector=1) == "Accepted"
         await clear(charging_profile_purpose="TxProfile")
+        # A charger that ignores which connector is named loses both, so pause its transaction too.
+        await self._request_profile(session, pause, connector=1, purpose="TxProfile")
         for connector in (0, 1) if covered else (1,):
             await clear(connector_id=connector, charging_profile_purpose="TxDefaultProfile")
-            # This also restores the pause of a charger that ignores which connector is named.
             if not await self._send_profile(session, pause):
                 session.cleared = False
                 return
+        await clear(charging_profile_purpose="TxProfile")
         session.wake.set()
 
     async def _update_profile(self, session: ChargerSession, *, can_test: bool) -> None:
@@ -244,10 +246,15 @@ class ChargerLink:
             self._acknowledge(schedule.id)
 
     async def _request_profile(
-        self, session: ChargerSession, periods: profiles.Periods, connector: int = 0
+        self, session: ChargerSession, periods: profiles.Periods, connector: int = 0, purpose: str = ""
     ) -> str | None:
-        wiring, in_watts = self._settings.wiring, self.monitor.record.in_watts
-        profile = profiles.build_profile(periods, wiring, in_watts=in_watts, connector=connector)
+        record = self.monitor.record
+        profile = profiles.build_profile(
+            periods, self._settings.wiring, in_watts=record.in_watts, number=connector + bool(purpose)
+        )
+        if purpose:
+            profile["charging_profile_purpose"] = purpose
+            profile |= {} if record.transaction is None else {"transaction_id": record.transaction}
         return await session.connection.request(
             "SetChargingProfile", connector_id=connector, cs_charging_profiles=profile
         )

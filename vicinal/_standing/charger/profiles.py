@@ -79,11 +79,9 @@ def format_timestamp(time: float) -> str:
     return datetime.fromtimestamp(math.floor(time), UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
 
 
-def build_profile(
-    periods: Periods, wiring: Wiring, *, in_watts: bool, connector: int = 0
-) -> dict[str, object]:
-    """Return the profile for ``SetChargingProfile``. It has no end, and replaces the previous one. It uses
-    stack level 0, because some chargers have no other.
+def build_profile(periods: Periods, wiring: Wiring, *, in_watts: bool, number: int = 0) -> dict[str, object]:
+    """Return the profile for ``SetChargingProfile``. It has no end, and replaces the previous one with
+    this ``number``. It uses stack level 0, because some chargers have no other.
     """
     start = periods[0][0]
     entries = [
@@ -95,7 +93,7 @@ def build_profile(
         for time, amperes in periods
     ]
     return {
-        "charging_profile_id": _PROFILE_ID + connector,
+        "charging_profile_id": _PROFILE_ID + number,
         "stack_level": 0,
         "charging_profile_purpose": "TxDefaultProfile",
         "charging_profile_kind": "Absolute",
