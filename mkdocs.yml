@@ -44,6 +44,7 @@ hooks:
 # Do not copy scripts into the site. The hooks generate a listing for each linked script.
 exclude_docs: |
   *.py
+  /generate/
   __pycache__/
 not_in_nav: |
   /source/
@@ -134,8 +135,7 @@ nav:
       - Extend:
           - Add a mechanism: guides/adding-a-mechanism.md
           - Check a mechanism: guides/conformance.md
-          - Write a protocol in rounds: guides/protocol.md
-          - Test a protocol in rounds: guides/testing.md
+          - Write and test a protocol in rounds: guides/protocol.md
   - Mechanisms:
       - mechanisms/goods.md
       - Private goods: mechanisms/private-goods.md
@@ -174,6 +174,7 @@ nav:
       - reference/index.md
       - Glossary: reference/glossary.md
       - Limits: reference/limits.md
+      - Size limits: reference/sizes.md
       - The run directory: reference/run-directory.md
       - Commands: reference/commands.md
       - Scenario file: reference/scenario.md
@@ -188,7 +189,7 @@ nav:
       - Learning and utilities: reference/learning.md
       - Testing: reference/testing.md
       - Transport: reference/broker.md
-      - Messages of a standing network: reference/messages.md
+      - Formats of a standing network: reference/messages.md
   - Design:
       - design/architecture.md
       - The driver: design/driver.md

@@ -80,7 +80,7 @@ _PAGES = {
     ),
     "testing": (
         "Testing",
-        "See [Check a mechanism](../guides/conformance.md) and [Test a protocol](../guides/testing.md).",
+        "See [Check a mechanism](../guides/conformance.md) and [Protocols](../guides/protocol.md#test-it).",
         """
         mechanisms.testing.* mechanisms.testing.problems mechanisms.testing.report mechanisms.testing.samples
         runner.pytest_plugin.virtual_network runner.pytest_plugin.process_network

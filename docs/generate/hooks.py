@@ -14,6 +14,7 @@ import api
 import commands
 import formulas
 import scenario_keys
+import size_limits
 import sources
 from mkdocs.structure.files import File
 
@@ -22,7 +23,12 @@ if TYPE_CHECKING:
     from mkdocs.structure.files import Files
     from mkdocs.structure.pages import Page
 
-GENERATED = {"reference/scenario.md": scenario_keys.page, "reference/commands.md": commands.page, **api.PAGES}
+GENERATED = {
+    "reference/scenario.md": scenario_keys.page,
+    "reference/commands.md": commands.page,
+    "reference/sizes.md": size_limits.page,
+    **api.PAGES,
+}
 # Matches the <img> tag of an SVG image. Such images are inlined, so that they take the colours of the light
 # or dark theme.
 _DRAWING = re.compile(r'<img alt="([^"]*)" src="([^"]*\.svg)" ?/?>')

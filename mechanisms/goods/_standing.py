@@ -1,5 +1,9 @@
 """Adapt private and public goods to standing networks, which stay up and decide repeatedly.
-docs/operation/standing-mechanisms.md derives the error bound.
+
+The error bound: let y_i be member i's demand at the price p that is nearest to its share x_i. All demands
+fall with the price, so they all move in one direction from y to some optimum. The distance of x from that
+optimum is thus at most sum |x_i - y_i| + |sum y_i - pool|, where unused capacity does not count at p = 0. The
+verdict adds the demands' rounding errors, and 2 (max p - min p) sum 1 / curvature_i for differing prices.
 """
 
 from __future__ import annotations

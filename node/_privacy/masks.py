@@ -4,6 +4,11 @@ A number x becomes trunc(x 2^128) + 2^235 in a slot of 256 bits. The format is f
 scale would reveal it. The offset keeps every slot positive and leaves room for 2^20 terms, so no carry of the
 unmasked total crosses a slot. All slots form one integer, which is masked as a whole. Two extra slots count
 the terms with a number out of range, and all terms.
+
+The participants form a ring in the order of their ids, and an agent's partners are its nearest on both sides.
+Graph neighbours would not do, since a leaf has only one. Partners exchange no message: their key comes from
+their X25519 secret, the run, the epoch, who is present, and the sum of all agents' random nonces. One partner
+adds and the other subtracts a ChaCha20 stream. After a dropout, a new epoch forms a new ring.
 """
 
 from __future__ import annotations

@@ -50,7 +50,7 @@ TOPOLOGY_WEIGHTS = {"tree-31": 4, "er-31": 4, "ring-100": 2, "small": 5, "small-
 STORE_WEIGHTS = {"memory": 6, "none": 2, "torn": 3, "full": 1, "disk": 1}
 
 # The following constants determine how long a run may continue after its last fault before it counts as stuck
-# (the liveness bound). See docs/design/driver.md.
+# (the liveness bound).
 MAX_RESEND_SECONDS = TIMEOUT_CEILING * (1.0 + JITTER)  # longest interval between retransmissions, in seconds
 LINGER_SECONDS = (
     10.0  # A finished agent waits at most this many seconds for its neighbours' goodbye messages.

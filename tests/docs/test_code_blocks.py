@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-from pathlib import Path
 
 import pytest
 
@@ -13,10 +12,8 @@ from tests.docs.validation import check
 from vicinal.topologies import ScenarioError
 
 TUTORIAL = [DOCS / page for page in navigation() if page.startswith("tutorial/")]
-NOT_RUN = [ROOT / name for name in Path(__file__).with_name("not_run.txt").read_text("utf-8").split()]
 GUIDES = [page for page in pages() if page.parent.name in ("guides", "operation") or page.parent == ROOT]
-RUN = [page for page in GUIDES if page not in NOT_RUN]
-OTHERS = [page for page in pages() if page not in TUTORIAL + RUN]
+OTHERS = [page for page in pages() if page not in TUTORIAL + GUIDES]
 # The only reasons for not running a guide's block. A test that runs it in another way is named by its path.
 EXCUSE = re.compile(r"hardware|root|Docker|several machines|(tests/\S+\.py)")
 
@@ -47,7 +44,7 @@ def test_the_tutorial_works_from_its_first_line_to_its_last(tmp_path, monkeypatc
 @pytest.mark.broker
 @pytest.mark.processes
 @pytest.mark.timeout(300)
-@pytest.mark.parametrize("page", RUN, ids=names)
+@pytest.mark.parametrize("page", GUIDES, ids=names)
 def test_a_guide_prints_what_it_shows_in_an_empty_folder(page, tmp_path, monkeypatch):
     reader = Sandbox(tmp_path, monkeypatch, runs=True)
     for block in blocks(page):
@@ -56,7 +53,7 @@ def test_a_guide_prints_what_it_shows_in_an_empty_folder(page, tmp_path, monkeyp
         pytest_passes(reader)
 
 
-@pytest.mark.parametrize("page", RUN, ids=names)
+@pytest.mark.parametrize("page", GUIDES, ids=names)
 def test_a_guide_leaves_out_only_what_cannot_be_run(page):
     for block in blocks(page):
         if block.mark == "unrun":

@@ -1,4 +1,4 @@
-"""An example protocol in which every agent learns which agent is the oldest (docs/guides/testing.md)."""
+"""An example protocol in which every agent learns which agent is the oldest (docs/guides/protocol.md)."""
 
 from dataclasses import dataclass
 

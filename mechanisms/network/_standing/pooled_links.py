@@ -1,7 +1,9 @@
 """Pool the participants' fallback shares (the link capacity that each may use if no decision is reached).
 Reallocate the pool with the unicast mechanism, and bound the distance of the result from the optimum.
 
-docs/operation/standing-mechanisms.md derives the bound.
+The members agree on link prices and compute the duality gap G of their rates. At the optimum, no member's
+surplus at these prices is more than G below its best. That confines its optimal rate to an interval, whose
+far end gives the bound. It has half the digits of G, so ``step`` must be at least 1e-7 of any capacity.
 """
 
 from __future__ import annotations
