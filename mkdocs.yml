@@ -137,15 +137,9 @@ nav:
           - Check a mechanism: guides/conformance.md
           - Write and test a protocol in rounds: guides/protocol.md
   - Mechanisms:
-      - mechanisms/goods.md
-      - Private goods: mechanisms/private-goods.md
-      - Public goods: mechanisms/public-goods.md
+      - Private and public goods: mechanisms/goods.md
       - Summaries on a tree: mechanisms/summary.md
-      - Networks:
-          - mechanisms/networks.md
-          - Unicast: mechanisms/networks-unicast.md
-          - Multicast: mechanisms/networks-multicast.md
-          - Linear constraints, public goods: mechanisms/networks-linear.md
+      - Networks: mechanisms/networks.md
       - Two-sided markets: mechanisms/two-sided-markets.md
       - Truthful payments: mechanisms/truthful-payments.md
       - Convex agents: mechanisms/convex.md

@@ -26,8 +26,6 @@ PLOTS = {
     "convergence-public-goods.png": "public-tree-31",
     "convergence-summary.png": "summary-tree-31",
     "network-unicast.png": "network-abilene-18",
-    "network-multicast.png": "network-multicast-9",
-    "network-linear.png": "network-microgrid-7",
 }
 # Scenarios whose graph is in the gallery, as gallery-<scenario>.png.
 GALLERY = (

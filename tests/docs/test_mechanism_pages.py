@@ -1,4 +1,4 @@
-"""Test the opening example of each mechanism's page, and its links to the code."""
+"""Test the examples on each mechanism's page, and its links to the code."""
 
 from __future__ import annotations
 
@@ -12,21 +12,21 @@ from tests.docs.sandbox import Sandbox
 
 ALL_PAGES = sorted((DOCS / "mechanisms").glob("*.md"))
 # These pages cover several mechanisms, and have no example of their own.
-OVERVIEWS = {"gallery.md", "goods.md", "networks.md", "which.md"}
+OVERVIEWS = {"gallery.md", "which.md"}
 # A link such as [`Class.method`](file.py).
 CODE_LINK = re.compile(r"\[`(\w+(?:\.\w+)?)`\]\(([^)]+\.py)\)")
 
 
 @pytest.mark.parametrize("page", [p for p in ALL_PAGES if p.name not in OVERVIEWS], ids=lambda p: p.name)
-def test_the_first_example_prints_the_output_shown(page, tmp_path, monkeypatch):
+def test_the_examples_print_the_output_shown(page, tmp_path, monkeypatch):
     # Drawing a figure would take longer than the run.
     monkeypatch.setattr("vicinal.runner.api.save_run_plot", lambda *arguments: None)
     reader = Sandbox(tmp_path, monkeypatch, runs=True)
-    for block in blocks(page):
+    found = list(blocks(page))
+    outputs = [k for k, block in enumerate(found) if block.language == "text" and block.title]
+    assert outputs, f'{page.name} has no output block; fence it as text with title="it prints"'
+    for block in found[: outputs[-1] + 1]:
         reader.work_through(block)
-        if block.language == "text" and block.title:
-            return
-    pytest.fail(f'{page.name} has no output block; fence it as text with title="it prints"')
 
 
 @pytest.mark.parametrize("page", ALL_PAGES, ids=lambda p: p.name)
