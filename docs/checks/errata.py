@@ -1,4 +1,4 @@
-"""Compare printed and corrected formulas on small instances, for the figures in docs/design/errata.md.
+"""Compare printed and corrected formulas on small instances, for docs/design/errata.md.
 
     python docs/checks/errata.py
 

@@ -1,4 +1,4 @@
-"""Recompute the claims of thesis chapter 5 on fair allocation, for the figures in docs/design/errata.md.
+"""Recompute the claims of thesis chapter 5 on fair allocation, for docs/design/errata.md.
 
     python docs/checks/errata_fair.py
 

@@ -1,4 +1,4 @@
-"""Counterexamples to published statements about the trading post, for the figures in docs/design/errata.md.
+"""Counterexamples to published statements about the trading post, for docs/design/errata.md.
 
 python docs/checks/errata_trading.py
 """

@@ -1,4 +1,4 @@
-"""Test the termination rule of graph discovery on directed graphs, for the figures in docs/design/errata.md.
+"""Test the termination rule of graph discovery on directed graphs; node/consensus/survey.py has its proof.
 
     python docs/checks/survey_end.py        (a few minutes)
 

@@ -64,7 +64,8 @@ class MarketReply(NamedTuple):
         """Return the convergence tolerance: the largest allowed gap between what a player trades and what it
         wants to trade.
 
-        See docs/mechanisms/two-sided-markets.md.
+        The players' gaps add up to the excess demand. That is monotone in the price, so it bounds the error
+        of every amount.
         """
         finest = PRICE_ROUNDING * self.player_count * self.market().supply
         return max(tolerance * self.smallest / (self.player_count + 1), finest)

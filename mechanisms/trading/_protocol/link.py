@@ -178,7 +178,8 @@ class LinkMarket:
         A priced link must be fully used, unless all its bids are negligible. This brings amounts close to the
         optimum. The welfare guarantee rests on a second test: with v_i = u_i^rho, price times supply may
         exceed the sum of c_ij v_i only by a small fraction of the users' v_i. Summing over all links bounds
-        the shortfall in welfare; see docs/mechanisms/trading.md.
+        the shortfall in welfare: W(u*)/W(u) <= sum u_i^(rho-1) u_i* / sum v_i. The bidders' test bounds the
+        numerator by (1 + tolerance/2) sum q_j s_j, and this test bounds that by (1 + tolerance/2) sum v_i.
         """
         there = {i: bid for i, bid in self._bids.items() if i in got}
         free = math.fsum(loads[i] for i, bid in there.items() if bid[0] is None)

@@ -49,7 +49,7 @@ def plot_equilibrium_distances(rows: list[dict[str, Any]], path: Path) -> None:
                 fillstyle="none",
                 **look,
             )
-        axes.plot([], [], "o", color="black", fillstyle="none", markersize=6, label="prototype")
+        axes.plot([], [], "o", color="black", fillstyle="none", markersize=6, label="centralised reference")
         axes.set_xscale("log")
         axes.set_yscale("log")
         axes.set_xticks([300, 1000, 3000], ["300", "1,000", "3,000"])

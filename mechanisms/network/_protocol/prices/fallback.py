@@ -19,7 +19,7 @@ eventually keeps halving it in time.
 from __future__ import annotations
 
 # Agents switch to provably convergent price updates if the duality gap does not halve within this many
-# updates. See docs/design/network-theory.md for observed values.
+# updates.
 STALL_UPDATES = 200
 
 FallbackState = tuple[bool, float, int, float]

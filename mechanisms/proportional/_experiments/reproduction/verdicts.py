@@ -22,7 +22,7 @@ TWO_SUPPLIER_TOLERANCE, MANY_SUPPLIER_TOLERANCE = 1e-6, 1e-4
 MONOPSONY_NOTE = (
     "the paper's number is the slope of the costs where the ratio is least, and not that ratio: with V(d) = "
     "d and C(s) = 0.7321 s²/2 it is (2 + √3)/(3√3) = 0.718234 for many suppliers; "
-    "docs/mechanisms/two-sided-markets.md"
+    "docs/design/errata.md"
 )
 SMOOTH_FAMILY_NOTE = (
     "the paper defines no such family; see docs/mechanisms/two-sided-markets.md, quadratic costs"
