@@ -7,6 +7,7 @@ import logging
 import os
 import time
 from collections.abc import Callable
+from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass, fields, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -100,6 +101,7 @@ class Options:
     watch: Watch = lambda agent, progress: None
     warn: Warn = _log_notice
     progress: bool | None = None
+    _during_check: Callable[[], AbstractContextManager[None]] = nullcontext
 
 
 _OPTIONS = tuple(field.name for field in fields(Options))
@@ -225,7 +227,8 @@ async def _run_validated_scenario(
         with show_run_progress(loaded.agents, chosen.watch, progress=chosen.progress, local=local) as watch:
             watched = replace(chosen, watch=watch)
             ended = await execute_scenario(loaded, run_id, run_dir, broker, watched, lockstep=lockstep)
-        return await asyncio.to_thread(evaluate_and_save_run, loaded, ended, foreseen, chosen)
+        with chosen._during_check():
+            return await asyncio.to_thread(evaluate_and_save_run, loaded, ended, foreseen, chosen)
     finally:
         directory.mark_run_ended(run_dir)
 

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import contextlib
 import re
+import threading
 import time
 from collections import Counter
 from typing import TYPE_CHECKING, Any, Self, TypeVar
@@ -12,7 +14,7 @@ from rich.table import Table
 from rich.text import Text
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Mapping
+    from collections.abc import Callable, Collection, Iterator, Mapping
     from types import TracebackType
 
     from rich.console import Console
@@ -40,6 +42,8 @@ SPEED_WINDOW_SECONDS = 2.0
 DOWN_PAUSE = 1.0
 # Seconds between periodic progress lines, if those are enabled.
 LINE_EVERY = 3.0
+# Seconds between updates while the outcome is checked.
+_CHECK_UPDATE_SECONDS = 1.0
 _MAX_NAMED_AGENTS = 5
 CONTRACTION_BOUND_KEY = "contraction_bound"
 # The progress display shows these mechanism parameters next to the bound on the convergence rate. If there
@@ -171,6 +175,29 @@ class RunProgressDisplay:
             self._enter_phase(agent, STARTING if state == "joining" else _phase_of_message_kind(kind))
         if self._together is None:
             self._changed()
+
+    @contextlib.contextmanager
+    def show_final_check(self) -> Iterator[None]:
+        """Show the elapsed time while the finished run is checked, unless that ends within a second."""
+        began, finished = self._clock(), threading.Event()
+
+        def show() -> None:
+            while not finished.wait(_CHECK_UPDATE_SECONDS):
+                now = self._clock()
+                line = f"checking the outcome: {now - began:.0f} s"
+                if self._live is not None:
+                    self._live.update(Text(line), refresh=True)
+                elif self._every is not None and now - self._line_at >= self._every:
+                    self._line_at = now
+                    self._print_line(line)
+
+        thread = threading.Thread(target=show, daemon=True)
+        thread.start()
+        try:
+            yield
+        finally:
+            finished.set()
+            thread.join()
 
     def panel_lines(self) -> dict[str, str]:
         """Return the lines of the terminal's progress panel as label -> text."""

@@ -213,6 +213,7 @@ def run_scenario(
             "lockstep": arguments.lockstep,
             "plot": False,  # plot only after the result is printed, since plotting takes a second
             "watch": progress.update,
+            "_during_check": progress.show_final_check,
             "warn": make_warning_printer(errors),
         }
         running = _dask_run_or_none(loaded, arguments, options) or run_async(loaded, **options)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import io
 import re
+import threading
 from typing import Any
 
 from rich.console import Console
@@ -230,3 +231,13 @@ def test_agents_of_one_process_are_shown_as_they_stand_after_a_whole_turn():
     assert "2 in one process, 0 finished" in drawn
     assert "connected" not in drawn
     assert "3 to 4" not in drawn
+
+
+def test_a_long_final_check_shows_its_time(monkeypatch):
+    monkeypatch.setattr("vicinal.runner._show.progress._CHECK_UPDATE_SECONDS", 0.001)
+    (screen, file), clock, written = console(), Clock(), threading.Event()
+    monkeypatch.setattr(file, "flush", written.set)
+    with RunProgressDisplay(screen, ["a"], every=5, clock=clock) as shown, shown.show_final_check():
+        clock.now = 6.0
+        assert written.wait(10)
+    assert file.getvalue() == "checking the outcome: 6 s\n"
