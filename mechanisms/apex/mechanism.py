@@ -173,10 +173,7 @@ class ApexMechanismBase(Mechanism):
             return None
         return Precheck(
             facts={"indifferent": format_name_list(inert)},
-            remark=(
-                f"{format_name_list(inert)}: equal scores throughout, "
-                "so they have no influence and pay nothing"
-            ),
+            remark=f"{format_name_list(inert)}: equal scores throughout, so they favour no outcome",
         )
 
     def judge(self, run: FinishedRun) -> dict[str, Any]:

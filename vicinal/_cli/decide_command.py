@@ -77,7 +77,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         default="lottery",
         help="lottery (default): bid with tokens, then draw; total: take the highest total score",
     )
-    add("--only-ranked", action="store_true", help="forbid everything that an agent did not rank")
+    add("--only-ranked", action="store_true", help="forbid everything that an agent did not rank or tick")
     add(
         "--cells",
         type=_parse_cells,

@@ -33,7 +33,7 @@ def list_outcome_columns(game: Game, components: Sequence[Sequence[str]]) -> lis
     elif rules["mechanism"] == "apex-voting":
         drawn = ColumnLayout("winner", "drawn", "winner", list(first["names"]))
     else:
-        drawn = ColumnLayout("item", "drawn", "choice", list(first.get("names", ())))
+        drawn = ColumnLayout(first.get("heading", "item"), "drawn", "choice", list(first.get("names", ())))
     rank = [ColumnLayout("rank", "ranks")] if drawn.kind == "choice" else []
     if rules["rule"] == TOTAL_RULE:
         return [drawn, *rank, ColumnLayout("score", "scores")]

@@ -7,6 +7,7 @@ from collections import Counter
 from typing import TYPE_CHECKING
 
 from vicinal.mechanisms.apex._protocol.schema import list_candidates, typed_inputs, typed_rules
+from vicinal.mechanisms.apex._scenario.preference_files import ranking_to_scores
 from vicinal.mechanisms.apex._scenario.stated_ranks import NO_ITEM, rank_scores
 
 if TYPE_CHECKING:
@@ -25,7 +26,7 @@ def summarise_decision(run: FinishedRun) -> dict[str, object]:
     """Return the figures that lead the output.
 
     Returns:
-        tally: in a vote, alternative -> its votes if all ballots are single choices of equal weight, and
+        tally: in a vote, alternative -> its votes if all ballots are single choices, and
             otherwise its total score. It covers the largest component.
         ranks: agent -> the rank that it gave to its item or partner; None if it gave none, or got nothing.
         rank_counts: "1", "2", ..., "not ranked" or "nothing" -> the number of agents.
@@ -66,11 +67,20 @@ def count_single_choices(voters: Sequence[ApexInput]) -> list[int] | None:
     return votes
 
 
+def _is_single_choice_vote(voters: Sequence[ApexInput]) -> bool:
+    """Return whether each voter named one alternative at most. Scores such as 5, 4, 4 are no such ballot."""
+    if all("stated_ranks" in own for own in voters):
+        return all(sum(own["stated_ranks"]) <= 1 for own in voters)
+    ballots = {tuple(sorted(own["scores"], reverse=True)) for own in voters}
+    one_ranked = tuple(ranking_to_scores(((0,),), len(voters[0]["scores"]), "linear"))
+    return ballots == {one_ranked} or all(first in (0, 1) and not any(rest) for first, *rest in ballots)
+
+
 def _summarise_vote(voters: Sequence[ApexInput], chances: Sequence[float]) -> dict[str, object]:
     rows, votes = [own["scores"] for own in voters], count_single_choices(voters)
     names = voters[0].get("names") or [str(k + 1) for k in range(len(rows[0]))]
     tally: dict[str, float]
-    if votes is not None and len({max(row) - min(row) for row in rows} - {0.0}) <= 1:
+    if votes is not None and _is_single_choice_vote(voters):
         tally = dict(zip(names, votes, strict=True))
         lines = [f"votes: {_format_tally(tally)}"]
     else:
@@ -83,11 +93,14 @@ def _summarise_vote(voters: Sequence[ApexInput], chances: Sequence[float]) -> di
             ticks = map(sum, zip(*(own["stated_ranks"] for own in voters), strict=True))
             lines = [f"approvals: {_format_tally(dict(zip(names, ticks, strict=True)))}"]
             lines.append(f"total scores: {_format_tally(tally)}")
-        elif {x for row in rows for x in row} <= {0, 0.5, 1} and any(row.count(1) > 1 for row in rows):
-            lines = [f"total scores: {_format_tally(tally)}"]  # a poll, since no ranking has two first places
+        elif {x for row in rows for x in row} <= {0, 0.5, 1} and (
+            len(set(map(sum, rows))) > 1 or any(row.count(1) > 1 for row in rows)
+        ):
+            # This is a poll, since rankings have equal sums and one first place.
+            lines = [f"total scores: {_format_tally(tally)}"]
             for label, mark in (("yes (1)", 1), ("maybe (0.5)", 0.5)):
                 marked = Counter(names[k] for row in rows for k, x in enumerate(row) if x == mark)
-                lines.append(f"{label}: {_format_tally(marked)}")
+                lines.append(f"{label}: {_format_tally(marked) or 'none'}")
         else:
             first = Counter(names[row.index(max(row))] for row in rows if row.count(max(row)) == 1)
             lines = [f"total scores: {_format_tally(tally)}"]
@@ -106,7 +119,9 @@ def _summarise_vote(voters: Sequence[ApexInput], chances: Sequence[float]) -> di
 
 
 def _format_tally(tally: Mapping[str, float]) -> str:
-    return _join([f"{name} {tally[name]:.6g}" for name in sorted(tally, key=lambda name: -tally[name])])
+    # Keep a count apart from a name that ends in a time or a date.
+    entry = "{} ({:.6g})" if any(name[-1:].isdigit() for name in tally) else "{} {:.6g}"
+    return _join([entry.format(name, tally[name]) for name in sorted(tally, key=lambda name: -tally[name])])
 
 
 def _join(parts: Sequence[str]) -> str:

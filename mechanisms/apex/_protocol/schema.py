@@ -52,6 +52,7 @@ class ApexInput(TypedDict):
     family: NotRequired[str]
     scores: list[float]
     names: NotRequired[list[str]]  # of the alternatives or items
+    heading: NotRequired[str]  # for display: what the items are
     capacities: NotRequired[list[int]]
     sides: NotRequired[list[list[str]]]  # the ids on the two sides of a matching
     alone: NotRequired[float]  # the score for staying unmatched

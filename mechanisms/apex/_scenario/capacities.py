@@ -118,7 +118,8 @@ def _read_capacity_table(path: Path, encoding: str | None, notes: list[str]) -> 
         raise invalid(_OPTION, f"{file}, {error}", "a CSV file") from None
     body = pad_rows(header, body)
     filled = [k for k in range(len(header)) if any(cells[k] for _, cells in body)]
-    item, places = _find_capacity_columns(file, {k: header[k] for k in filled})
+    texts = [k for k in filled if not any(_COUNT.fullmatch(cells[k]) for _, cells in body)]
+    item, places = _find_capacity_columns(file, {k: header[k] for k in filled}, texts)
     found, seen = {}, dict[str, int]()
     for line, cells in body:
         name, count = cells[item], _COUNT.fullmatch(cells[places])
@@ -142,14 +143,16 @@ def _read_capacity_table(path: Path, encoding: str | None, notes: list[str]) -> 
     return found
 
 
-def _find_capacity_columns(file: str, header: dict[int, str]) -> tuple[int, int]:
-    """Return the indices of the columns of items and of places."""
+def _find_capacity_columns(file: str, header: dict[int, str], texts: Sequence[int]) -> tuple[int, int]:
+    """Return the indices of the columns of items and of places. The columns ``texts`` hold no counts."""
     places = [k for k, name in header.items() if _PLACES_HEADER.search(name.replace("_", " "))]
     if len(header) == 2 and len(places) != 1:
         places = [max(header)]
     items = [k for k in header if k not in places]
     if len(items) > 1:
-        items = [k for k in items if _ITEM_HEADER.fullmatch(header[k])]
+        items = [k for k in items if _ITEM_HEADER.fullmatch(header[k])] or [
+            k for k in items[:1] if k in texts
+        ]
     if len(items) != 1 or len(places) != 1 or _COUNT.fullmatch(header[places[0]]):
         got = f"{file}: got the columns {format_name_list(list(header.values())) or 'nothing'}"
         raise invalid(_OPTION, got, 'a header with one column "Item" and one column "Places"')

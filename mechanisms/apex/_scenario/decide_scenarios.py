@@ -30,11 +30,9 @@ def build_voting_scenario(arguments: Namespace, notes: list[str]) -> dict[str, o
     """Return a scenario that chooses one alternative for all voters."""
     found = read_preferences(arguments.files[0], arguments, notes)
     environment: dict[str, object] = {"kind": "alternatives", "alternatives": list(found.names)}
-    if found.ticked and any(len(names) < len(found.names) - 1 for names in found.unranked.values()):
+    if found.ticks:
         ids = assign_agent_ids(sorted(found.scores))
-        environment["stated_ranks"] = {
-            ids[i]: [int(name not in names) for name in found.names] for i, names in found.unranked.items()
-        }
+        environment["stated_ranks"] = {ids[i]: ticks for i, ticks in found.ticks.items()}
     if arguments.rule != "total" and (dominated := find_dominated(found.scores.values())):
         environment["excluded"] = names = [found.names[k] for k in dominated]
         notes.append(
@@ -185,7 +183,7 @@ def _allocate_partners(
     if unknown := places.find_unchosen_items(hosts, complete=True):
         raise invalid("--capacity", f"got {format_for_error(unknown[0])}", f"the name of a row of {one}")
     notes.append(
-        f"each row of {other} gets one partner, shown as its item, and --capacity limits how many each row "
+        f"each row of {other} gets one partner, and --capacity limits how many each row "
         f"of {one} takes; a pair's score is the sum of both sides' scores"
     )
     banned: dict[str, list[str]] = {}
@@ -197,6 +195,7 @@ def _allocate_partners(
     environment = {
         "kind": "items",
         "items": hosts,
+        "heading": "partner",
         "capacities": places.count_places(hosts, len(scores), notes),
         "stated_ranks": {i: ranks[name] for name, i in assign_agent_ids(sorted(scores)).items()},
         **({"forbidden": banned} if banned else {}),

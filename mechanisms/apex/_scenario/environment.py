@@ -259,6 +259,7 @@ class Items(Environment):
         total = getattr(spec.mechanism, "rule", None) == TOTAL_RULE
         capacities = _resolve_capacities(environment.capacities, items, len(agents), total=total)
         public = {"names": list(items), **({"capacities": capacities} if set(capacities) != {1} else {})}
+        public |= {"heading": environment.heading} if environment.heading else {}
         banned = forbidden_pairs.apply_forbidden_items(spec, graph, rows, items, capacities)
         ranks = read_stated_ranks(environment.stated_ranks, rows)
         return {
@@ -268,7 +269,7 @@ class Items(Environment):
     def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, object]:
         """Return the environment section with every agent's scores listed explicitly."""
         first = next(iter(typed_inputs(own).values()))
-        named: dict[str, object] = {"capacities": first["capacities"]} if "capacities" in first else {}
+        named: dict[str, object] = {key: x for key, x in first.items() if key in ("capacities", "heading")}
         named |= forbidden_pairs.to_forbidden_setting(first) | to_stated_ranks_setting(typed_inputs(own))
         if spec.environment.items is not None or (spec.environment.file is not None and spec.defaults > 1):
             named["items"] = first["names"]

@@ -68,7 +68,9 @@ def split_header_and_rows(file: str, text: str, notes: list[str]) -> tuple[list[
     try:
         header, body, separator = split_table(text, notes)
     except UnreadableFile as error:
-        raise table_error(f"{file}, {error}", "a CSV file") from None
+        raise table_error(
+            f"{file}, {error}", "a header, then one row for each voter, and no other cells"
+        ) from None
     while body and SUMMARY_LABEL_PATTERN.fullmatch(label := next(filter(None, body[-1][1]))):
         notes.append(f"line {body.pop()[0]} ({label}) is left out")
     if len(body) > 1 and body[1][1][0].startswith('{"ImportId"'):
@@ -144,7 +146,8 @@ def find_voter_names(file: str, header: Sequence[str], body: Rows, answers: Sequ
             expected = "a different name in every row"
             if not name:
                 raise table_error(got, expected)
-            raise table_error(f"{got}, as in line {first}", f"{expected}, or {KEEP_LAST_HINT}")
+            remedy = f"or {KEEP_LAST_HINT}; if these are two people, add an initial or a number to one name"
+            raise table_error(f"{got}, as in line {first}", f"{expected}, {remedy}")
     return VoterNames(names, columns)
 
 

@@ -23,10 +23,12 @@ if TYPE_CHECKING:
 
 # The marks of Doodle, and of Framadate in English, besides Yes and No. "unkown" is Framadate's spelling.
 _POLL_MARKS = {"ok": 1.0, "(ok)": 0.5, "under reserve": 0.5, "ifneedbe": 0.5, "unknown": 0.0, "unkown": 0.0}
+_POLL_MARKS["\u274c"] = 0.0  # the cross that goes with a tick
 # These words only show that a table is a poll. Their scores must still be given.
 _YES = re.compile(r"ja|oui|si|sim|tak|da|ano|igen|kylla|evet|\u0434\u0430|\u662f|\u306f\u3044")
 # A cell of Doodle's last row: the number of "yes", or the numbers of "yes", "if need be" and "no".
 _COUNT = re.compile(r"\d+([.,]0)?|\d+:\d+:\d+")
+_TIME = re.compile(r"\d[-:./h]\d\d")
 
 
 def parse_poll(
@@ -63,6 +65,9 @@ def parse_poll(
         used = select_named_columns(file, header, selected)
     else:
         used = _find_mark_columns(header, body, score, every=exported is not None)
+    first = [body[0][1][k] for k in used]
+    if marks and len(body) > 1 and all(score(cell) is None and _TIME.search(cell) for cell in first):
+        notes.append(f"line {body.pop(0)[0]} holds dates or times instead of marks, and is left out")
     scores = {cell: score(cell) for cell in sorted({row[k] for _, row in body for k in used})}
     if len(used) < 2 or (marks and named.keys().isdisjoint(map(_normalise_mark, scores))):
         return None
@@ -89,7 +94,13 @@ def parse_poll(
         if k not in (*used, *voters.columns) and (name or any(row[k] for _, row in body)):
             notes.append(f"column {format_for_error(name or k + 1)} is not read")
     rows = (tuple(scores[row[k]] or 0.0 for k in used) for _, row in body)
-    return PreferenceFile(names, table=tuple(zip(voters.names, rows, strict=True)), notes=tuple(notes))
+    table = tuple(zip(voters.names, rows, strict=True))
+    return PreferenceFile(names, table=table, notes=tuple(notes), marks=True)
+
+
+def is_known_mark(word: str) -> bool:
+    """Return whether a word has a score in a poll without ``--cells``."""
+    return _normalise_mark(word) in _POLL_MARKS or cell_words.parse_approval_mark(word) is not None
 
 
 def _normalise_mark(word: str) -> str:
@@ -170,14 +181,13 @@ def _check_unnamed_marks(
     if None not in scores.values():
         return familiar
     rows = ([row[k] for k in used if row[k] and not cell_words.is_placeholder(row[k])] for _, row in body)
-    if not (
-        familiar or any(map(_YES.fullmatch, words)) or 2 * sum(len({*r}) < len(r) for r in rows) >= len(body)
-    ):
+    approves = any(scores.values()) or any(map(_YES.fullmatch, words))
+    if not (familiar or approves or 2 * sum(len({*r}) < len(r) for r in rows) >= len(body)):
         return False
     line, k, cell = next((line, k, row[k]) for line, row in body for k in used if scores[row[k]] is None)
     unknown = format_name_list([format_for_error(cell) for cell, x in scores.items() if x is None])
     expected = (
         f"yes, no, maybe or x, or --cells with the scores of {unknown}, as in --cells Ja=1,Vielleicht=0.5; "
-        "words left out count 0, and --columns selects the alternatives"
+        "unknown words then count 0, and --columns selects the alternatives"
     )
     raise form_export.cell_error(file, line, header[k], cell, expected)

@@ -49,6 +49,7 @@ class PreferenceFile:
         table: (id or "", scores) for each voter; empty for a PrefLib file.
         voter_column: the header of the column that names the voters.
         notes: notices about data that the reader ignored or filled in.
+        marks: whether the scores in ``table`` stand for marks, such as "Yes".
     """
 
     names: tuple[str, ...]
@@ -57,6 +58,7 @@ class PreferenceFile:
     table: tuple[tuple[str, tuple[float, ...]], ...] = ()
     voter_column: str = ""
     notes: tuple[str, ...] = ()
+    marks: bool = False
 
 
 def ranking_to_scores(
@@ -112,19 +114,19 @@ def read_preference_file(
         Invalid: with the file, the line, and the found and expected content.
     """
     if path.suffix.lower() not in SUFFIXES:
-        raise Invalid(
-            Problem(
-                FILE_KEY,
-                f"got {format_for_error(path.name)}",
-                f"a file that ends in {format_name_list(SUFFIXES)}",
-            )
-        )
+        expected = f"a file that ends in {format_name_list(SUFFIXES)}"
+        remedy = "; save it as .xlsx or CSV" * (path.suffix.lower() in (".xls", ".ods", ".numbers"))
+        raise invalid(FILE_KEY, f"got {format_for_error(path.name)}", expected + remedy)
     notes: list[str] = []
     text = read_text(path, notes, encoding, sheet)
     if path.suffix.lower() in (CSV_SUFFIX, ".tsv", ".xlsx"):
         table = parse_score_table(path.name, text, columns, decimal, keep_last)
         return PreferenceFile(
-            table.names, table=table.rows, voter_column=table.voter_column, notes=(*notes, *table.notes)
+            table.names,
+            table=table.rows,
+            voter_column=table.voter_column,
+            notes=(*notes, *table.notes),
+            marks=table.marks,
         )
     for key, value in (("columns", columns), ("decimal", decimal)):
         if value is not None:

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 from vicinal.interface.errors import Invalid, format_for_error, format_name_list, invalid
 from vicinal.mechanisms.apex._scenario import preference_files, size_limits
 from vicinal.mechanisms.apex._scenario.form_export import GRID_HEADER
-from vicinal.mechanisms.apex._scenario.poll_table import parse_poll
+from vicinal.mechanisms.apex._scenario.poll_table import is_known_mark, parse_poll
 from vicinal.mechanisms.apex._scenario.ranking_table import parse_ranking_table
 from vicinal.mechanisms.apex._scenario.score_table import find_row_like_ranks
 from vicinal.mechanisms.apex._scenario.sections import MAX_ALTERNATIVES
@@ -30,13 +30,14 @@ if TYPE_CHECKING:
 class Preferences:
     """The alternatives' names, and for each agent its scores and the alternatives that it did not rank.
 
-    ``ticked`` says whether each agent only listed some alternatives, without an order.
+    In a poll, a mark that counts 0 or less is not ranked. ``ticks`` holds 1 for each alternative that an
+    agent chose and 0 for the others, if the agents only chose, without an order or scores.
     """
 
     names: tuple[str, ...]
     scores: dict[str, list[float]]
     unranked: dict[str, list[str]]
-    ticked: bool = False
+    ticks: dict[str, list[int]]
 
 
 def read_preferences(
@@ -60,9 +61,20 @@ def read_preferences(
     _check_alternative_count(path, len(found.names), least=1)
     names, remarks = _shorten_grid_headers(found.names), list(found.notes)
     if found.table and arguments.cells == "ranks":
-        orders = (_group_by_rank(path, i, row) for i, (_, row) in zip(agents, found.table, strict=True))
-        found = replace(found, table=(), orders=tuple((1, order) for order in orders))
         layout = f"the numbers for {format_name_list(names)} are ranks, so 1 is best"
+        if found.marks:
+            layout = f"the marks for {format_name_list(names)} are ranked, with yes before maybe"
+        elif any(0 < cell < 1 for _, row in found.table for cell in row):
+            remarks.append("numbers below 1 rank before 1; if higher is better, leave out --cells ranks")
+        cells = zip(agents, found.table, strict=True)
+        orders = (_group_by_rank(path, i, row)[:: -1 if found.marks else 1] for i, (_, row) in cells)
+        found = replace(found, table=(), orders=tuple((1, order) for order in orders))
+    elif found.marks:
+        if arguments.ranks:
+            raise invalid(path.name, "holds marks", "their scores as in --cells Yes=3,Maybe=1, not --ranks")
+        if arguments.decision != "vote" and not arguments.only_ranked:
+            remarks.append("an agent can get what it left empty or refused; --only-ranked forbids that")
+        layout = f"the marks for {format_name_list(names)} count as scores, so higher is better"
     elif found.table:
         remarks += _check_scores(path, arguments, agents, names, [row for _, row in found.table])
         layout = f"the numbers for {format_name_list(names)} are scores, so higher is better"
@@ -77,7 +89,7 @@ def read_preferences(
     _check_alternative_count(path, width, least=2)
     if found.table:
         rows = [[*row, *[min(0.0, *row)] * (width - len(row))] for _, row in found.table]
-        unranked = [list[str]() for _ in agents]
+        unranked = [[names[k] for k, x in enumerate(row) if found.marks and x <= 0] for row in rows]
     else:
         ranks = _parse_ranks(arguments.ranks or "linear", found.categories or width)
         if arguments.ranks is None:
@@ -91,11 +103,18 @@ def read_preferences(
     notes += [f"{path.name}: {note}" for note in (reading, *remarks)]
     # Sort a spreadsheet's columns by name, so that their order affects neither ties nor the random outcome.
     kept = sorted(range(width), key=names.__getitem__) if _is_table(path) else range(width)
+    ticks = {}
+    if found.orders and all(len(order) <= 1 for _, order in found.orders):
+        ticks = {
+            i: [int(names[k] not in left) for k in kept] for i, left in zip(agents, unranked, strict=True)
+        }
+    elif found.orders and all(row.count(min(row)) >= width - 1 for row in rows):
+        ticks = {i: [int(row[k] > min(row)) for k in kept] for i, row in zip(agents, rows, strict=True)}
     return Preferences(
         tuple(names[k] for k in kept),
         {i: [row[k] for k in kept] for i, row in zip(agents, rows, strict=True)},
         dict(zip(agents, unranked, strict=True)),
-        ticked=bool(found.orders) and all(len(order) <= 1 for _, order in found.orders),
+        ticks,
     )
 
 
@@ -113,11 +132,17 @@ def _read_file(
     options = {key: getattr(arguments, key) for key in ("decimal", "encoding", "sheet", "keep_last")}
     try:
         if table := _read_ranking_table(path, arguments):
+            # If only one date has any marks, its column looks like a question with the answer "OK" or "Yes".
+            answers = table.ballots.names
+            marked = arguments.cells != "choices" and all(map(is_known_mark, answers))
+            poll = _read_poll(path, arguments, {}) if marked else None
+            if poll and ("OK" in answers or all(any(map(str.isdigit, name)) for name in poll.names)):
+                return None, poll
             return table, table.ballots
         return None, preference_files.read_preference_file(path, arguments.columns, **options)
     except Invalid:
         # Try a poll last, so that its words, such as "OK", cannot change how another table is read.
-        if arguments.cells in (None, "scores") and (poll := _read_poll(path, arguments, {})):
+        if arguments.cells != "choices" and (poll := _read_poll(path, arguments, {})):
             return None, poll
         raise
 
@@ -181,7 +206,8 @@ def _check_scores(
     a notice if they would be ranks with ties.
     """
     if arguments.ranks or arguments.only_ranked:
-        raise invalid(path.name, "is read as scores", "--cells ranks, or neither --ranks nor --only-ranked")
+        expected = "--cells ranks if 1 is best, and otherwise neither --ranks nor --only-ranked"
+        raise invalid(path.name, "is read as scores", expected)
     if arguments.cells is None and (k := find_row_like_ranks(rows, ties=0)) is not None:
         example = f"{agents[k]} has 1 for {format_for_error(names[rows[k].index(1)])}"
         got = f"the rows count 1, 2, ..., so they may hold ranks or scores ({example})"

@@ -110,6 +110,8 @@ def parse_ranking_table(
     elif used := _find_choice_columns(table) or _find_unlabelled_columns(table):
         if len(used) == 1 and cell_words.parse_choice_header(header[used[0]]) is None:
             rankings, layout = _parse_list_answers(table, used[0])
+            if header[used[0]] in columns[used[0]]:
+                notes.append("the header is also an answer; if its line is a voter, put a header above it")
         else:
             rankings = _parse_choices(table, used, notes)
             layout = f"the columns {table.list_headers(used)} name each agent's choices, best first"

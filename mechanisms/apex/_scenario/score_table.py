@@ -58,12 +58,14 @@ class ScoreTable:
         rows: each voter's name ("" if the table has none) and scores.
         voter_column: the header of the column that names the voters.
         notes: notices about data that was ignored or filled in.
+        marks: whether the cells hold marks, such as "Yes", instead of numbers.
     """
 
     names: tuple[str, ...]
     rows: tuple[tuple[str, tuple[float, ...]], ...]
     voter_column: str
     notes: tuple[str, ...]
+    marks: bool = False
 
 
 def parse_score_table(
@@ -113,7 +115,7 @@ def parse_score_table(
             notes.append(f"column {format_for_error(header[k] or k + 1)} is not read as scores")
     rows = [(line, [cells[k] for k in scored]) for line, cells in body]
     marks = [parse_approval_mark(cell) for _, cells in rows for cell in cells if cell]
-    if marks.count(None) < len(marks) / 2:
+    if marked := marks.count(None) < len(marks) / 2:
         scores = _parse_mark_cells(file, names, rows, notes)
     else:
         scores = _parse_score_cells(
@@ -122,7 +124,9 @@ def parse_score_table(
     if columns is None:
         _reject_id_columns(file, names, scores)
     voter_column = header[voters.columns[0]] if voters.columns else ""
-    return ScoreTable(names, tuple(zip(voters.names, scores, strict=True)), voter_column, tuple(notes))
+    return ScoreTable(
+        names, tuple(zip(voters.names, scores, strict=True)), voter_column, tuple(notes), marked
+    )
 
 
 def holds_numbers(cells: Sequence[str]) -> bool:

@@ -167,6 +167,9 @@ class ItemsEnvironment(ScoresSection):
             "a list with one for each, or a table by name; by default 1",
         )
     )
+    heading: Literal["item", "partner"] | None = Field(
+        default=None, description='the heading of the outcome\'s column, "item" (default) or "partner"'
+    )
     forbidden: dict[str, list[str]] | None = Field(
         default=None, description="a table: agent = a list of the items that it must not get"
     )

@@ -136,3 +136,15 @@ def test_only_the_highest_total_assigns_more_than_400_agents(decide):
 def test_a_long_lottery_names_the_faster_rule(decide):
     Path("many.csv").write_text("Name,A,B\n" + "".join(f"p{k},{k % 7},4\n" for k in range(100)))
     assert "--rule total decides" in decide("assign many.csv --set mechanism.rounds=2")[1]
+
+
+def test_mentors_are_shown_as_partners(decide, capsys):
+    decide("match mentors.csv mentees.csv --capacity 2 --rule total")
+    assert main(["export", "run"]) == 0
+    assert "partner" in capsys.readouterr().out.splitlines()[0].split(",")
+    assert load_scenario("run/resolved.json").spec.environment.heading == "partner"
+
+
+def test_the_first_column_of_a_wide_table_names_the_items(decide):
+    Path("wide.csv").write_text("MentorName,Minimum,Capacity\nRoth,0,3\nLin,0,0\n")
+    assert set(decide("assign mentees.csv --capacity wide.csv --rule total")[0].values()) == {"Roth"}

@@ -62,6 +62,7 @@ def test_a_poll_gives_the_scores_of_its_marks(text, options, names, tmp_path):
     "text",
     [
         GERMAN,
+        "Name,A,B\nAda,✔,❔\nBen,❌,✔\n",
         "Name,A,B\nAda,Oui,Non\nBen,Non,Oui\n",
         "Name,A,B,C\nAda,Jah,Jah,Ei\nBen,Ei,Jah,Ei\n",
         FRAMADATE.format("Sí,No,Sí", "No,No,Sí"),
@@ -113,3 +114,75 @@ def test_a_vote_says_if_the_last_choice_of_all_has_a_chance(excluded, tmp_path):
     }
     result = vicinal.run(scenario, lockstep=True, plot=False, out=tmp_path / "run")
     assert any("every voter ranks c, d last" in text for text in result.notices) == (not excluded)
+
+
+@pytest.fixture
+def decide(tmp_path, monkeypatch, capsys):
+    monkeypatch.chdir(tmp_path)
+
+    def run(decision, text, options=""):
+        Path("t.csv").write_text(text if "\n" in text else text.replace(" ", "\n"), "utf-8")
+        options += " --rule total --json --out run --set record.plot=false"
+        assert main(["decide", decision, "t.csv", *options.split()]) == 0
+        return json.loads(capsys.readouterr().out)
+
+    return run
+
+
+@pytest.mark.parametrize(
+    ("rows", "label", "tally"),
+    [
+        ("Ada,Yes,Yes Ben,Yes,No", "approvals", (2, 1)),
+        ("Ada,Yes,Maybe Ben,Yes,Yes Cem,Maybe,Maybe", "total scores", (2.5, 2)),
+        ("Ada,Yes,Maybe Ben,Yes,Maybe Cem,Maybe,Yes", "total scores", (2.5, 2)),
+        ("Ada,Yes,No Ben,Maybe,Maybe", "total scores", (1.5, 0.5)),
+        ("Ada,5,4 Ben,5,4 Cem,4,5", "total scores", (14, 13)),
+        ("Ada,Yes,No Ben,No,No", "votes", (1, 0)),
+        ("Ada,1st,2nd Ben,1st,1st Cem,1st,", "votes", (2, 0)),
+    ],
+)
+def test_the_tally_counts_every_mark(rows, label, tally, decide):
+    result = decide("vote", f"Name,Mon,Tue {rows}")
+    assert result["tally"] == {"Mon": tally[0], "Tue": tally[1]}
+    assert result["outcome_summary"][0] == f"{label}: Mon {tally[0]}, Tue {tally[1]}"
+
+
+@pytest.mark.parametrize("options", ["--only-ranked", "--only-ranked --cells ranks", "--cells ranks"])
+@pytest.mark.parametrize(
+    "text", ["Name,Mon,Tue Ada,Yes,Maybe Ben,Maybe,Yes", ",Mon,Tue Ada,OK,(OK) Ben,(OK),OK"]
+)
+def test_yes_ranks_before_maybe(text, options, decide):
+    assert decide("assign", text, options)["drawn_names"] == {"Ada": "Mon", "Ben": "Tue"}
+
+
+@pytest.mark.parametrize(
+    ("yes", "no", "cells"), [("Yes", "No", ""), ("OK", "", ""), ("Ja", "Nein", "--cells Ja=1")]
+)
+def test_only_ticked_slots_are_assigned_on_request(yes, no, cells, decide):
+    result = decide(
+        "assign", f",Mon,Tue Ada,{yes},{no} Ben,{no},{no} Cem,{no},{yes}", f"--only-ranked {cells}"
+    )
+    assert result["drawn_names"] == {"Ada": "Mon", "Ben": "(nothing)", "Cem": "Tue"}
+
+
+def test_a_refused_slot_is_not_a_first_choice(decide):
+    assert decide("assign", "Name,Mon,Tue Ada,Yes,No Ben,No,No")["rank_counts"] == {"1": 1, "not ranked": 1}
+
+
+def test_a_second_row_of_times_is_no_voter(tmp_path):
+    text = "From,18:00,19:00\nTo,19:00,20:00\nAda,✔,❔\nBen,❌,✔\n"
+    assert read(tmp_path, text, "--cells ✔=1,❔=0.5")[0] == {
+        "Ada": {"18:00": 1, "19:00": 0.5},
+        "Ben": {"18:00": 0, "19:00": 1},
+    }
+
+
+@pytest.mark.parametrize("rows", ["Ada,OK, Ben,(OK),", "Ada,Yes, Ben,Maybe,"])
+def test_a_poll_with_marks_for_one_date_does_not_elect_a_mark(rows, decide):
+    assert (
+        decide("vote", f",May-3,May-4 {rows}")["outcome_summary"][0] == "total scores: May-3 (1.5), May-4 (0)"
+    )
+
+
+def test_a_voter_in_the_place_of_the_header_gets_a_notice(tmp_path):
+    assert "header is also an answer" in " ".join(read(tmp_path, "Ada,Yes\nBen,No\nCem,Yes\n")[1])
