@@ -43,9 +43,13 @@ def find_agent_rows(table: SeriesTable, names: Mapping[str, str]) -> tuple[str, 
     """Return the column that tells apart the agents in a table that repeats its times for each, and agent ->
     its cells in that column. The column is "" if there is none.
     """
-    times = set(zip(*(table.columns[name] for name in table.times), strict=True))
-    for name, cells in table.labels.items() if len(times) < 0.75 * len(table.places) else ():
-        if len(groups := group_by_agent(cells, names)) > 1:
+    for name, cells in table.labels.items():
+        groups = (
+            group_by_agent(cells, names)
+            if table.time_indices.max(initial=0) + 1 < 0.75 * len(table.places)
+            else {}
+        )
+        if len(groups) > 1:
             return name, groups
     return "", {}
 
@@ -86,6 +90,8 @@ def find_default_column(
     if own or whose:
         got = f"{len(own) or 'no'} columns are named after {format_for_error(owner)}"
     choices = format_name_list(own or numeric or list(table.columns))
+    if quantity == "power" and numeric[1:] and not whose:
+        choices += "; a meter with day and night columns needs a load for each"
     raise invalid(key, f"{table.source}: {got}", f"{key}.column, one of {choices}")
 
 

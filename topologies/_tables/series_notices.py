@@ -5,34 +5,41 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from vicinal.interface.errors import format_name_list
+from vicinal.interface.errors import format_for_error, format_name_list
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
+    from collections.abc import Collection, Iterable, Sequence
     from datetime import tzinfo
 
     from vicinal.topologies._tables.series_columns import Quantity
     from vicinal.topologies._tables.series_options import SeriesOptions
     from vicinal.topologies._tables.series_rows import Timeline
 
+# The notice of a file with more series than this gives only the range of their amounts.
+_LISTED_SERIES = 5
+
 
 @dataclass(frozen=True)
 class Reading:
-    """How one series was read from a table. ``unit``, ``zone`` and ``stamps`` are parts of its notice.
+    """How one series was read from a table. ``unit`` and ``remarks`` are parts of its notice.
 
     Attributes:
-        agent: the written name of the agent whose series it is, or "".
+        owner: the written name of its agent if it is ``personal``, or else its key.
         per: the scenario's unit of energy.
+        registers: its column, and the cells that ``where`` selected.
+        twins: the columns or cells that have values at the times at which it has none.
     """
 
     source: str
     column: str
-    agent: str
+    owner: str
+    personal: bool
     quantity: Quantity
     per: str
     unit: str
-    zone: str
-    stamps: str
+    remarks: Sequence[str]
+    registers: Collection[str]
+    twins: Sequence[str]
 
 
 def describe_zone(zone: tzinfo | None, *, stated: bool, in_rows: bool) -> str:
@@ -54,31 +61,42 @@ def describe_stamps(options: SeriesOptions, timeline: Timeline, stamps_end: bool
     return 'times are starts (assumed; stamps = "end" changes it)'
 
 
-def describe_file(readings: Sequence[tuple[Reading, float, Iterable[float]]], hours: float) -> str:
-    """Return the notice for one file.
+def describe_file(readings: Sequence[tuple[Reading, float, Iterable[float]]], hours: float) -> list[str]:
+    """Return the notice for one file, and a further one for each series whose twin register is not read.
 
     Args:
         readings: each series of the file, with its mean in the plan and the seconds of its rows there.
         hours: the length of the plan.
     """
     columns = list(dict.fromkeys(reading.column for reading, _, _ in readings))
-    agents = list(dict.fromkeys(reading.agent for reading, _, _ in readings if reading.agent))
+    agents = list(dict.fromkeys(reading.owner for reading, _, _ in readings if reading.personal))
     chosen = f"column{'s' * (len(columns) > 1)} {format_name_list(columns)}"
     if len(agents) > len(columns):
         chosen += f", shared by {format_name_list(agents)}"
     steps = sorted({round(step / 60, 2) for _, _, lengths in readings for step in lengths})
     parts = [chosen, *(reading.unit for reading, _, _ in readings), f"step {_format_range(steps)} min"]
-    parts += [*(reading.zone for reading, _, _ in readings), *(reading.stamps for reading, _, _ in readings)]
+    parts += [x for kind in zip(*(reading.remarks for reading, _, _ in readings), strict=True) for x in kind]
     amounts: dict[str, list[float]] = {}
     for reading, mean, _ in readings:
-        if reading.quantity == "power" and reading.agent:
-            amounts.setdefault(f"{{}} {reading.per}", []).append(mean * hours)
-        else:
-            forms = {"price": f"mean price {{}} per {reading.per}", "power": f"mean {{}} {reading.per[:-1]}"}
-            amounts.setdefault(forms.get(reading.quantity, "mean {}"), []).append(mean)
-    for form, values in amounts.items():
-        parts.append(f"{form.format(_format_range(values))}{' each' * (len(values) > 1)} in the plan")
-    return f"{readings[0][0].source}: {'; '.join(dict.fromkeys(filter(None, parts)))}"
+        forms = {"price": f"mean price {{}} per {reading.per}", "power": f"mean {{}} {reading.per[:-1]}"}
+        energy = reading.quantity == "power" and reading.personal
+        form = f"{{}} {reading.per}" if energy else forms.get(reading.quantity, "mean {}")
+        if 1 < len(readings) <= _LISTED_SERIES:
+            shared = sum(other.column == reading.column for other, _, _ in readings) > 1
+            form = f"{reading.owner if shared else reading.column}: {form}"
+        amounts.setdefault(form, []).append(mean * hours if energy else mean)
+    texts = (
+        _format_range(x).join(form.rsplit("{}", 1)) + " each" * (len(x) > 1) for form, x in amounts.items()
+    )
+    parts.append(f"{', '.join(texts)} in the plan")
+    source, read = readings[0][0].source, {x for reading, _, _ in readings for x in reading.registers}
+    notes = [
+        f"{source}: {format_name_list(unread)} is not read, but has values at the times at which "
+        f"{reading.column} has none; if they belong in the bill, read them too"
+        for reading, _, _ in readings
+        if (unread := [format_for_error(x) for x in reading.twins if x not in read])
+    ]
+    return [*notes, f"{source}: {'; '.join(dict.fromkeys(filter(None, parts)))}"]
 
 
 def _format_range(values: Sequence[float]) -> str:

@@ -62,6 +62,12 @@ class SeriesOptions(BaseModel):
         title="whether a row's time is its start, the default, or its end, as with many meters",
         description='"start" or "end"',
     )
+    gaps: Literal["previous", "zero"] | None = Field(
+        default=None,
+        title="what a time without a value gets; by default the previous value, but an agent's power is zero "
+        "while another register counts",
+        description='"previous" or "zero"',
+    )
     day_first: bool | None = Field(
         default=None, title="whether 1/5/2027 is in May; by default detected", description="true or false"
     )

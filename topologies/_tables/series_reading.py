@@ -20,6 +20,7 @@ from vicinal.topologies._tables.agent_table import read_data_frame
 from vicinal.topologies._tables.series_building import build_series
 from vicinal.topologies._tables.series_notices import Reading, describe_file, describe_stamps, describe_zone
 from vicinal.topologies._tables.series_options import SeriesOptions, read_options
+from vicinal.topologies._tables.series_registers import find_idle_rows, find_twin_rows, find_twins
 from vicinal.topologies._tables.series_table import SeriesTable, drop_footer, load_series_table
 from vicinal.topologies._tables.series_units import (
     check_not_cumulative,
@@ -44,8 +45,12 @@ if TYPE_CHECKING:
     from numpy.typing import NDArray
 
     from vicinal.topologies._tables.series_columns import Quantity
+    from vicinal.topologies._tables.series_table import Indices
 
 _T = TypeVar("_T")
+# Rows that `where` leaves out belong to another register only if they are this share of all. Fewer are
+# exceptions, such as readings that are marked as faulty.
+_REGISTER_SHARE = 0.1
 
 
 def is_series(value: object) -> bool:
@@ -131,7 +136,7 @@ class SeriesReader:
             local = (series.zone or zone) if start >= FIRST_DATED_TIME else None
             entry = reading, replace(series, zone=local).means([start, end])[0], np.unique(lengths).tolist()
             files.setdefault(reading.source, []).append(entry)
-        return [describe_file(readings, (end - start) / 3600) for readings in files.values()]
+        return [note for readings in files.values() for note in describe_file(readings, (end - start) / 3600)]
 
     def _once(self, identity: Hashable, compute: Callable[[], _T]) -> _T:
         if identity not in self._parsed:
@@ -150,17 +155,17 @@ class SeriesReader:
         return table
 
     def _select_rows(
-        self, key: str, table: SeriesTable, options: SeriesOptions, owner: _Owner
+        self, key: str, table: SeriesTable, where: Mapping[str, str | int], owner: _Owner
     ) -> SeriesTable:
         """Return the rows that ``where`` selects. If they belong to several agents, return the owner's."""
 
         def select(rows: SeriesTable, name: str, wanted: str) -> SeriesTable:
             column = find_column(name, list(rows.columns), f"{key}.where")
             return self._once(
-                (rows, column, wanted), lambda: rows.select_rows(f"{key}.where", column, wanted)
+                (rows, column, wanted), lambda: rows.take_rows(rows.find_rows(f"{key}.where", column, wanted))
             )
 
-        for name, wanted in options.where.items():
+        for name, wanted in where.items():
             table = select(table, name, str(wanted))
         if owner.agent:
             name, cells = self._once(
@@ -171,6 +176,42 @@ class SeriesReader:
                 raise invalid(key, got, f"its rows, or others as {key}.where")
             table = select(table, name, cells[owner.id][0]) if name else table
         return self._once((table, "body"), lambda: drop_footer(table, self.notes))
+
+    def _find_twin_rows(
+        self, key: str, whole: SeriesTable, table: SeriesTable, where: Mapping[str, str | int]
+    ) -> tuple[list[str], set[str]]:
+        """Return the cells of the rows that take turns with those that ``where`` has selected from a
+        ``whole`` table, and the places of these rows.
+        """
+        fixed = {find_column(name, list(whole.columns), f"{key}.where"): x for name, x in where.items()}
+        single = {name: cells for name, cells in table.labels.items() if not cells[1:]}
+        mine = {name: x[0] for name, x in single.items() if series_columns.group_by_agent(x, self.names)}
+        for column in fixed:
+            others = {name: x for name, x in (mine | fixed).items() if name != column}
+            rows = self._select_rows(key, whole, others, _Owner("", ""))
+            twins = find_twin_rows(rows, column, list(table.group_rows(column)))
+            if twins and not series_columns.group_by_agent(twins, self.names):
+                return list(twins), {rows.places[k] for each in twins.values() for k in each}
+        return [], set()
+
+    def _find_twin_columns(
+        self, key: str, table: SeriesTable, column: str, timeline: series_rows.Timeline
+    ) -> dict[str, Indices]:
+        """Return the columns that take turns with ``column``, each with its rows."""
+        steps = np.diff(np.unique(timeline.starts))
+        # In a log of changes, whose times are irregular, a blank does mean the previous value.
+        if column not in table.numeric or not (
+            timeline.has_ends or (steps.size and 2 * np.count_nonzero(steps == np.median(steps)) > steps.size)
+        ):
+            return {}
+        times = series_rows.find_time_columns(key, table, column)
+        return {
+            name: rows
+            for name, rows in find_twins([column], table.filled).items()
+            if series_rows.find_time_columns(key, table, name) == times
+            and series_columns.group_by_agent([name], self.names).keys()
+            <= series_columns.group_by_agent([column], self.names).keys()
+        }
 
     def _choose_column(
         self, key: str, table: SeriesTable, options: SeriesOptions, quantity: Quantity, owner: _Owner
@@ -199,13 +240,23 @@ class SeriesReader:
         bare: bool,
     ) -> TimeSeries:
         """Read a file or Python data. The numbers of a ``bare`` Series are in the scenario's own units."""
-        table = self._select_rows(key, self._load_table(key, options), options, owner)
+        whole = self._load_table(key, options)
+        table = selected = self._select_rows(key, whole, options.where, owner)
         series_rows.find_time_columns(key, table)  # missing times are reported before missing numbers
         column = self._choose_column(key, table, options, quantity, owner)
         numbers, agent = table.parse_numbers(key, column, options.decimal), owner.agent
         if not table.distinct[column]:
             got = f"{table.source}: the column {column!r} has no values{f' for {agent!r}' if agent else ''}"
             raise invalid(key, got, f"numbers in it, or another column as {key}.column")
+        twins, places = self._find_twin_rows(key, whole, table, options.where) if options.where else ([], ())
+        metered = bool(agent) and quantity == "power" and options.gaps != "previous"
+        idle: list[Indices] = []
+        if metered and len(places) >= _REGISTER_SHARE * (len(places) + len(numbers)):
+            kept = {*places, *table.places}
+            table = whole.take_rows([k for k, place in enumerate(whole.places) if place in kept])
+            added = np.array([place in places for place in table.places])
+            own, numbers = numbers, np.full(len(added), np.nan)
+            numbers[~added], idle = own, [np.flatnonzero(added)]
         columns = series_rows.find_time_columns(key, table, column)
         times = columns.start or columns.end
         # A zone in the data outranks the scenario's, but the series' own key outranks both.
@@ -220,17 +271,21 @@ class SeriesReader:
                 key, table, columns, zone, day_first=first, stamps_end=stamps_end, lone_step=every or 3600
             ),
         )
-        series, lengths = build_series(key, table, timeline, numbers)
+        if np.isnan(numbers).any() and (found := self._find_twin_columns(key, table, column, timeline)):
+            twins, idle = [*twins, *found], [*idle, *found.values()] if metered else []
+        zeros = find_idle_rows(timeline, numbers, idle)
+        series, lengths = build_series(key, options, table, timeline, numbers, zeros)
         for k in timeline.positions[[0, -1]]:
-            if np.isnan(numbers[k]):
+            if np.isnan(numbers[k]) and k not in zeros and options.gaps != "zero":
                 self.notes.append(
                     f"{table.source}, {table.places[k]} has no value, which shortens the series"
                 )
+        series = replace(series, column=column, gaps_may_be_zero=metered)
         if bare:
             if (unit := unit_in_heading(column)) and unit.lower() not in ("kw", "eur/kwh"):
                 self.notes.append(f"{key}: {column!r} is not converted; {{ data = ..., unit = ... }} does so")
             return series
-        unit, unit_text = choose_unit(key, options, quantity, table, column, lengths, self.notes)
+        unit, unit_text = choose_unit(key, options, quantity, selected, column, lengths, self.notes)
         if quantity == "power":
             check_not_cumulative(key, options, series, column, self.notes)
         result = convert_values(series, lengths, unit, options)
@@ -239,7 +294,22 @@ class SeriesReader:
         if options.file or (unit and not options.unit):
             chosen = " for ".join(map(format_for_error, (column, *options.where.values())))
             source = options.file or key
-            reading = Reading(source, chosen, agent, quantity, options.per, unit_text, zone_text, stamps)
+            wheres = (find_column(name, list(table.columns), key) for name in options.where)
+            registers = {column, *(cell for name in wheres for cell in selected.group_rows(name))}
+            blanks = "zero while another register counts" if zeros.size else ""
+            remarks = zone_text, stamps, "gaps are zero" if options.gaps == "zero" else blanks
+            reading = Reading(
+                source,
+                chosen,
+                agent or key.removeprefix("environment."),
+                bool(agent),
+                quantity,
+                options.per,
+                unit_text,
+                remarks,
+                registers,
+                twins,
+            )
             self._readings[key] = reading, result, lengths
         return result
 

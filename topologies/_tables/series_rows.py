@@ -356,4 +356,6 @@ def _locate_row(row: _Row, zone: tzinfo, seen: set[datetime]) -> tuple[float, fl
     for time in (end.timestamp(), end.replace(fold=1).timestamp()):
         if time > start:
             return start, time
+    if summer < (time := end.replace(fold=1).timestamp()):
+        return summer, time  # a second row for the last period of summer time
     raise TimeError(f"{format_for_error(row.text)} does not end after it begins", "a later end")

@@ -35,12 +35,16 @@ if TYPE_CHECKING:
 
     from vicinal.topologies._files.cells import Rows
 
+    Indices = NDArray[np.intp]
+
 RANGE_SEPARATOR = re.compile(r" [-\u2013] |(?<=:\d\d)\u2013|(?<=^\d\d:\d\d)-(?=\d\d:\d\d$)")
 _MISSING_VALUES = frozenset(
     {"", "-", "--", "\u2013", "n/e", "n/a", "na", "nan", "null", "none", "#n/a", "unknown", "unavailable"}
 )
 # A table of at most this many rows only describes the export, if another table follows it.
 _SMALL_TABLE_ROWS = 5
+# At most so many last rows without a time are summaries, such as a total and a mean.
+_SUMMARY_ROWS = 3
 
 
 @dataclass(eq=False)
@@ -64,7 +68,7 @@ class SeriesTable:
     titles: Sequence[Sequence[str]] = ()
     subheadings: Mapping[str, str] = field(default_factory=dict)
     zone: tzinfo | None = None
-    _groups: dict[str, dict[str, list[int]]] = field(default_factory=dict, init=False)
+    _groups: dict[str, dict[str, Indices]] = field(default_factory=dict, init=False)
 
     @cached_property
     def distinct(self) -> dict[str, list[str]]:
@@ -106,23 +110,45 @@ class SeriesTable:
         other = {*self.times, *self.numeric}
         return {name: cells for name, cells in self.distinct.items() if cells and name not in other}
 
+    @cached_property
+    def filled(self) -> dict[str, Indices]:
+        """The rows in which each column of numbers has a value."""
+        present = {name: set(self.distinct[name]).__contains__ for name in self.numeric}
+        return {x: np.flatnonzero(np.fromiter(map(has, self.columns[x]), bool)) for x, has in present.items()}
+
+    @cached_property
+    def time_indices(self) -> Indices:
+        """A number for each row, which is the same for rows whose times are written alike."""
+        found: dict[tuple[str, ...], int] = {}
+        times = zip(*(self.columns[name] for name in self.times), strict=True)
+        return np.array([found.setdefault(time, len(found)) for time in times], np.intp)
+
     def take_rows(self, rows: Sequence[int]) -> SeriesTable:
         """Return a table of the rows with these indices."""
         columns = {name: [cells[k] for k in rows] for name, cells in self.columns.items()}
         return replace(self, columns=dict(columns), places=[self.places[k] for k in rows])
 
-    def select_rows(self, key: str, column: str, wanted: str) -> SeriesTable:
-        """Return the rows whose cell in ``column`` is ``wanted``, or else contains it as whole words."""
+    def group_rows(self, column: str) -> dict[str, Indices]:
+        """Return the rows of each different cell in a column."""
         if column not in self._groups:
-            self._groups[column] = {}
+            groups: dict[str, list[int]] = {}
             for k, cell in enumerate(self.columns[column]):
-                self._groups[column].setdefault(cell, []).append(k)
-        groups, text = self._groups[column], normalise_name(wanted)
+                groups.setdefault(cell, []).append(k)
+            self._groups[column] = {cell: np.array(rows) for cell, rows in groups.items()}
+        return self._groups[column]
+
+    def match_cells(self, column: str, wanted: str) -> list[str]:
+        """Return the different cells of a column that are ``wanted``, or else contain it as whole words."""
+        groups, text = self.group_rows(column), normalise_name(wanted)
         found = [wanted] if wanted in groups else [cell for cell in groups if normalise_name(cell) == text]
-        found = found or [cell for cell in groups if text and contains_words(cell, wanted)]
-        if not found:
+        return found or [cell for cell in groups if text and contains_words(cell, wanted)]
+
+    def find_rows(self, key: str, column: str, wanted: str) -> list[int]:
+        """Return the rows whose cell in ``column`` matches ``wanted``. Raise ``Invalid`` if none does."""
+        groups = self.group_rows(column)
+        if not (found := self.match_cells(column, wanted)):
             raise invalid(key, f"got {format_for_error(wanted)}", f"one of {format_name_list(list(groups))}")
-        return self.take_rows(sorted(k for cell in found for k in groups[cell]))
+        return sorted(k for cell in found for k in groups[cell].tolist())
 
     def parse_numbers(self, key: str, column: str, decimal: Literal[".", ","] | None) -> NDArray[np.float64]:
         """Return a column's numbers, with NaN for missing ones. Raise ``Invalid``."""
@@ -252,7 +278,9 @@ def drop_footer(table: SeriesTable, notes: list[str]) -> SeriesTable:
     count = len(table.places)
     while count > 1:
         first, *rest = (cells[count - 1] for cells in table.columns.values())
-        if not (SUMMARY_LABEL_PATTERN.fullmatch(first) or (first[:1].isalpha() and not any(rest))):
+        timeless = table.times and not any(re.search(r"\d", table.columns[x][count - 1]) for x in table.times)
+        labelled = SUMMARY_LABEL_PATTERN.fullmatch(first) or (first[:1].isalpha() and not any(rest))
+        if not (labelled or (timeless and len(table.places) - count < _SUMMARY_ROWS)):
             break
         count -= 1
         notes.append(f"{table.source}: {table.places[count]} is left out")

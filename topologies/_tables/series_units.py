@@ -12,6 +12,7 @@ import numpy as np
 
 from vicinal.interface.errors import format_for_error, format_name_list, invalid
 from vicinal.topologies._files.number_formats import possible_decimal_marks
+from vicinal.topologies._tables.series_registers import suggest_where
 from vicinal.topologies._tables.units import parse_power_unit, parse_price_unit, unit_in_heading, unit_in_text
 
 if TYPE_CHECKING:
@@ -44,7 +45,7 @@ def choose_unit(
     """
     if (unit := check_unit(key, options, quantity, table.source, column)) or quantity == "other":
         return unit, unit and f"unit {unit}"
-    unit, place = _find_stated_unit(key, table, column, quantity)
+    unit, place = _find_stated_unit(key, options, table, column, quantity)
     if unit and abs(options.scale) == 1:
         return unit, f"unit {unit} (from {place})"
     own, effect = f"per {options.per}" if quantity == "price" else options.per[:-1], "unit changes it"
@@ -61,7 +62,9 @@ def choose_unit(
     return "", f"unit {own} (assumed; {effect})"
 
 
-def _find_stated_unit(key: str, table: SeriesTable, column: str, quantity: Quantity) -> tuple[str, str]:
+def _find_stated_unit(
+    key: str, options: SeriesOptions, table: SeriesTable, column: str, quantity: Quantity
+) -> tuple[str, str]:
     """Return the unit that a table states for a column, and where it does. Both are "" if it states none."""
     parse = parse_price_unit if quantity == "price" else parse_power_unit
     for text in (column, table.subheadings.get(column, "")):
@@ -74,8 +77,9 @@ def _find_stated_unit(key: str, table: SeriesTable, column: str, quantity: Quant
         cells = table.labels.get(name, [])
         if cells and all(parse(unit_in_text(cell)) and not _AMOUNT.search(cell) for cell in cells):
             if len({parse(unit_in_text(cell)) for cell in cells}) > 1:
+                rows = [table.columns[name].index(cell) for cell in cells]
                 got = f"{table.source}: the column {name!r} has the units {format_name_list(cells)}"
-                raise invalid(key, got, f"one unit; {key}.where = {{ COLUMN = VALUE }} selects rows")
+                raise invalid(key, got, f"one unit; {suggest_where(key, table, options.where, rows)}")
             return unit_in_text(cells[0]), f"the column {name!r}"
     units = {parse(unit): unit for row in table.titles for unit in _units_in_title(row) if parse(unit)}
     return (units.popitem()[1], "the title") if len(units) == 1 else ("", "")

@@ -32,6 +32,8 @@ class TimeSeries:
         source: the file's name, for messages.
         rows: the locations of the first and the last value, for messages.
         offset_change: describes the first row whose UTC offset is not ``zone``, if the rows name no zone.
+        column: the heading of the values, for messages.
+        gaps_may_be_zero: whether the values are an agent's powers, for which a gap can mean none.
     """
 
     edges: Sequence[float]
@@ -43,6 +45,8 @@ class TimeSeries:
     source: str = "the series"
     rows: tuple[str, str] = ("first value", "last value")
     offset_change: str = ""
+    column: str = ""
+    gaps_may_be_zero: bool = False
 
     def means(self, edges: Sequence[float]) -> list[float]:
         """Return the mean between each two consecutive times. Unless the series repeats, its first and last
@@ -72,9 +76,11 @@ class TimeSeries:
             return []
         first, last = (format_time(x, self.zone if self.dated else None) for x in gaps[0][:2])
         more = f", nor in {len(gaps) - 1} later gaps" if gaps[1:] else ""
-        return [
+        note = (
             f"{self.source} has no value from {first} to {last}{more}; the one before ({gaps[0][2]}) is kept"
-        ]
+        )
+        note += f" in the column {self.column!r}" if self.column else ""
+        return [note + ('; if nothing was used, set gaps = "zero"' if self.gaps_may_be_zero else "")]
 
     def _pieces(self, start: float, end: float) -> list[tuple[float, float]]:
         """Return (duration, value) of each step between two times."""

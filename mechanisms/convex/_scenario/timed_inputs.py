@@ -295,6 +295,7 @@ def _sample(key: str, series: TimeSeries, periods: _Periods, notes: list[str]) -
             f"{series.source}, {series.rows[side]}: {word} at {format_time(series.edges[side], periods.zone)}"
         )
         expected = f"values {periods.describe()}; set environment.start and end, or {key}.repeat = true"
+        expected += " if the file is a typical profile and not a record of these days"
         raise invalid(key, got, expected)
     notes += series.describe_gaps(edges[0], edges[-1])
     return series.means(edges)

@@ -1,6 +1,7 @@
 """Test that meter and price exports give the right powers and prices, and say what was assumed."""
 
 import logging
+import re
 from pathlib import Path
 
 import pandas as pd
@@ -262,3 +263,111 @@ def test_a_standing_agent_logs_how_it_read_the_tariff(caplog):
         log_time_notices(load_network(Path(write(network, "network.toml"))), "a", 1.9e9)
     assert "unit ct/kWh (from the column 'unit'); step 30 min; zone UTC" in caplog.messages[0]
     assert "mean price 0.015 per kWh" in caplog.messages[0]
+
+
+def hourly(header, *rows):
+    """Return a table with an entry of `rows` for each hour. An entry has several rows if it contains "|"."""
+    lines = (f"2027-01-25 {k:02}:00,{row}\n" for k, each in enumerate(rows) for row in each.split("|"))
+    return f"time,{header}\n{''.join(lines)}"
+
+
+REGISTERS = hourly(
+    "Status,Register,kWh",
+    "ok,In Night,1|guess,Out Night,9",
+    "ok,In Day,2|ok,Out Day,8",
+    "ok,In Day,3|ok,Out Day,7",
+    "ok,In Night,4|ok,Out Night,6",
+)
+TWINS = hourly("in_day,in_night,out_day,out_night", ",1,,0", "2,,0,", "3,,5,", ",4,,0")
+
+
+@pytest.mark.parametrize(
+    ("text", "keys", "power", "unread"),
+    [
+        (TWINS, {"column": "in_day"}, [0, 2, 3, 0], "in_night"),
+        (TWINS, {"column": "out_night"}, [0, 0, 0, 0], "out_day"),
+        (TWINS, {"column": "in_night", "gaps": "previous"}, [1, 1, 1, 4], "in_day"),
+        (hourly("a,b,c", "1,,", ",2,", "-,-,3", "4,,"), {"column": "a"}, [1, 0, 0, 4], 'b", "c'),
+        (hourly("a,b", "1,", ",2", ",", "4,"), {"column": "a"}, [1, 0, 0, 4], "b"),
+        (REGISTERS, {"where": {"Register": "In Night"}}, [1, 0, 0, 4], "In Day"),
+        (REGISTERS, {"where": {"Register": "Out Day"}}, [0, 8, 7, 0], "Out Night"),
+        (REGISTERS, {"where": {"Register": "In"}}, [1, 2, 3, 4], None),
+        (
+            hourly("who,rate,kW", *(f"flat,{x},{k}|shop,{x},9" for k, x in enumerate("NDDN", 1))),
+            {"where": {"rate": "D"}},
+            [0, 2, 3, 0],
+            "N",
+        ),
+        # These are gaps: the other column or meter does not take turns.
+        (hourly("a,b", "1,5", ",5", "3,", "4,5"), {"column": "a"}, [1, 1, 3, 4], None),
+        (hourly("flat,shop", "1,", ",5", ",5", "4,"), {}, [1, 1, 1, 4], None),
+        (hourly("m,kW", "a,1|b,5", "b,5", "a,3|b,5", "a,4"), {"where": {"m": "a"}}, [1, 1, 3, 4], None),
+        (hourly("m,kW", *["ok,1"] * 9, "bad,99", "ok,1"), {"where": {"m": "ok"}}, [1] * 11, "bad"),
+        (
+            hourly("kWh", "", "2", "", "4", "5", "").replace("2027-01-25 03:00,4\n", ""),
+            {"gaps": "zero"},
+            [0, 2, 0, 0, 5, 0],
+            None,
+        ),
+    ],
+)
+def test_a_register_is_zero_only_while_its_twin_counts(text, keys, power, unread):
+    powers, notes = read(text, {"hours": 1}, **keys)
+    assert powers == power
+    assert re.findall(r'"(.*)" is not read', "\n".join(notes)) == ([unread] if unread else [])
+
+
+@pytest.mark.parametrize(
+    ("text", "keys"),
+    [
+        (hourly("old,new", "1,", "2,", ",3", ",4"), {"column": "old"}),
+        (hourly("meter,kW", "old,1", "old,2", "new,3", "new,4"), {"where": {"meter": "old"}}),
+    ],
+)
+def test_an_exchanged_meter_is_not_read_as_zero(text, keys):
+    with pytest.raises(ScenarioError, match="ends at 2027-01-25 02:00"):
+        read(text, {"start": "2027-01-25 00:00", "periods": 4}, **keys)
+
+
+def test_blanks_in_a_log_of_changes_keep_the_previous_value():
+    text = "time,a,b\n" + "".join(
+        f"2027-01-25 18:{x}\n" for x in ("00,2,", "07,,5", "30,4,", "41,,6", "59,4,")
+    )
+    assert read(text, {**EVENING, "end": "18:30"}, column="a")[0] == [2]
+
+
+def test_both_registers_add_up_and_the_notice_gives_each_amount():
+    loads = [{"device": "load", "power": {"file": write(TWINS), "column": x}} for x in ("in_day", "in_night")]
+    environment = {"kind": "convex", "limits": {"grid": {"upper": 99}}}
+    utilities = {"flat": loads, "shop": {"device": "load", "power": 1}}
+    loaded = scenario_from_arguments([("flat", "shop")], utilities=utilities, environment=environment)
+    (note,) = (note for note in loaded.notes if "meter.csv" in note)
+    assert note.endswith('another register counts; "in_day": 5 kWh, "in_night": 5 kWh in the plan')
+
+
+@pytest.mark.parametrize(
+    ("text", "keys", "advice"),
+    [
+        (REGISTERS, {}, 'where = { "Register" = "In" } or { "Register" = "Out" } selects rows'),
+        (hourly("r,kW", "HT,1|PV,2", "NT,1|PV,2"), {}, "HT, NT take turns, so each needs its own series"),
+        (hourly("m,r,kW", "a,in,1|a,out,2|b,in,3"), {"where": {"m": "a"}}, '{ "m" = "a", "r" = "in" }'),
+        (hourly("x,unit", "1,kWh", "900,Wh"), {}, "Wh, kWh take turns"),
+        (hourly("kW", "1|2", "3", "4|5"), {}, "overlaps: line 6); expected one value for each time; correct"),
+        (TWINS, {}, "day and night columns needs a load for each"),
+        (
+            "from,to,way,kW\n" + "".join(f"2027-10-31 02:45,2027-10-31 02:00,{x},1\n" for x in ("in", "out")),
+            {"timezone": "Europe/Vienna"},
+            '{ "way" = "in" } or { "way" = "out" }',
+        ),
+    ],
+)
+def test_advice_on_rows_and_columns_loses_no_register(text, keys, advice):
+    with pytest.raises(ScenarioError, match=re.escape(advice)):
+        read(text, {}, **keys)
+
+
+@pytest.mark.parametrize("footer", [";\n;2\n", ";2\n;1\n", "Sum of the day;2\n"])
+def test_a_total_without_a_time_is_left_out(footer):
+    power, notes = read("time;kWh\n" + PLAIN + footer)
+    assert power == [2.5, 1.5]
+    assert notes[0].endswith("is left out")

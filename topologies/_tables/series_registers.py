@@ -1,0 +1,88 @@
+"""Recognise registers that take turns, such as a meter's day and night registers, in columns or in rows.
+
+While its twin counts, a register has no value because it counts nothing, and not because data are missing.
+"""
+
+from __future__ import annotations
+
+import json
+from difflib import SequenceMatcher
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from vicinal.interface.errors import format_name_list
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+    from numpy.typing import NDArray
+
+    from vicinal.topologies._tables.series_rows import Timeline
+    from vicinal.topologies._tables.series_table import Indices, SeriesTable
+
+
+def find_twins(own: Sequence[str], filled: Mapping[str, Indices]) -> dict[str, Indices]:
+    """Return the registers that take turns with those named ``own``, each with the times at which it counts
+    instead of them. ``filled`` holds the indices of the times at which each register has a value.
+    """
+    covered = np.zeros(1 + max(each.max(initial=0) for each in filled.values()), bool)
+    for name in filled.keys() & set(own):
+        covered[filled[name]] = True
+
+    def takes_turns(name: str) -> bool:
+        # Both have a value in a row during which the meter switches.
+        both = np.count_nonzero(covered[filled[name]])
+        return bool(4 * both < min(len(filled[name]), np.count_nonzero(covered)))
+
+    twins = {}
+    # "Import Day" and "Export Day" both take turns with "Import Night". The more similar name is its twin.
+    for name in sorted(filter(takes_turns, filled), key=lambda x: -SequenceMatcher(None, x, own[0]).ratio()):
+        if takes_turns(name):
+            twins[name] = filled[name][~covered[filled[name]]]
+            covered[filled[name]] = True
+    return twins
+
+
+def find_twin_rows(table: SeriesTable, column: str, own: Sequence[str]) -> dict[str, list[int]]:
+    """Return the cells of ``column`` that take turns with the cells ``own``, each with its rows."""
+    groups, times = table.group_rows(column), table.time_indices
+    twins = find_twins(own, {cell: times[rows] for cell, rows in groups.items()})
+    return {cell: groups[cell][np.isin(times[groups[cell]], x)].tolist() for cell, x in twins.items()}
+
+
+def find_idle_rows(timeline: Timeline, numbers: NDArray[np.float64], twins: Sequence[Indices]) -> Indices:
+    """Return the rows of a register's twins, or none if the register only precedes or follows them, as
+    after the exchange of a meter. A zero there would hide that the wrong meter is read.
+    """
+    rows = np.concatenate([np.empty(0, np.intp), *twins])
+    if not rows.size:
+        return rows
+    own = timeline.starts[~np.isnan(numbers[timeline.positions])]
+    other = timeline.starts[np.isin(timeline.positions, rows)]
+    return rows if own.size and other.size and own[0] < other[-1] and other[0] < own[-1] else rows[:0]
+
+
+def suggest_where(key: str, table: SeriesTable, where: Mapping[str, object], rows: Sequence[int]) -> str:
+    """Return advice on how to separate rows of different kinds, or "" if no column tells them apart.
+
+    A suggested value selects a register together with its twins, so that no part of the day is lost.
+    """
+    kinds = {name: list(dict.fromkeys(table.columns[name][k] for k in rows)) for name in table.labels}
+
+    def rank(name: str) -> tuple[float, int]:
+        groups = [table.time_indices[table.group_rows(name)[cell]] for cell in kinds[name]]
+        return -round(min(len(set(x.tolist())) / len(x) for x in groups), 1), len(table.labels[name])
+
+    column = min((name for name, cells in kinds.items() if cells[1:] and all(cells)), key=rank, default="")
+    choices, remarks = [], []
+    for cell in kinds.get(column, ()):
+        cells = [cell, *find_twin_rows(table, column, [cell])]
+        shared = " ".join(word for word in cell.split() if all(word in each.split() for each in cells))
+        if set(table.match_cells(column, shared)) != set(cells):
+            shared = cell
+            remarks.append(f"; {format_name_list(sorted(cells))} take turns, so each needs its own series")
+        pairs = {**where, column: shared}.items()
+        choices.append(", ".join(" = ".join(json.dumps(x, ensure_ascii=False) for x in p) for p in pairs))
+    tables = " or ".join(f"{{ {choice} }}" for choice in dict.fromkeys(choices))
+    return tables and f"{key}.where = {tables} selects rows{''.join(dict.fromkeys(remarks))}"
