@@ -44,8 +44,8 @@ def build_series(
                 raise fault or TimeError(f"the value {numbers[k]:g} has no time")
     numbers, kept = numbers.copy(), ~np.isnan(numbers[timeline.positions])
     if len(idle) or options.gaps == "zero":
-        blank = ~np.isin(timeline.starts, timeline.starts[kept])
-        blank = np.flatnonzero(blank & (np.isin(timeline.positions, idle) | (options.gaps == "zero")))
+        free = ~np.isin(timeline.starts, timeline.starts[kept])
+        blank = np.flatnonzero(free & (np.isin(timeline.positions, idle) | (options.gaps == "zero")))
         blank = blank[np.unique(timeline.starts[blank], return_index=True)[1]]
         numbers[timeline.positions[blank]], kept[blank] = 0.0, True
     rows, starts, ends = timeline.positions[kept], timeline.starts[kept], timeline.ends[kept]
@@ -91,7 +91,7 @@ def _explain_overlaps(
     earlier, later = pairs[0]
     got = f"{table.places[later]}: {format_for_error(timeline.texts[later])} overlaps {table.places[earlier]}"
     if not (settle := suggest_where(key, table, options.where, pairs[0])):
-        settle = "correct or remove one of the rows"
+        settle = "correct the file"
         if pairs[1:]:
             got += f" (further overlaps: {format_name_list([table.places[k] for _, k in pairs[1:]], 4)})"
     if np.ptp((timeline.ends - timeline.starts)[np.isin(timeline.positions, pairs[0])]) > 3600:

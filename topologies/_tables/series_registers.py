@@ -33,7 +33,7 @@ def find_twins(own: Sequence[str], filled: Mapping[str, Indices]) -> dict[str, I
     def takes_turns(name: str) -> bool:
         # Both have a value in a row during which the meter switches.
         both = np.count_nonzero(covered[filled[name]])
-        return bool(4 * both < min(len(filled[name]), np.count_nonzero(covered)))
+        return bool(4 * both < len(filled[name]) and 4 * both < np.count_nonzero(covered))
 
     twins = {}
     # "Import Day" and "Export Day" both take turns with "Import Night". The more similar name is its twin.
