@@ -19,6 +19,8 @@ if TYPE_CHECKING:
     from vicinal.topologies._tables.series_table import SeriesTable
 
 Quantity = Literal["price", "power", "other"]
+# Values that rise so often, and never fall, resemble a meter's running total.
+MIN_TOTAL_RISES = 12
 # What may follow a name in a heading: the number of a repeated heading, a remark in brackets, or a unit.
 _AFTER_NAME = re.compile(r" #\d+$| *[(\[\uff08][^(\[\uff08]*$|[ _,-]+(in )?[km]?wh?$", re.I)
 # SMARD's exports are in German time, but do not say so.
@@ -89,10 +91,18 @@ def find_default_column(
     got = f"{len(numeric) or 'no'} columns hold numbers"
     if own or whose:
         got = f"{len(own) or 'no'} columns are named after {format_for_error(owner)}"
-    choices = format_name_list(own or numeric or list(table.columns))
+    offered = own or numeric or list(table.columns)
+    usable = [x for x in offered if quantity != "power" or not _only_rises(table.distinct[x])]
+    choices = format_name_list(usable or offered)
     if quantity == "power" and numeric[1:] and not whose:
         choices += "; a meter with day and night columns needs a load for each"
     raise invalid(key, f"{table.source}: {got}", f"{key}.column, one of {choices}")
+
+
+def _only_rises(cells: Sequence[str]) -> bool:
+    """Return whether the different cells of a column are a meter's running total."""
+    numbers = (x.replace(",", ".") for x in cells if re.fullmatch(r"\d+([.,]\d*)?", x))
+    return len(values := list(map(float, numbers))) > MIN_TOTAL_RISES and values == sorted(values)
 
 
 def find_heading_zone(table: SeriesTable, times: Sequence[str]) -> tzinfo | None:

@@ -217,8 +217,9 @@ def read_timeline(
             else:
                 faults[row.position] = TimeError(
                     f"{format_for_error(row.text)} is skipped by daylight saving time in {zone}",
-                    "the true zone as the series' key timezone, such as +01:00 for winter time all year"
-                    + ("" if ended or stamps_end else f', or {key}.stamps = "end" if times are ends'),
+                    ("" if ended or stamps_end else f'{key}.stamps = "end" if times are ends, or ')
+                    + "the true zone as the series' key timezone if that whole hour has values, such as "
+                    "+01:00 for winter time all year",
                 )
     except TimeError:
         with locate_time_errors(key, f"{table.source}, {table.places[row.position]}: "):

@@ -12,6 +12,7 @@ import numpy as np
 
 from vicinal.interface.errors import format_for_error, format_name_list, invalid
 from vicinal.topologies._files.number_formats import possible_decimal_marks
+from vicinal.topologies._tables.series_columns import MIN_TOTAL_RISES
 from vicinal.topologies._tables.series_registers import suggest_where
 from vicinal.topologies._tables.units import parse_power_unit, parse_price_unit, unit_in_heading, unit_in_text
 
@@ -143,5 +144,5 @@ def check_not_cumulative(
     high = values[0] > values[-1] - values[0] > 0
     if high and not options.unit and unit_in_heading(column).lower().endswith("wh"):
         raise invalid(key, got, f"the energy used during each row; {key}.unit confirms that it is")
-    if options.file and np.count_nonzero(rises) > (2 if high else 11):
+    if options.file and np.count_nonzero(rises) >= (3 if high else MIN_TOTAL_RISES):
         notes.append(f"{got}, but each value is read as the use during its row")

@@ -353,6 +353,7 @@ def test_both_registers_add_up_and_the_notice_gives_each_amount():
         (hourly("m,r,kW", "a,in,1|a,out,2|b,in,3"), {"where": {"m": "a"}}, '{ "m" = "a", "r" = "in" }'),
         (hourly("x,unit", "1,kWh", "900,Wh"), {}, "Wh, kWh take turns"),
         (hourly("kW", "1|2", "3", "4|5"), {}, "overlaps: line 6); expected one value for each time; correct"),
+        (hourly("reading,use", *(f"{900 + k},{k % 3}" for k in range(24))), {}, "column, one of use;"),
         (TWINS, {}, "day and night columns needs a load for each"),
         (
             "from,to,way,kW\n" + "".join(f"2027-10-31 02:45,2027-10-31 02:00,{x},1\n" for x in ("in", "out")),
