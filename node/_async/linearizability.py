@@ -50,6 +50,11 @@ def linearizable(model: Any, *, limit: int = DEFAULT_LIMIT) -> Condition:
     return Linearizable(model, limit)
 
 
+def list_history_checks(conditions: Iterable[Condition]) -> list[Condition]:
+    """Return the conditions that ``linearizable`` has created, also if they are wrapped."""
+    return [each for each in conditions if isinstance(inspect.unwrap(each), Linearizable)]
+
+
 def check_linearizable(operations: Iterable[Operation], model: Any, *, limit: int = DEFAULT_LIMIT) -> None:
     """Return if some order of the operations respects their times and gives their results in the model.
 

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 from rich.console import Console
 
 from vicinal.node._async.agent_function import require_seconds
-from vicinal.node._async.linearizability import Linearizable
+from vicinal.node._async.linearizability import list_history_checks
 from vicinal.runner._agents.errors import Nondeterministic, is_verdict
 from vicinal.runner._agents.plans import FAULT_CLASSES, Plan, Planner
 from vicinal.runner._agents.seed_search import find_failing_run
@@ -49,6 +49,7 @@ class Exploration:
 
     Attributes:
         runs: the number of runs.
+        complete_runs: those that went on to the end, where ``eventually`` is checked.
         steps: the part of the budget that they used.
         faults: a kind of event -> how many were injected.
         rates: ``loss``, ``drift`` or another rate -> the number of runs that had it.
@@ -60,6 +61,7 @@ class Exploration:
     """
 
     runs: int = 0
+    complete_runs: int = 0
     steps: int = 0
     faults: dict[str, int] = field(default_factory=dict)
     rates: dict[str, int] = field(default_factory=dict)
@@ -75,7 +77,7 @@ class Exploration:
 
         struck = f"{self.step_kinds_struck} of {self.step_kinds}"
         lines = [
-            f"No failure in {self.runs:,} runs ({self.steps:,} steps).",
+            f"No failure in {self.runs:,} runs ({self.steps:,} steps); {self.complete_runs:,} ran in full.",
             f"Events: {describe(self.faults)}.",
             f"Runs with rates: {describe(self.rates)}.",
             f"Faults struck {struck} kinds of step, and spared the last {self.quiet:g} s.",
@@ -169,7 +171,10 @@ class Explorer:
         if isinstance(drift, bool) or not isinstance(drift, int | float) or not 0 <= drift < 1:
             raise ValueError(f"drift: got {drift!r:.100}; expected a fraction in [0, 1), such as 0.05")
         # A history that is not linearizable stays so, and therefore needs neither calm nor the whole run.
-        only_safety = all(isinstance(inspect.unwrap(each), Linearizable) for each in setup.eventually)
+        histories = list_history_checks(setup.eventually)
+        only_safety = len(histories) == len(setup.eventually)
+        # The quiet period takes most of a run's steps, and adds little to the other conditions.
+        early_share = 0.9 if only_safety else 0.75 if setup.always or histories else 0.0
         if quiet is None:
             quiet = setup.duration / (10 if only_safety else 2)
         require_seconds("quiet", quiet, zero=True)
@@ -182,7 +187,7 @@ class Explorer:
         self._rng, self._until = random.Random(f"explore {self._seed}"), setup.duration - quiet
         classes = [name for name in FAULT_CLASSES if name not in without]
         self._planner = Planner(
-            setup, self._rng, classes, drift=float(drift), until=self._until, may_end_early=only_safety
+            setup, self._rng, classes, drift=float(drift), until=self._until, early_share=early_share
         )
         self._classifier, self._struck = StepClassifier(setup.configs), set[StepKind]()
         self._max_steps = sys.maxsize
@@ -225,6 +230,7 @@ class Explorer:
         self._struck |= world.struck & kinds
         tried.step_kinds, tried.step_kinds_struck = len(kinds), len(self._struck)
         tried.runs += 1
+        tried.complete_runs += world.snapshot.digest is not None
         tried.steps += world.steps + _RUN_COST
         tried.abandoned += abandoned
         if world.snapshot.results and _RETURNED not in tried.not_tried:

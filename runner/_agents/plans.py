@@ -1,6 +1,6 @@
 """Draw the faults for each run of ``explore``: a general storm, or rules that aim at kinds of step.
 
-Each plan uses only a few kinds of fault, because a bug that needs one of them is often hidden by another.
+Most plans use only a few kinds of fault, because a bug that needs one of them is often hidden by another.
 """
 
 from __future__ import annotations
@@ -28,6 +28,8 @@ FAULT_CLASSES = {
     "crash": ("crash", "restart", "restart"),
     "pause": ("pause",),
 }
+# Each rate, its class and its largest value.
+_RATES = (("loss", "loss", 0.8), ("duplicate", "duplicate", 0.6), ("reorder", "delay", 0.6))
 _MUTE_CHANCES = {"drop": 1.0, "cut": 0.6, "isolate": 0.7, "crash": 0.6, "restart": 0.25}
 _STORM_EVENTS = {"crash": "crash", "pause": "pause", "cut": "loss", "partition": "loss"}  # and their classes
 
@@ -114,7 +116,7 @@ class Planner:
         classes: the classes of fault to use.
         drift: the bound on the drift of clocks.
         until: the start of the quiet period.
-        may_end_early: whether a run can be judged before its end.
+        early_share: the share of runs that end once no fault has been in force for a while.
     """
 
     def __init__(
@@ -125,27 +127,29 @@ class Planner:
         *,
         drift: float,
         until: float,
-        may_end_early: bool,
+        early_share: float,
     ) -> None:
-        self._rng, self._drift, self._until, self._may_end_early = rng, drift, until, may_end_early
+        self._rng, self._drift, self._until, self._early_share = rng, drift, until, early_share
         self._agents = list(setup.configs)
         self._links = sorted((j, i) for i, j in list_edges(setup.configs))
         self._classes = [name for name in classes if self._links or name in ("crash", "pause")]
         self._actions = [action for name in self._classes for action in FAULT_CLASSES[name]]
 
     def draw(self, number: int, kinds: Collection[StepKind]) -> Plan:
-        """Return the plan of a run, given the kinds of step seen so far. Every third one is a storm."""
+        """Return the plan of a run, given the kinds of step seen so far. Two in five are storms."""
         rng, until = self._rng, self._until
         seed, patience = rng.randrange(10**6), math.inf
-        if self._may_end_early and rng.random() < 0.9:
+        if rng.random() < self._early_share:
             patience = self._draw_between(min(0.4, until / 10), until / 3)
         table: dict[str, object] = {"drift": self._drift} if self._drift and rng.random() < 0.7 else {}
-        if number % 3 == 1 or not self._actions:
-            table |= self._draw_rates(0.6) | self._draw_storm()
+        mild = rng.random() < 0.6
+        if number % 5 in (1, 3) or not self._actions:
+            table |= self._build_mild_rates() if mild else self._draw_rates(0.6)
+            table |= self._draw_storm(mixed=mild)
             return Plan(seed, FaultsSection.model_validate(table), until, patience)
         flaps = "crash" in self._classes and rng.random() < 0.2
         if rng.random() < (0.3 if flaps else 0.5):
-            table |= self._draw_rates(0.2)
+            table |= self._build_mild_rates() if mild else self._draw_rates(0.2)
         if flaps:
             # One agent restarts whenever it has sent something, while the others can make progress.
             target, rule = rng.choice(self._agents), Rule("restart", until, _sends, 1.0, 0.9)
@@ -169,13 +173,24 @@ class Planner:
         half = set(self._rng.sample(others, len(others) // 2))
         return [(i, j) for i, j in self._links if bridge not in (i, j) and (i in half) != (j in half)]
 
-    def _draw_storm(self) -> dict[str, object]:
+    def _build_mild_rates(self) -> dict[str, object]:
+        """Return every kind of link fault, at rates that leave most protocols room to make progress."""
+        rates = {key: 0.1 for key, name, _ in _RATES if name in self._classes}
+        until = math.floor(1000 * (self._until - REORDER_DELAY * ("reorder" in rates))) / 1000
+        return {**rates, "until": until} if rates and until > 0 else {}
+
+    def _draw_storm(self, *, mixed: bool) -> dict[str, object]:
+        """Return a storm. A ``mixed`` one has every kind of event, in outages that are likely to overlap."""
         rng, until = self._rng, self._until
         kinds = [kind for kind, name in _STORM_EVENTS.items() if name in self._classes]
         counts = {kind: rng.choice((1, 2, 4, 8)) for kind in kinds if rng.random() < 0.6}
         longest = self._draw_between(until / 20, until * 0.7)
         # A storm rounds its times to milliseconds.
         latest = (until - longest - 0.002) * rng.choice((1, self._draw_between(0.03, 1)))
+        if mixed:
+            counts = {kind: rng.choice((4, 6)) if kind == "crash" else 2 for kind in kinds}
+            longest = until * rng.uniform(0.15, 0.5)
+            latest = until - longest - 0.002
         if latest <= 0 or not counts:
             return {}
         return {"storm": {"between": [0, latest], "lasts": [longest / 30, longest], **counts}}
@@ -183,11 +198,7 @@ class Planner:
     def _draw_rates(self, chance: float) -> dict[str, object]:
         """Return link rates, of which each is present with about this chance."""
         rng, classes, rates, longest = self._rng, self._classes, dict[str, object](), 0.0
-        for key, name, most in (
-            ("loss", "loss", 0.8),
-            ("duplicate", "duplicate", 0.6),
-            ("reorder", "delay", 0.6),
-        ):
+        for key, name, most in _RATES:
             if (
                 name in classes
                 and rng.random() < chance

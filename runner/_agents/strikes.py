@@ -11,6 +11,7 @@ import contextlib
 from collections import Counter
 from typing import TYPE_CHECKING
 
+from vicinal.node._async.linearizability import list_history_checks
 from vicinal.runner._agents.errors import Failure
 from vicinal.runner._agents.world import World
 from vicinal.topologies.faults import CrashEvent, LinkCutEvent, PartitionEvent, PauseEvent, event_end_time
@@ -68,7 +69,7 @@ class StruckWorld(World):
         if any(member.find_unretrieved_exception() for member in self.members.values()):
             return True
         try:
-            for condition in self.setup.eventually:  # only `linearizable` lets a run end early
+            for condition in list_history_checks(self.setup.eventually):
                 condition(self.snapshot)
         except Exception:  # the check at the end of the run raises it again
             return True

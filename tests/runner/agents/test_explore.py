@@ -67,7 +67,7 @@ def list_messages(world):
 def test_every_run_is_repeated_by_its_table_of_faults(name, fifo):
     graph, agent, _ = PROTOCOLS.get(name, ([("a", "b"), ("b", "c")], metronome, {}))
     setup, rng = build_setup(graph, agent, duration=1.2, fifo=fifo)[0], random.Random(0)
-    planner = Planner(setup, rng, list(FAULT_CLASSES), drift=0.1 * fifo, until=1.1, may_end_early=False)
+    planner = Planner(setup, rng, list(FAULT_CLASSES), drift=0.1 * fifo, until=1.1, early_share=0)
     classifier, strikes = StepClassifier(setup.configs), 0
     for number in range(26):
         struck = StruckWorld(setup, planner.draw(number, classifier.counts), classifier, rng)
