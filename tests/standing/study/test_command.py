@@ -55,6 +55,16 @@ def test_a_member_is_offline_before_its_first_row_and_the_others_decide(study):
     assert counts == [[4, 0, 0], [4, 0, 0], [1, 1, 2]]
 
 
+def test_intervals_before_the_first_start_have_no_price(study):
+    network = GOODS | {"topology": ring("abc"), "fallback": {"a": 3, "b": 3, "c": 4}}
+    table = "time,agent,theta,sigma\n0:00,a,-0.5,9\n2:30,b,-0.5,3\n2:30,c,-0.5,4\n"
+    code, summary = study(network, table, "--set=inputs.until=7:00")
+    resource = summary["resources"]["good-0"]
+    # The demands 9 - p, 3 - p and 4 - p sum to 10 at p = 2.
+    assert (code, resource["mean_price"], resource["peak_price"]) == pytest.approx((0, 2, 2))
+    assert resource["scarce_hours"] == summary["members"]["b"]["confirmed"]
+
+
 def test_shared_links_are_listed_for_the_members_that_use_them(study):
     links = {"east": {"capacity": 4, "agents": ["a", "b"]}, "west": {"capacity": 9, "agents": ["b", "c"]}}
     network = GOODS | {

@@ -29,7 +29,8 @@ class StudyHistory:
     Attributes:
         statement: the totals and the comparison of the ledgers.
         confirmed: whether each member confirmed each decision.
-        prices: each resource's price. If the network was split, it is the highest price of any part.
+        prices: each resource's price. If the network was split, it is the highest price of any part. It is
+            missing if the participants held none of the resource.
         outcomes: without fallback shares, each member's value of each named outcome.
         reasons: the reasons why a member did not confirm a decision, by interval.
         errors: the largest error bound of any verdict, relative to members x step.
@@ -95,7 +96,9 @@ class StudyHistory:
             self.errors[k] = np.fmax(self.errors[k], verdict["error"] / allowed)
         if self._pooled:
             price = np.max([each.price for each in voters], axis=0)
-            self.prices[k] = np.fmax(self.prices[k], price)
+            # If the voters pool nothing, as before the first start, the price only shows their highest bid.
+            traded = np.any([amounts for each in voters for amounts in (each.fallback, each.share)], axis=0)
+            self.prices[k] = np.fmax(self.prices[k], np.where(traded, price, np.nan))
             paid = abs(math.fsum(each.payment or 0.0 for each in voters) - witness.imbalance)
             # VCG payments are not 0 at a price of 0, so their sum also needs room for rounding.
             rounding = 1e-12 * math.fsum(abs(each.payment or 0.0) for each in voters)
