@@ -37,8 +37,9 @@ LIMIT_HABITS = ("ignores profiles", "forgets offline", "clock falls back", "old 
 METER_HABITS = ("kWh as Wh", "register restarts")
 # The seconds after which faults begin and end, and after which a trial ends.
 FAULTS_BEGIN, FAULTS_END, END = 4 * INTERVAL, 10 * INTERVAL, 13 * INTERVAL
-# An excess must be reported within two intervals of reaching this many kWh beyond the tolerance of 10 % and
-# 0.2 kW. A smaller one can fall between two readings, or below the register's resolution.
+# An excess is a power beyond the tolerance of 10 % and 0.2 kW. It must be reported within two intervals of
+# its start if a reading shows that power, or if it amounts to this many kWh. Any other one can hide in the
+# register's resolution and delay; it is printed if it is not reported.
 SMALLEST_EXCESS_KWH = 0.02
 # A register that hardly moves may only be coarse or slow. It must be doubted once one process of the agent
 # has watched the car draw this many kWh.
@@ -53,6 +54,7 @@ class SimulatedCharger:
         excesses: for each run of seconds above the limit, the Unix time and the kWh so far of each second.
         watched: the kWh that it drew while it was connected to the present process of the agent.
         reachable: the seconds at which it was connected to a running agent.
+        shown: the seconds at which a reading showed a power above the limit.
     """
 
     name = "box"
@@ -76,6 +78,7 @@ class SimulatedCharger:
         self.outbox: list[tuple[str, dict[str, Any]]] = []
         self.excesses: list[list[tuple[float, float]]] = []
         self.reachable: list[float] = []
+        self.shown: set[float] = set()
 
     def _has(self, habit: str) -> bool:
         return self.habit == habit and self.now >= self._habit_from
@@ -136,6 +139,8 @@ class SimulatedCharger:
         register = self._register // self._resolution * self._resolution
         register = register / 1000 if self.habit == "kWh as Wh" else register
         power = min(self._power, self._limits[-1]) if self._has("hides power") else self._power
+        if self._exceeding and power == self._power:
+            self.shown.add(self.now)
         values = [{"value": round(register)}, {"measurand": "Power.Active.Import", "value": 1000 * power}]
         entry = {"timestamp": stamp, "sampled_value": values}
         self.outbox.append(("MeterValues", {"connector_id": 1, "transaction_id": 1, "meter_value": [entry]}))
@@ -163,6 +168,7 @@ class ChargerTrial(VirtualStandingNetwork):
         self._file = build_network("summary", ["ab", "bc", "cd", "da"], dict.fromkeys("abcd", 6.0))
         self.chargers = {name: SimulatedCharger(self._random) for name in "abcd"}
         self.counts: Counter[str] = Counter()
+        self.hidden: list[str] = []  # the unreported excesses that are no violations
         self._links: dict[str, ChargerLink] = {}
         self._sessions: dict[str, ChargerSession] = {}
         self._problems: dict[str, dict[str, str | None]] = {}
@@ -263,28 +269,35 @@ class ChargerTrial(VirtualStandingNetwork):
             else:
                 found.append(f"{charger.habit}: the ledger silently lacks {lost:.3f} kWh")
 
-        def is_reported(since: float, deadline_from: float) -> bool:
-            end = max([time for time in charger.reachable if time >= deadline_from][: int(2 * INTERVAL)])
+        def is_reported(since: float) -> bool:
+            end = max([time for time in charger.reachable if time >= since][: int(2 * INTERVAL)])
             # An interval in which the agent was down has no entry, so the nearest earlier one is marked.
             first = max(row.start for row in rows if row.start <= since)
             booked = any(row.excess and first <= row.start <= end for row in rows)
             return booked and any(since <= time <= end and " drew " in text for time, text in alarms)
 
         for run in charger.excesses:
-            since, large = run[0][0], next((time for time, kwh in run if kwh >= SMALLEST_EXCESS_KWH), None)
-            size = "excesses" if large else "smaller excesses"
-            self.counts[size] += 1
-            self.counts[f"{size} reported within two intervals of their start"] += is_reported(since, since)
-            if large and not is_reported(since, large):
-                found.append(f"{charger.habit}: {run[-1][1]:.3f} kWh from {since - START:.0f} s not reported")
+            since, kwh = run[0][0], run[-1][1]
+            self.counts["excesses"] += 1
+            if is_reported(since):
+                self.counts["excesses reported in time"] += 1
+                continue
+            text = f"{charger.habit}: {kwh:.4f} kWh in {len(run)} s from {since - START:.0f} s not reported"
+            if kwh >= SMALLEST_EXCESS_KWH or any(time in charger.shown for time, _ in run):
+                found.append(text)
+            else:
+                self.hidden.append(f"{name}: {text}; no reading showed its power")
         return found
 
 
 async def run_trial(seed: int) -> tuple[list[str], Counter[str]]:
-    """Return the violations and the counts of one seed."""
+    """Return the violations and the counts of one seed, and print its other unreported excesses."""
     with tempfile.TemporaryDirectory() as folder:
         trial = ChargerTrial(seed, Path(folder))
-        return await trial.simulate(), trial.counts
+        violations = await trial.simulate()
+        for text in trial.hidden:
+            print(f"seed {seed}: {text}", flush=True)
+        return violations, trial.counts
 
 
 def main() -> int:
@@ -298,7 +311,7 @@ def main() -> int:
         violations, counts = asyncio.run(run_trial(seed))
         totals.update({"seeds": 1, "violations": len(violations), **counts})
         for violation in violations:
-            print(f"seed {seed}: {violation}", flush=True)
+            print(f"seed {seed}: violation: {violation}", flush=True)
         if totals["seeds"] % 50 == 0:
             print(f"{totals['seeds']} of {options.seeds} seeds", file=sys.stderr, flush=True)
     print(", ".join(f"{name} {count}" for name, count in totals.items()))

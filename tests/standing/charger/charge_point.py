@@ -208,10 +208,9 @@ class Connection(ChargePoint):
 
     @on("TriggerMessage")
     def trigger(self, requested_message, **_):
-        boot = requested_message == "BootNotification"
-        self.tasks.append(
-            asyncio.create_task((self.charger.send_boot if boot else self.charger.send_status)())
-        )
+        charger = self.charger
+        senders = {"BootNotification": charger.send_boot, "MeterValues": charger.send_meter_values}
+        self.tasks.append(asyncio.create_task(senders.get(requested_message, charger.send_status)()))
         return call_result.TriggerMessage("Accepted")
 
     @on("RemoteStopTransaction")

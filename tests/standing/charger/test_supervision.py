@@ -17,6 +17,7 @@ from benchmarks.charger_faults import run_trial
 from tests.standing.charger import test_link
 from tests.standing.charger.charge_point import open_socket
 from tests.standing.charger.test_link import NETWORK, START
+from vicinal import Schedule
 from vicinal._cli.entry_point import main
 from vicinal._standing.charger import connection, session
 from vicinal._standing.charger.readings import parse_meter_values
@@ -77,6 +78,78 @@ async def test_the_register_shows_an_excess_while_the_agent_was_down(bench, forg
         assert "according to its energy register" in findings(bench, "excess")[0]
     else:
         assert (bench.problems["charger"], findings(bench, "excess")) == (None, [])
+
+
+@pytest.mark.parametrize("forgets", [False, True])
+async def test_a_short_excess_at_the_end_of_a_long_outage_shows_in_the_power(bench, forgets):
+    charger = await bench.commission()
+    assert await bench.offer((0, 7.5))
+    await bench.link.close()
+    bench.now += 600
+    charger.run_meter()
+    charger.profile = None if forgets else charger.profile
+    bench.now += 10
+    await bench.start()
+    bench.link.offer(Schedule("same", 1, ((0, (7.5,)),)))
+    await bench.stack.enter_async_context(charger.connected(bench.port))
+    await bench.settle()
+    assert findings(bench, "excess") == ["it drew 11 kW at a limit of 7.45 kW"] * forgets
+
+
+@pytest.mark.parametrize(
+    ("age", "watts", "excess"),
+    [
+        (100, 11_000, True),
+        (100, 7500, False),
+        (550, 11_000, False),
+        (9000, 11_000, False),
+        (9000, 13_000, True),
+    ],
+)
+async def test_a_stored_reading_is_compared_with_the_limit_of_its_time(bench, age, watts, excess):
+    charger = await bench.commission()
+    assert await bench.offer((0, 11), (100, 7.5))
+    bench.now += 600
+    samples = [
+        {"value": str(int(1000 * charger.register) + 100)},
+        {"value": str(watts), "measurand": "Power.Active.Import"},
+    ]
+    taken = datetime.fromtimestamp(bench.now - age, UTC).isoformat()
+    await charger.send(call.MeterValues(1, [{"timestamp": taken, "sampled_value": samples}]))
+    await bench.settle()
+    assert bool(findings(bench, "excess")) == excess
+
+
+@pytest.mark.parametrize("status", ["Available", "SuspendedEV"])
+async def test_an_idle_charger_is_rarely_written_to_and_keeps_its_fallback_share(bench, status):
+    await restart(bench, CAPPED)
+    charger = await bench.commission()
+    charger.car_draws = False
+    await report_status(bench, status, 80)
+    before = charger.requests.count("SetChargingProfile")
+    for _ in range(24):  # it sells its share for six hours, one interval at a time
+        assert await bench.offer((0, 0), (1000, 11))
+        assert charger.amperes(bench.now + 999) == 0
+        assert charger.amperes(bench.now + 7200) == 15.9
+        bench.now += 900
+    assert charger.requests.count("SetChargingProfile") - before == 4
+    await report_status(bench, "Preparing" if status == "Available" else status)
+    assert await bench.offer((0, 11))
+    assert charger.amperes() == 15.9
+
+
+async def test_an_excess_is_recorded_in_the_interval_in_which_it_ends(bench):
+    charger = await bench.commission()
+    assert await bench.offer((0, 0))
+    bench.ledger.write(Decision(START // 900 + 1, START + 900, "fallback"))
+    charger.obeys = False
+    await bench.wait(660)
+    charger.run_meter()
+    charger.obeys = True
+    await bench.wait(60)
+    assert bench.link.monitor.supervisor.excess is None
+    bench.link.report_energy()
+    assert bench.ledger.get(START // 900 + 1).excess
 
 
 async def test_a_wrong_clock_gets_a_pause_that_it_understands_and_no_acknowledgement(bench):
@@ -340,7 +413,8 @@ def test_settle_names_the_findings_and_changes_no_amount(tmp_path, capsys):
     assert [each["kind"] for each in json.loads(capsys.readouterr().out)["findings"]] == ["excess", "doubt"]
 
 
-async def test_the_fault_simulation_reports_excesses_and_no_obedient_charger():
-    violations, counts = await run_trial(3)
+@pytest.mark.parametrize("seed", [3, 228])
+async def test_the_fault_simulation_reports_excesses_and_no_obedient_charger(seed):
+    violations, counts = await run_trial(seed)
     assert violations == []
     assert counts["excesses"] > 0 < counts["obedient"]

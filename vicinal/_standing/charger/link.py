@@ -33,6 +33,8 @@ if TYPE_CHECKING:
 _log = logging.getLogger("vicinal.agent")
 # Seconds before a profile that the charger did not accept is sent again.
 _RETRY_SECONDS = 2.0
+# An idle charger keeps a low limit for this many seconds. If the agent fails, a car may wait that long.
+_IDLE_SECONDS = 7200
 
 
 class ChargerLink:
@@ -202,6 +204,10 @@ class ChargerLink:
             await session.read_count("ChargingScheduleMaxPeriods") or math.inf
         )
         self.monitor.supervisor.connectors = await session.read_count("NumberOfConnectors")
+        if self.monitor.supervisor.commissioned:  # see what it draws before a new profile corrects it
+            await session.connection.request(
+                "TriggerMessage", requested_message="MeterValues", connector_id=1
+            )
         await self._update_profile(session, can_test=False)
         # A transaction's own profile, left by another central system, would override ours.
         await session.connection.request("ClearChargingProfile", charging_profile_purpose="TxProfile")
@@ -235,10 +241,21 @@ class ChargerLink:
         supervisor.needed_periods = count_future_steps(config.holding_of(name).turn, config.interval)
         to_power = partial(self._adapter().power_limit, name)
         allowed = profiles.convert_steps([(t, to_power(x) or 0.0) for t, x in schedule.steps], wiring, now)
-        wanted = supervisor.choose_profile(allowed, now, can_test=can_test and session.held is not None)
-        # Some chargers write every profile to flash memory, so an unchanged one is not sent again.
-        differs = session.held is None or not profiles.agree_from(session.held, wanted, now)
-        if differs and (now < session.retry_at or not await self._send_profile(session, wanted)):
+        # Some chargers write every profile to flash memory, so one that changes nothing is not sent. Without
+        # a car that would charge, the profile may therefore stay below the schedule for a while.
+        limits, exact_from = allowed, now
+        idle = session.status == "Available" or (self.monitor.record.resting and not allowed[0][1])
+        if idle and supervisor.commissioned:
+            exact_from = end = math.floor(now) + _IDLE_SECONDS
+            limits = profiles.flatten_until(allowed, end)
+        wanted = supervisor.choose_profile(limits, now, can_test=can_test and session.held is not None)
+        held = session.held
+        suffices = (
+            held
+            and profiles.stays_within(held, allowed, now)
+            and profiles.agree_from(held, wanted, exact_from)
+        )
+        if not suffices and (now < session.retry_at or not await self._send_profile(session, wanted)):
             return
         trusted = supervisor is self.monitor.supervisor and supervisor.trusted
         if trusted and session.set_up and schedule is self._schedule and self._acknowledgement_due:

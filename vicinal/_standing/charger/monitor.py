@@ -34,6 +34,8 @@ _PRODUCT_KEYS = (
 )
 # Some chargers report Available for a moment after a remote stop. The car has left after this many seconds.
 _UNPLUGGED_SECONDS = 10.0
+# A growing register is stored at most once in this many seconds.
+_BOOKING_SECONDS = 3.0
 # The meter is asked for three readings in each guard time, and for at least one in this many seconds.
 LONGEST_SAMPLE_SECONDS = 10
 
@@ -61,7 +63,7 @@ class ChargerMonitor:
         self._use_record(read_record(settings.folder / RECORD_FILE))
         self._saved = self.record.encode()
         self.session: ChargerSession | None = None
-        self._malformed, self._was_trusted = 0, True
+        self._malformed, self._was_trusted, self._booked_at = 0, True, 0.0
         self._doubt: tuple[str | None, float] = None, 0.0  # the latest doubt, and when it stops being shown
 
     def _use_record(self, record: ChargerRecord) -> None:
@@ -126,12 +128,18 @@ class ChargerMonitor:
                 self._note_transaction(payload, now, starts=action == "StartTransaction")
         except ValueError:
             self.count_malformed()
-        if supervisor.excess and not excess:  # it does not hold what it has accepted
+        began = supervisor.excess and not excess
+        if began:  # it does not hold what it has accepted
             session.held, session.cleared, session.stop_result = None, False, ""
-            self._energy.excess = supervisor.excess
-            self._run(partial(self._energy.book, now, self.save_record))
         elif supervisor.clock_error != clock_error:
             session.held = None
+        if supervisor.excess and supervisor.drew_at >= now:
+            self._energy.excess = supervisor.excess
+        # After a crash, the check resumes at the stored register, so limits unused since then hide an excess.
+        grown = self._register.value != self.record.register_kwh
+        if began or (grown and abs(now - self._booked_at) >= _BOOKING_SECONDS):
+            self._booked_at = now
+            self._run(partial(self._energy.book, now, self.save_record))
         self.report()
         session.wake.set()
 
@@ -189,6 +197,9 @@ class ChargerMonitor:
             if (connector or 0) <= 1:
                 change = self._register.add_reading(reading, now, self._sample_seconds, live=live)
             supervisor.check_reading(reading, change, now, live=live)
+            if not live:
+                since = self._register.watched_until
+                supervisor.check_stored_reading(reading, since, now, is_new=change.counted > 0)
             self._count(change, now)
 
     def _note_transaction(self, payload: dict[str, Any], now: float, *, starts: bool) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 import math
 from dataclasses import dataclass
 from datetime import UTC, datetime
@@ -64,6 +65,20 @@ def agree_from(one: Periods, other: Periods, now: float) -> bool:
     """Return whether two profiles set the same limits from ``now`` on."""
     times = {now, *(time for time, _ in (*one, *other) if time > now)}
     return all(limits_between(one, time, time) == limits_between(other, time, time) for time in times)
+
+
+def stays_within(periods: Periods, limits: Periods, now: float) -> bool:
+    """Return whether a profile never exceeds another one from ``now`` on."""
+    times = {now, *(time for time, _ in (*periods, *limits) if time > now)}
+    return all(limits_between(periods, time, time) <= limits_between(limits, time, time) for time in times)
+
+
+def flatten_until(periods: Periods, end: int) -> Periods:
+    """Return the profile with all limits before ``end`` lowered to the lowest of them."""
+    start = periods[0][0]
+    steps = [(start, _lowest(periods, start, end)), (end, _lowest(periods, end, end))]
+    steps += [step for step in periods if step[0] > end]
+    return tuple(next(run) for _, run in itertools.groupby(steps, lambda step: step[1]))
 
 
 def shorten(periods: Periods, count: int) -> Periods:

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 _IMPLAUSIBLE_KILOWATTS, _COARSEST_KWH = 100.0, 1.0
 # Some registers are refreshed less often than they are reported. They may be this many seconds behind.
 _REFRESH_SECONDS = 60.0
-# Differences below this many kWh are ignored, in addition to the register's resolution.
+# The register may differ from the reported power by this many kWh, in addition to its resolution.
 _NOISE_KWH = 0.005
 # The register may differ from the reported power by this fraction. They are compared anew after each kWh.
 _POWER_TOLERANCE, _COMPARED_KWH = 0.25, 1.0
@@ -72,6 +72,12 @@ class RegisterCheck:
         self._power, self._power_at = 0.0, -math.inf
         self._missing_since, self._may_restart = math.inf, False
         self._comparison = _Comparison()
+        self._restored_at = self.arrived
+
+    @property
+    def watched_until(self) -> float:
+        """The Unix time of the latest live reading. The charger took any that it has stored after it."""
+        return max(self._power_at, self._restored_at)
 
     def add_reading(self, reading: MeterReading, now: float, sample: float, *, live: bool) -> RegisterChange:
         """Judge a meter value.
@@ -185,7 +191,7 @@ class RegisterCheck:
         self.surplus += counted - self._ceiling.allowed_energy(since or self.arrived, self.arrived)
         if self._record.register_too_fast:
             self.surplus = min(self.surplus, 0.0)
-        if self.surplus <= self._record.resolution_kwh + _NOISE_KWH:
+        if self.surplus <= self._record.resolution_kwh:
             return None
         surplus, self.surplus = self.surplus, 0.0
         return (

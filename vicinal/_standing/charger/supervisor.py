@@ -189,6 +189,21 @@ class ChargerSupervisor:
             elif not (change.excess or (self.excess and change.counted)):
                 self._observe(reading.time, reading.power, limit, counts=fresh)
 
+    def check_stored_reading(self, reading: MeterReading, since: float, now: float, *, is_new: bool) -> None:
+        """Compare a reading that was delivered late with the limits of a gap that began at ``since``.
+
+        Args:
+            is_new: whether its register shows that it was taken in the gap, whatever its time says.
+        """
+        if since - _FRESH_SECONDS <= reading.time <= now:
+            # It may also be a reading of the present, from a clock that has fallen behind during the gap.
+            limit = max(self._ceiling.highest_power(t, t, _FRESH_SECONDS) for t in (reading.time, now))
+        else:
+            limit = self._ceiling.highest_power(since, now) if is_new else math.inf
+        if reading.power is not None and reading.power > add_tolerance(limit):
+            text = f"drew {reading.power:.3g} kW at a limit of at most {limit:.3g} kW"
+            self.note_excess(f"{text}, according to a reading that arrived late", now)
+
     def note_excess(self, text: str, now: float, advice: str = "") -> None:
         """Record that the charger has exceeded its limit. ``text`` begins with a verb."""
         if self._test is not None:
