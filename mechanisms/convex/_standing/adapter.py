@@ -149,13 +149,14 @@ class HorizonAdapter(StandingAdapter):
             if key in given and (pooled or not is_period_index(given[key]))
         ]
         times = {key: parse_unix_time(key, given.pop(key)) for key in keys}
-        if pooled and kind == "vehicle" and given.get("energy") and "depart" not in times:
-            raise invalid("depart", "missing", EXPECTED_TIME_TEXT)
         if times.get("arrive", -math.inf) >= times.get("depart", math.inf):
             raise invalid("depart", f"got {format_for_error(values['depart'])}", "a time after arrive")
         given |= {key: self._read_profile(key, given[key]) for key in _PROFILE_KEYS if key in given}
         tariff = given.pop("tariff", self._tariff)
         device = self._read_device(member, given, tariff, timed=pooled or bool(times))
+        if pooled and kind == "vehicle" and given.get("energy") and "depart" not in times:
+            clock = '. A message may also give a clock time, such as "07:00"' if self._reader.zone else ""
+            raise invalid("depart", "missing", EXPECTED_TIME_TEXT + clock)
         if pooled and kind == "load":
             power, most = device["power"], self._max_power_within_shares(member, fallback)
             for value in power["values"] if isinstance(power, dict) else [power]:

@@ -373,6 +373,20 @@ async def test_mistakes_in_the_usual_request_are_named(bench, table, cause):
         bench.network.pool("b", {"device": "vehicle", "power": 11, "on_plug_in": table})
 
 
+@pytest.mark.parametrize(
+    ("message", "cause"),
+    [
+        ({"energy": "2 kWh"}, "energy.*2 kWh"),
+        ({"energy": 2, "departure": "10:30"}, "departure"),
+        ({"energy": 2}, 'depart: missing.*"07:00"'),
+    ],
+)
+async def test_a_mistake_in_a_message_is_named_before_a_missing_departure(bench, message, cause):
+    await restart(bench, CAPPED, on_plug_in=USUAL)
+    with pytest.raises(ValueError, match=cause):
+        bench.member.check_input(message)
+
+
 def test_the_usual_departure_follows_daylight_saving_time():
     evening = datetime(2027, 3, 27, 18, tzinfo=UTC).timestamp()
     usual = read_usual_request({"energy": 20, "depart": "7:00"}, "Europe/Berlin")
@@ -406,7 +420,8 @@ def test_settle_names_the_findings_and_changes_no_amount(tmp_path, capsys):
     text = capsys.readouterr().out
     assert "a owes 2 " in text
     assert (
-        "b: the charger exceeded its limit in 1 interval, first on 2027-01-15 08:00:00: it drew 11 kW" in text
+        "b: an excess of the charger was noticed in 1 interval, first on 2027-01-15 08:00:00: it drew 11"
+        in text
     )
     assert "b: the metered energy is doubtful in 1 interval" in text
     assert main(["settle", "--json", *map(str, files)]) == 0

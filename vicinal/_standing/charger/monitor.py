@@ -134,7 +134,7 @@ class ChargerMonitor:
         elif supervisor.clock_error != clock_error:
             session.held = None
         if supervisor.excess and supervisor.drew_at >= now:
-            self._energy.excess = supervisor.excess
+            self._energy.excess = self._energy.excess or supervisor.excess
         # After a crash, the check resumes at the stored register, so limits unused since then hide an excess.
         grown = self._register.value != self.record.register_kwh
         if began or (grown and abs(now - self._booked_at) >= _BOOKING_SECONDS):
@@ -218,6 +218,7 @@ class ChargerMonitor:
         self._energy.add(change)
         if change.excess:
             self.supervisor.note_excess(change.excess, now)
+            self._energy.excess = f"it {change.excess}"  # unlike a power, this tells how much and how long
         if change.doubt:
             self._doubt = change.doubt, now + self._member.config.interval
 

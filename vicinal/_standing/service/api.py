@@ -129,12 +129,13 @@ def _absolute_path(source: object) -> Path | None:
     return Path(source).absolute() if isinstance(source, str | os.PathLike) else None
 
 
-def _log_stored_input(member: str, update: InputUpdate) -> None:
+def _log_stored_input(member: str, update: InputUpdate, *, has_charger: bool) -> None:
     """Name the keys that a message from before the restart still overrides. Their values are private."""
     if update.values and update.applies_at(time.time()):
         _log.info(
-            "%s: the last input message still overrides %s of the input file; {} on input/set undoes it",
+            "%s: %s still overrides %s of the input file; {} on input/set undoes it",
             member,
+            "the request for the car's latest visit" if has_charger else "the last input message",
             ", ".join(update.values),
         )
 
@@ -213,6 +214,6 @@ async def join(
         agent._raise_failure()
         config = loaded.config
         _log.info("%s: started in %s, which decides every %g s", agent.name, config.name, config.interval)
-        _log_stored_input(agent.name, agent._service.member.input_update)
+        _log_stored_input(agent.name, agent._service.member.input_update, has_charger=ocpp is not None)
         yield agent
         agent._raise_failure()

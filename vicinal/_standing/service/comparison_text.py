@@ -13,7 +13,10 @@ if TYPE_CHECKING:
     from vicinal._standing.service.comparison import LedgerComparison, MemberBill
     from vicinal._standing.service.statement import MeterFinding
 
-_FINDING_TITLES = {"excess": "the charger exceeded its limit", "doubt": "the metered energy is doubtful"}
+_FINDING_TITLES = {
+    "excess": "an excess of the charger was noticed",
+    "doubt": "the metered energy is doubtful",
+}
 
 
 def format_debt(amount: float, *, plural: bool = False) -> str:
