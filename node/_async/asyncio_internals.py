@@ -28,6 +28,12 @@ def find_outer_futures(callbacks: Iterable[object]) -> Iterator[asyncio.Future[o
                     yield from find_outer_futures(function for function, _ in outer._callbacks or ())
 
 
+def is_waiting_for_tasks(group: asyncio.TaskGroup) -> bool:
+    """Return whether a task group cannot raise yet, because its body or one of its tasks still runs."""
+    state = vars(group)
+    return bool(state["_tasks"]) or not state["_exiting"]
+
+
 @contextlib.contextmanager
 def outside_running_loop() -> Iterator[None]:
     """Hide the caller's event loop and task, if any, so that another loop can run in this thread."""

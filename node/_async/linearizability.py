@@ -18,11 +18,17 @@ if TYPE_CHECKING:
 
 DEFAULT_LIMIT = 2_000_000
 NEEDS_SIMULATION = "linearizable needs a simulation, because processes keep no history"
+# The key in ``Snapshot.memory`` of the time at which the diagram of a failure should end.
+CAUSE_TIME = "vicinal: time of the cause"
 _SHOWN_OPERATIONS = 20
 
 
 class Undecided(Exception):
     """The check of a history has reached its limit. The history may or may not be linearizable."""
+
+
+class _Violation(AssertionError):
+    time: float  # when the impossible operation returned
 
 
 class Linearizable:
@@ -39,7 +45,11 @@ class Linearizable:
             raise RuntimeError(NEEDS_SIMULATION)
         if net.digest is not None and not net.history:  # only the last snapshot has a digest
             raise AssertionError("no agent has used node.operation, so there is nothing to check")
-        check_linearizable(net.history, self._model, limit=self._limit)
+        try:
+            check_linearizable(net.history, self._model, limit=self._limit)
+        except _Violation as violation:
+            net.memory[CAUSE_TIME] = violation.time
+            raise
 
 
 def linearizable(model: Any, *, limit: int = DEFAULT_LIMIT) -> Condition:
@@ -82,7 +92,11 @@ def check_linearizable(operations: Iterable[Operation], model: Any, *, limit: in
                 undecided.append(group)
                 continue
             if culprit is not None:
-                raise AssertionError(_describe(_shorten(_Search(model, limit // 4), group, culprit), culprit))
+                violation = _Violation(
+                    _describe(_shorten(_Search(model, limit // 4), group, culprit), culprit)
+                )
+                violation.time = _return_time(culprit)
+                raise violation
         waiting = undecided
     if waiting:
         still_open = sum(op.returned is None for op in waiting[0])
@@ -155,11 +169,12 @@ class _Search:
 
     def __init__(self, model: Any, steps: int) -> None:
         self._model, self._steps = model, steps
+        names = getattr(model, "read_only", ())
+        self.read_only = (names,) if isinstance(names, str) else names
 
     def find_culprit(self, operations: Sequence[Operation]) -> Operation | None:
         """Return the first operation whose return no order gets past, or None."""
-        model, read_only = self._model, getattr(self._model, "read_only", ())
-        read_only = (read_only,) if isinstance(read_only, str) else read_only
+        model, read_only = self._model, self.read_only
         closed = sorted((op for op in operations if op.returned is not None), key=_return_time)
         ops = closed + [op for op in operations if op.returned is None and op.name not in read_only]
         keys = int(getattr(model, "per_key", False))
@@ -187,7 +202,7 @@ class _Search:
                     if after != state and calls[j] not in tried:  # equal open calls are interchangeable
                         tried.append(calls[j])
                         yield done | 1 << j, after
-                elif result == op.result:
+                elif op.result == result:
                     yield done | 1 << j, after
                     if op.name in read_only:
                         return  # a read that fits now is never better later
@@ -211,8 +226,25 @@ class _Search:
         return closed[furthest]
 
 
+class _OfferedResults:
+    """A result that equals no other, and notes those with which a search compares it."""
+
+    __hash__ = object.__hash__
+
+    def __init__(self) -> None:
+        self.results: list[object] = []
+
+    def __eq__(self, other: object) -> bool:
+        if other not in self.results:
+            self.results.append(other)
+        return False
+
+
 def _shorten(search: _Search, group: list[Operation], culprit: Operation) -> list[Operation]:
-    """Drop operations while the culprit remains the only trouble, and its result keeps a source."""
+    """Drop operations while the culprit remains the only trouble, and its result keeps a source.
+
+    What is left must not demand a result that the whole history rules out, or it would tell another story.
+    """
     end = _return_time(culprit)
     others = [op for op in group if op is not culprit and op.called <= end]
     # What returned after the culprit is still open at that moment.
@@ -222,15 +254,30 @@ def _shorten(search: _Search, group: list[Operation], culprit: Operation) -> lis
     def fits(*ops: Operation) -> bool:
         return search.find_culprit(ops) is None
 
+    def list_right_results(ops: list[Operation]) -> list[object]:
+        offered = _OfferedResults()
+        search.find_culprit([*ops, replace(culprit, result=offered)])
+        return offered.results
+
     try:
         others = others if fits(*opened, culprit) else opened
+        right = list_right_results(others)
+        # A result that was handed out twice makes sense only beside its twin.
+        twins = [op for op in others if (op.name, op.result) == (culprit.name, culprit.result)][-1:]
+        if culprit.result is None or isinstance(culprit.result, bool) or culprit.name in search.read_only:
+            twins = []
         witness = anytime if fits(*others, anytime) else replace(culprit, returned=None)
         chunk = len(others)
         while chunk:
             start, size = 0, len(others)
             while start < len(others):
                 rest = others[:start] + others[start + chunk :]
-                if fits(*rest, witness) and not fits(*rest, culprit):
+                if (
+                    all(twin in rest for twin in twins)
+                    and fits(*rest, witness)
+                    and not fits(*rest, culprit)
+                    and all(result in right for result in list_right_results(rest))
+                ):
                     others = rest
                 else:
                     start += chunk

@@ -18,6 +18,7 @@ from vicinal.node._async.asyncio_internals import (
     find_outer_futures,
     get_running_loop_or_none,
     has_unretrieved_exception,
+    is_waiting_for_tasks,
     outside_running_loop,
     set_running_loop,
 )
@@ -126,6 +127,7 @@ class VirtualLoop(_BaseLoop):
         self._tasks: dict[_Task, None] = {}
         self._failed_tasks: list[tuple[float, asyncio.Future[object]]] = []
         self._prune_failed_at = 64
+        self._failed_groups: list[tuple[float, _Task, asyncio.TaskGroup]] = []
         self._timers: dict[_Timer, ScheduledEvent] = {}
         self._instant, self._first_callback = -1.0, 0
         self._empty_waits, self._least_time = 0, 0.0
@@ -184,6 +186,13 @@ class VirtualLoop(_BaseLoop):
         """Return the time and exception of the first task that has failed without anybody noticing."""
         for time, task in self._failed_tasks:
             if has_unretrieved_exception(task) and (error := task.exception()) is not None:
+                return time, error
+        return None
+
+    def find_held_exception(self) -> tuple[float, BaseException] | None:
+        """Return the time and exception of a task whose ``TaskGroup`` has not been able to raise it."""
+        for time, task, group in self._failed_groups:
+            if is_waiting_for_tasks(group) and (error := task.exception()) is not None:
                 return time, error
         return None
 
@@ -299,6 +308,10 @@ class VirtualLoop(_BaseLoop):
         if has_unretrieved_exception(task):
             # `gather` and `shield` are about to move the exception to a future of their own.
             callbacks = [handle.callback for handle in self.ready if handle.args and handle.args[0] is task]
+            for callback in callbacks:
+                if isinstance(group := getattr(callback, "__self__", None), asyncio.TaskGroup):
+                    self._failed_groups = [row for row in self._failed_groups if is_waiting_for_tasks(row[2])]
+                    self._failed_groups.append((self._clock.now, task, group))
             self._failed_tasks += [(self._clock.now, each) for each in (task, *find_outer_futures(callbacks))]
             if len(self._failed_tasks) >= self._prune_failed_at:
                 self._failed_tasks = [

@@ -54,6 +54,10 @@ class Member:
         """Return the time and exception of a background task that has failed unnoticed, if there is one."""
         return None if self.incarnation is None else self.incarnation.loop.find_unretrieved_exception()
 
+    def find_held_exception(self) -> tuple[float, BaseException] | None:
+        """Return the time and exception of a task whose ``TaskGroup`` still waits for a cancellation."""
+        return None if self.incarnation is None else self.incarnation.loop.find_held_exception()
+
     def stop(self) -> None:
         """End the current incarnation, if any, and keep its store, measurements and counts."""
         if (incarnation := self.incarnation) is not None:

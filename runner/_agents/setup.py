@@ -43,7 +43,7 @@ class Setup:
         describe_replay: returns the line that reproduces a run, given its seed and its faults as JSON data.
         warn: receives warnings, such as that of a flooded inbox.
         fifo, live_states: as for ``Simulation``.
-        noticed: the conditions about which a notice has been given, so that a search gives it once.
+        noticed: the subjects about which a notice has been given, so that a search gives it once.
     """
 
     configs: Mapping[AgentId, AgentConfig]

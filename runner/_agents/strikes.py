@@ -66,7 +66,9 @@ class StruckWorld(World):
                 self.run()
 
     def _is_suspect(self) -> bool:
-        if any(member.find_unretrieved_exception() for member in self.members.values()):
+        if any(
+            each.find_unretrieved_exception() or each.find_held_exception() for each in self.members.values()
+        ):
             return True
         try:
             for condition in list_history_checks(self.setup.eventually):

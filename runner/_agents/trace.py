@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+import math
 import re
 from collections import deque
 from typing import NamedTuple
@@ -90,18 +91,24 @@ class Trace:
         """Return the latest ``count`` events, but at most ``KEPT_EVENTS``, oldest first."""
         return [_to_event(entry) for entry in list(self._last)[max(0, len(self._last) - count) :]]
 
-    def summarise(self, rows: int) -> list[TraceEvent]:
+    def summarise(self, rows: int, until: float = math.inf) -> list[TraceEvent]:
         """Return the faults with the events just before them, and the latest ``rows`` different events.
 
         A message that repeats between two faults stands once, with a count. Lost messages count as repeats
-        even if their numbers differ.
+        even if their numbers differ. The latest events end at ``until``, if those of that time are kept.
         """
         groups: dict[object, list[TraceEvent]] = {}  # each group and the groups are in reverse order of time
-        start, stretch = self.length, 0
-        for entry in reversed(self._last):
+        entries, end = list(self._last), self.length
+        if self._first and until < self._first[-1][0]:
+            entries, end = list(self._first), len(self._first)
+        while entries and entries[0][0] <= until < entries[-1][0]:
+            end -= 1
+            entries.pop()
+        start, stretch = end, 0
+        for entry in reversed(entries):
             event = _to_event(entry)
             # The last event and all but messages stand alone.
-            stretch += event.sender is None or start == self.length - 1
+            stretch += event.sender is None or start == end - 1
             key = (stretch, *event[1:4], _NUMBERS.sub("", event.text) if event.kind == LOST else event.text)
             if key not in groups and len(groups) == rows:
                 break
@@ -118,7 +125,8 @@ class Trace:
                 )
             events.append(event)
             expected = number + 1
-        return events
+        later = [_to_event(self._faults[k]) for k in sorted(self._faults) if k >= end]
+        return events + [event for event in later if event.sender is None]
 
     def first_difference(self, other: Trace) -> tuple[TraceEvent, TraceEvent] | None:
         """Return the first pair of events in which two runs differ, if it is among those that are kept."""

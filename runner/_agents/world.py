@@ -19,7 +19,7 @@ from vicinal.node._async.agent_function import (
 )
 from vicinal.node._async.conditions import Snapshot, find_violation, is_misled_by_json
 from vicinal.node._async.history import History
-from vicinal.node._async.linearizability import Undecided
+from vicinal.node._async.linearizability import CAUSE_TIME, Undecided
 from vicinal.node._async.port import describe_flood
 from vicinal.runner._agents.audit import run_audited
 from vicinal.runner._agents.clock import VirtualClock
@@ -346,13 +346,20 @@ class World:
         heading = (
             [TraceEvent(0.0, "rates", None, None, shorten(text, 200))] if rates.keys() - {"until"} else []
         )
-        return heading + self.trace.summarise(DIAGRAM_EVENTS)
+        return heading + self.trace.summarise(DIAGRAM_EVENTS, self.snapshot.memory.get(CAUSE_TIME, math.inf))
 
     def check_background_tasks(self, members: Iterable[Member] | None = None) -> None:
         """Fail if a task has raised an exception that its agent has not retrieved."""
         for member in self.members.values() if members is None else members:
             if found := member.find_unretrieved_exception():
+                self.snapshot.memory[CAUSE_TIME] = found[0]
                 self._fail_with_exception(member.id, found[1], f" in a background task at {found[0]:.3f} s")
+            if (found := member.find_held_exception()) and "TaskGroup" not in self.setup.noticed:
+                self.setup.noticed.add("TaskGroup")
+                log_notice(
+                    f"a task of agent {member.id} raised {describe_exception(found[1])} at {found[0]:.3f} s "
+                    f"with seed {self.seed}, but its TaskGroup still waits for a task that it has cancelled"
+                )
 
     def _final_snapshot(self) -> Snapshot:
         states, dropped = {}, dict[str, int]()
@@ -399,7 +406,8 @@ class World:
             if reason is not None:
                 # The agent might still retrieve such an exception, but it is the likely cause.
                 for member in self.members.values():
-                    if found := member.find_unretrieved_exception():
+                    if found := member.find_unretrieved_exception() or member.find_held_exception():
+                        self.snapshot.memory.setdefault(CAUSE_TIME, found[0])
                         reason += (
                             f"\nBefore, a task of agent {member.id} raised {describe_exception(found[1])}"
                         )

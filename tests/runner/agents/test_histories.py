@@ -89,6 +89,45 @@ def test_the_checker_agrees_with_brute_force(model):
     assert 120 < good < 480
 
 
+class Counter:
+    initial = 0
+
+    def add(self, state):
+        return state + 1, state + 1
+
+
+@pytest.mark.parametrize(
+    ("model", "calls", "shown"),
+    [
+        (
+            Queue(),
+            [("put", ("a",), None), ("get", (), "a"), ("put", ("b",), None), ("get", (), None)],
+            "put('b')",
+        ),
+        (Queue(), [("put", ("a",), None), ("get", (), "a"), ("get", (), "a")], "these 3 operations"),
+        (Counter(), [("add", (), number) for number in (1, 2, 3, 3)], "these 4 operations"),
+    ],
+)
+def test_a_shortened_history_tells_the_same_story(model, calls, shown):
+    ops = [Operation("c", name, args, k, k + 0.5, result) for k, (name, args, result) in enumerate(calls)]
+    with pytest.raises(AssertionError) as caught:
+        check_linearizable(ops, model)
+    assert shown in str(caught.value)
+
+
+def test_the_diagram_ends_at_the_impossible_operation():
+    async def agent(node):
+        for number in range(600):
+            node.broadcast(number)
+            await asyncio.sleep(0.1)
+            with node.operation("read") as op:
+                op.result = "wrong" if number == 5 else None
+
+    with pytest.raises(Failure) as caught:
+        Simulation([("a", "b")], agent, duration=59, eventually=[linearizable(Register())]).run()
+    assert caught.value.diagram.endswith(" 5")
+
+
 def test_operations_of_one_instant_keep_their_order_and_the_line_names_the_model():
     async def stale(node):
         with node.operation("write", 1):

@@ -232,6 +232,22 @@ def test_an_exception_under_gather_or_shield_fails_unless_it_is_retrieved(wrap, 
         Simulation(ALONE, agent).run()
 
 
+def test_an_exception_that_a_task_group_cannot_raise_is_named(caplog):
+    async def fail():
+        raise KeyError("term")
+
+    async def agent(node):
+        async with asyncio.TaskGroup() as tasks:
+            tasks.create_task(fail())
+            with contextlib.suppress(asyncio.CancelledError):
+                await node.receive()
+            await node.receive()
+
+    with pytest.raises(Failure, match="Before, a task of agent a raised KeyError"):
+        Simulation(ALONE, agent, eventually=[lambda net: False]).run()
+    assert "its TaskGroup still waits" in caplog.text
+
+
 def test_every_method_of_the_loop_works_or_says_that_it_does_not():
     async def agent(node):
         running = asyncio.get_running_loop()
