@@ -445,6 +445,7 @@ def open_run(path: str | os.PathLike[str]) -> Result:
 
     run_dir = resolve_newest_run(Path(path))
     directory.read_meta(run_dir)
+    directory.refuse_deviation_output(run_dir)
     if not (run_dir / "result.json").is_file():
         why = "is in progress or was killed"
         if (run_dir / "failed.json").is_file():

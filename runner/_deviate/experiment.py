@@ -7,19 +7,18 @@ from __future__ import annotations
 import functools
 import itertools
 import math
-from dataclasses import asdict, dataclass
-from typing import TYPE_CHECKING
+from dataclasses import asdict, dataclass, fields
+from typing import TYPE_CHECKING, Any
 
 from vicinal.interface.strategies import STRATEGIES, Strategy, build
 from vicinal.interface.strategies.deviating import protocol_of, with_strategy
-from vicinal.runner._deviate.trial import ExperimentSetup, hash_sent_messages, run_trial
+from vicinal.runner._deviate.trial import ExperimentSetup, TrialResult, hash_sent_messages, run_trial
 from vicinal.runner.errors import RunFailed
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping, Sequence
 
     from vicinal.interface.deviations import Payoff
-    from vicinal.runner._deviate.trial import TrialResult
 
 # The tolerance for deciding that a deviation from the equilibrium is profitable. The gain must exceed this
 # fraction of the payoffs' magnitude (see ``_payoff_scale``).
@@ -131,6 +130,17 @@ class DeviationReport:
         """
         return tuple(point for point in self.points if point.changes_report)
 
+    @property
+    def learning_matters(self) -> bool:
+        """Whether some gain depends on whether the others keep learning. It does not if each agent reports
+        once, and only one deviates.
+        """
+        return not all(
+            p.gains and abs(p.gains[i] - p.held[i]) <= GAIN_TOLERANCE * self.scale
+            for p in self.points
+            for i in self.agents
+        )
+
     def total_gain(self, gains: dict[str, float], *, deviators: bool = True) -> float | None:
         """Return the total payoff gain of the deviating agents, or of the honest agents if ``deviators`` is
         false. Return None if ``gains`` is empty.
@@ -148,6 +158,14 @@ class DeviationReport:
             "changes_report": bool(self.effective_deviations),
             "best_held": {"gain": gain, "agent": agent, "size": size},
         }
+
+    @classmethod
+    def from_dict(cls, data: Mapping[str, Any]) -> DeviationReport:
+        """Rebuild a report from the output of ``as_dict``."""
+        stored = {field.name: data[field.name] for field in fields(cls)}
+        points = (DeviationPoint(**{**p, "learning": TrialResult(**p["learning"])}) for p in data["points"])
+        honest, agents = TrialResult(**data["honest"]), tuple(data["agents"])
+        return cls(**stored | {"agents": agents, "honest": honest, "points": tuple(points)})
 
 
 def measure_deviation_gains(
@@ -242,6 +260,14 @@ def measure_deviation_gains(
         scale=scale,
         points=tuple(points),
     )
+
+
+def measure_unilateral_gain(
+    stage: ExperimentSetup, wish: DeviateOptions, size: float, payoff: Payoff
+) -> float:
+    """Return one agent's gain from a size of deviation while the others keep their equilibrium messages."""
+    lying = _expected_payoff(payoff, build(_strategy_spec(stage, wish, size)))
+    return lying - _expected_payoff(payoff, Strategy(0.0))
 
 
 def _learning_gain(point: DeviationPoint, agents: Sequence[str]) -> float:

@@ -6,7 +6,7 @@ import math
 from typing import TYPE_CHECKING, Any
 
 from vicinal.runner._deviate.experiment import abbreviate_agent_ids
-from vicinal.runner._show.figures.canvas import WIDTH, figure_saved_on_exit
+from vicinal.runner._show.figures.canvas import WIDTH, FigureStyle, figure_saved_on_exit
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -27,7 +27,7 @@ OTHERS_STYLE: dict[str, Any] = {"color": "#444444", "linestyle": ":", "marker": 
 SYMLOG_RATIO = 30.0
 
 
-def plot_deviation_gains(report: DeviationReport, path: Path) -> None:
+def plot_deviation_gains(report: DeviationReport, path: Path, look: FigureStyle | None = None) -> None:
     """Plot gains against the deviation size. The suffix of ``path`` selects the format.
 
     The upper panel shows the deviators' gain over honesty with the others fixed at the equilibrium (which
@@ -45,18 +45,22 @@ def plot_deviation_gains(report: DeviationReport, path: Path) -> None:
     others = [_or_nan(report.total_gain(p.gains, deviators=False)) for p in report.points]
     rest = [p.learning.rest for p in report.points]
     naive = [math.fsum(p.naive.values()) for p in report.points] if report.naive else []
-    with figure_saved_on_exit(path, (WIDTH, 5.6)) as figure:
+    look = look or FigureStyle()
+    inches = (look.width, 5.6 * look.height_factor)
+    with figure_saved_on_exit(path, inches, look.rc_params, look.dpi) as figure:
         above, below = figure.subplots(2, 1, sharex=True, height_ratios=(2.4, 1))
         for axes in (above, below):
             axes.axhline(0.0, color="#777777", linewidth=0.8)
             axes.grid(axis="y", color="#e6e6e6", linewidth=0.6)
             axes.set_axisbelow(True)
+            axes.margins(y=0.1)
             if report.honest_size is not None:
                 axes.axvline(report.honest_size, color="#777777", linewidth=0.8, linestyle=(0, (4, 3)))
         _draw_gain_line(
             above, sizes, held, [True] * len(sizes), "others fixed at the equilibrium", UNILATERAL_STYLE
         )
-        _draw_gain_line(above, sizes, learn, rest, "others keep learning", LEARNING_STYLE)
+        if report.learning_matters:
+            _draw_gain_line(above, sizes, learn, rest, "others keep learning", LEARNING_STYLE)
         if naive:
             _draw_gain_line(
                 above, sizes, naive, [True] * len(sizes), "no mechanism: naive prices", NAIVE_STYLE
@@ -65,12 +69,14 @@ def plot_deviation_gains(report: DeviationReport, path: Path) -> None:
         _choose_y_scale(above, [*held, *learn, *naive])
         _choose_y_scale(below, others)
         who = abbreviate_agent_ids(report.agents)
-        above.set_title(f"{report.scenario}: gain of {who} from the strategy {report.strategy}", pad=24)
+        if look.headline:
+            title = f"{report.scenario}: gain of {who} from the strategy {report.strategy}"
+            figure.suptitle(title, wrap=True, fontsize=look.size + 1)
         above.set_ylabel(f"gain of {who} over honesty")
         below.set_ylabel("gain of all\nothers")
         below.set_xlabel(f"size of the deviation ({report.strategy})")
         if report.honest_size is not None:
-            below.annotate(
+            above.annotate(
                 "honest",
                 (report.honest_size, 0.0),
                 xycoords=("data", "axes fraction"),
@@ -78,14 +84,15 @@ def plot_deviation_gains(report: DeviationReport, path: Path) -> None:
                 textcoords="offset points",
                 color="#555555",
             )
-        above.legend(
-            loc="lower left",
-            bbox_to_anchor=(0.0, 1.0),
-            ncols=3,
-            frameon=False,
-            borderaxespad=0.1,
-            handlelength=3.2,
-        )
+        if report.learning_matters or naive:
+            above.legend(
+                loc="lower left",
+                bbox_to_anchor=(0.0, 1.0),
+                ncols=3 if look.width >= WIDTH else 1,
+                frameon=False,
+                borderaxespad=0.1,
+                handlelength=3.2,
+            )
         if not all(rest):
             below.annotate(
                 "hollow: the run did not converge",

@@ -20,7 +20,7 @@ from vicinal.runner._judge.split_runs import (
 )
 from vicinal.runner._record import final_reports
 from vicinal.runner._record import parquet as record
-from vicinal.runner._record.directory import read_json_object, read_meta
+from vicinal.runner._record.directory import read_json_object, read_meta, refuse_deviation_output
 from vicinal.runner._record.sorted_scan import count_rows
 from vicinal.runner._record.stored_code import load_for_display, load_with_code
 from vicinal.runner.errors import UserError
@@ -166,6 +166,7 @@ def load_recorded_run(directory: Path, *, code: bool = True) -> RecordedRun:
 
 def _read_result_file(directory: Path) -> dict[str, Any]:
     """Read ``result.json`` to confirm that the run has ended and to learn its execution mode."""
+    refuse_deviation_output(directory)
     if (directory / "failed.json").exists():
         error = read_json_object(directory / "failed.json").get("error")
         raise UserError(f"{directory / 'failed.json'}: the run did not end: {error}; expected a finished run")

@@ -248,6 +248,15 @@ def read_meta(directory: Path) -> dict[str, Any]:
     return meta
 
 
+def refuse_deviation_output(directory: Path) -> None:
+    """Raise ``UserError`` for the output of ``vicinal deviate``, which resembles a run without a result."""
+    if (directory / "deviation.json").is_file():
+        raise UserError(
+            f"{directory}: the output of vicinal deviate, not a run; read its deviation.json, or draw it "
+            f"alone with vicinal plot {directory}"
+        )
+
+
 def _suggest_sibling(directory: Path) -> str:
     """Return a "did you mean" hint if a sibling directory has a similar name, otherwise ""."""
     try:

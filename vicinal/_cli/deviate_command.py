@@ -379,11 +379,10 @@ def _describe_best_gain(report: DeviationReport, total: float, best: DeviationPo
     if total <= SIGNIFICANT_GAIN * report.scale:
         return "no size gains; --search tries false inputs of any size"
     honest = sum(report.honest.payoffs[i] for i in report.agents)
-    return (
-        f"size {best.size:g} gains {total:.4g}{_format_percentage(total, honest, report.scale)}: "
-        "an agent that "
-        "misreports from the start shifts the equilibrium the others reach"
-    )
+    why = "an agent that misreports from the start shifts the equilibrium the others reach"
+    if not report.learning_matters:
+        why = "the same as with the others fixed"
+    return f"size {best.size:g} gains {total:.4g}{_format_percentage(total, honest, report.scale)}: {why}"
 
 
 def _format_percentage(gain: float, honest: float, scale: float) -> str:

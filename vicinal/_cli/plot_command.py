@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import contextlib
+import os
 import re
 import sys
 from pathlib import Path
@@ -11,6 +13,9 @@ from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
     import argparse
+    from collections.abc import Iterator
+
+    from vicinal.runner._show.figures.canvas import FigureStyle
 
 FORMATS = ("png", "svg", "pdf")
 DESCRIPTION = """Plot recorded runs. A single run gets one line per agent, or quantile bands if it has more
@@ -30,7 +35,13 @@ EXAMPLES = """examples:
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the arguments of ``vicinal plot`` to the parser."""
-    parser.add_argument("runs", metavar="RUN", nargs="+", type=Path, help="a run directory")
+    parser.add_argument(
+        "runs",
+        metavar="RUN",
+        nargs="+",
+        type=Path,
+        help="a run directory, or the output of deviate --strategy",
+    )
     parser.add_argument(
         "--no-code", action="store_true", help="refuse an older run that cannot be shown without its code"
     )
@@ -74,39 +85,63 @@ def main(arguments: argparse.Namespace) -> int:
         UserError: if a run is unreadable, a quantity is unknown, the file cannot be written or matplotlib is
             missing.
     """
-    from vicinal.runner._show.figures import figure, graph
     from vicinal.runner._show.figures.canvas import PlotUnavailable, make_figure_style
-    from vicinal.runner._show.figures.plotted_run import open_runs
 
-    kind = select_output_format(arguments)
+    kind, runs = select_output_format(arguments), arguments.runs
+    is_deviation = len(runs) == 1 and os.path.isfile(runs[0] / "deviation.json")
+    out = arguments.out
+    if out is None:
+        name = re.sub(r"[:/\\]", "-", "-".join(split_comma_options(arguments.what))) or "convergence"
+        out = (runs[0] if len(runs) == 1 else Path()) / f"{'deviation' if is_deviation else name}.{kind}"
+    elif not out.suffix:
+        out = out.with_name(f"{out.name}.{kind}")
     try:
         look = make_figure_style(
             arguments.width, arguments.font, arguments.font_size, headline=not arguments.no_title, option="--"
         )
+        (_plot_deviation if is_deviation else _plot_runs)(arguments, out, look)
     except PlotUnavailable as error:
         raise UserError(str(error)) from None
-    what = split_comma_options(arguments.what)
+    sys.stdout.write(f"{out}\n")
+    return 0
+
+
+def _plot_runs(arguments: argparse.Namespace, out: Path, look: FigureStyle) -> None:
+    from vicinal.runner._show.figures import figure, graph
+    from vicinal.runner._show.figures.plotted_run import open_runs
+
+    what, agents = split_comma_options(arguments.what), split_comma_options(arguments.agents)
     runs = open_runs(arguments.runs)
     for name in what:
         figure.require_drawable_panel(name, runs)
     graph.final_values(runs[0], arguments.nodes)
-    if not what:
-        what = figure.default_panel_names(runs)
-    out = arguments.out
-    if out is None:
-        name = "convergence" if not arguments.what else re.sub(r"[:/\\]", "-", "-".join(what))
-        out = (arguments.runs[0] if len(runs) == 1 else Path()) / f"{name}.{kind}"
-    elif not out.suffix:
-        out = out.with_name(f"{out.name}.{kind}")
-    try:
-        agents = split_comma_options(arguments.agents)
+    what = what or figure.default_panel_names(runs)
+    with _report_unwritable(out):
         figure.draw_and_save_figure(runs, what, out, agents=agents, nodes=arguments.nodes, look=look)
-    except PlotUnavailable as error:
-        raise UserError(str(error)) from None
+
+
+def _plot_deviation(arguments: argparse.Namespace, out: Path, look: FigureStyle) -> None:
+    from vicinal.runner._deviate.experiment import DeviationReport
+    from vicinal.runner._deviate.figure import plot_deviation_gains
+    from vicinal.runner._record.directory import read_json_object
+
+    path = arguments.runs[0] / "deviation.json"
+    if arguments.what or arguments.agents:
+        raise UserError(f"{path.parent}: vicinal deviate has one figure; leave out --what and --agents")
+    try:
+        report = DeviationReport.from_dict(read_json_object(path))
+    except (KeyError, TypeError) as error:
+        raise UserError(f"{path}: incomplete or damaged ({error}); run vicinal deviate again") from None
+    with _report_unwritable(out):
+        plot_deviation_gains(report, out, look)
+
+
+@contextlib.contextmanager
+def _report_unwritable(out: Path) -> Iterator[None]:
+    try:
+        yield
     except OSError as error:
         raise UserError(f"{out}: cannot be written: {error.strerror or error}") from None
-    sys.stdout.write(f"{out}\n")
-    return 0
 
 
 def select_output_format(arguments: argparse.Namespace) -> str:

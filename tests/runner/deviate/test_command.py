@@ -204,3 +204,18 @@ def test_strategies_are_listed_in_the_help_but_not_in_a_usage_error(capsys, argu
     with pytest.raises(SystemExit):
         entry_point.main(["deviate", *arguments])
     assert ("free-ride: " in "".join(capsys.readouterr())) == bool(arguments)
+
+
+def test_plot_redraws_a_deviation_and_other_commands_say_what_it_is(tmp_path, capsys):
+    out = tmp_path / "out"
+    run_command(capsys, *CORN, *PLAIN, "--strategy", "exaggerate", "--size", "0.7", "--out", out)
+    style = ("--width", "column", "--no-title", "--format", "svg")
+    assert run_command(capsys, "plot", out, *style)[:2] == (0, f"{out / 'deviation.svg'}\n")
+    drawn = (out / "deviation.svg").read_text()
+    assert 'width="252pt"' in drawn
+    assert "others keep learning" in drawn
+    assert "from the strategy" not in drawn
+    for command in (("check", out), ("plot", out, out)):
+        code, _, errors = run_command(capsys, *command)
+        assert code == 2
+        assert "the output of vicinal deviate" in " ".join(errors.split())
