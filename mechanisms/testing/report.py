@@ -46,7 +46,8 @@ class Finding:
         law: the check's name, unique in a report. Some checks are printed under a more descriptive label.
         number: the worst measured value, where 0 is best; None if the check was skipped.
         allowed: the largest value that passes.
-        reason: the agent and the observation behind a failure, or the reason for skipping the check.
+        reason: the agent and the observation behind a failure, what a pass rests on, or the reason for
+            skipping the check.
     """
 
     law: str

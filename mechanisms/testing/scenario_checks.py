@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import tempfile
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -145,11 +146,12 @@ def _check_same_result_under_faults(loaded: LoadedScenario, storms: int) -> Find
 
 def _check_cheating_unprofitable(loaded: LoadedScenario) -> Finding:
     """Check that cheating does not pay. The scenario's first agent tries each of the mechanism's built-in
-    cheating strategies, while the others keep their honest messages.
+    cheating strategies at each default size, while the others keep their honest messages.
     """
     from vicinal.runner._deviate.experiment import (
         DeviateOptions,
         measure_deviation_gains,
+        measure_unilateral_gain,
         run_honest_baseline,
     )
     from vicinal.runner._deviate.trial import ExperimentSetup
@@ -162,17 +164,26 @@ def _check_cheating_unprofitable(loaded: LoadedScenario) -> Finding:
             PROFITABLE_GAIN_FRACTION,
             "the mechanism has no deviation model" if lies is None else "not checked in asynchronous mode",
         )
-    worst, agent = WorstCase(), loaded.agents[0]
+    worst, agent, tried, failures = WorstCase(), loaded.agents[0], 0, list[str]()
     stage = ExperimentSetup.of(loaded)
-    honest = run_honest_baseline(stage, (agent,))
+    honest, payoffs = run_honest_baseline(stage, (agent,))
     kinds: Mapping[str, Any] = lies.strategies
     for name, kind in kinds.items():
-        sizes = tuple(
-            sorted({*kind.sizes[:1], *kind.sizes[-1:], *([] if kind.honest is None else [kind.honest])})
-        )
-        report = measure_deviation_gains(
-            stage, DeviateOptions((agent,), name, sizes, rounds=MAX_DEVIATION_ROUNDS), known=honest
-        )
-        gain, _, size = report.best_unilateral_deviation
-        worst.see(gain / report.scale, f"{agent} gains {gain:.3g} by {name} {size:g}")
-    return worst.finding("no lie pays", PROFITABLE_GAIN_FRACTION)
+        # Whole runs are slow, so only the extreme sizes get one.
+        extremes = {*kind.sizes[:1], *kind.sizes[-1:], *([] if kind.honest is None else [kind.honest])}
+        options = DeviateOptions((agent,), name, tuple(sorted(extremes)), rounds=MAX_DEVIATION_ROUNDS)
+        report = measure_deviation_gains(stage, options, known=(honest, payoffs))
+        gains = {point.size: point.held[agent] for point in report.points}
+        for size in sorted(set(kind.sizes) - extremes):
+            try:
+                gains[size] = measure_unilateral_gain(stage, options, size, payoffs[agent])
+            except Exception as error:  # a lie that the mechanism refuses gains nothing
+                failures.append(f"{name} {size:g} ({error})")
+        tried += len(gains.keys() - {kind.honest})
+        for size, gain in gains.items():
+            worst.see(gain / report.scale, f"{agent} gains {gain:.3g} by {name} {size:g}")
+    finding = worst.finding("no lie pays", PROFITABLE_GAIN_FRACTION)
+    scope = f"only {agent} lied, in {tried} ways: {', '.join(kinds)} at their default sizes"
+    if failures:
+        scope += f"; {len(failures)} more failed, such as {failures[0]}"
+    return finding if finding.broken else replace(finding, reason=scope)
