@@ -9,7 +9,8 @@ from dataclasses import dataclass, fields
 from functools import lru_cache
 from typing import TYPE_CHECKING, Any
 
-from vicinal.node.protocol import Accepts, AgentId, Heard, Say
+from vicinal.node.protocol import Accepts, AgentConfig, AgentId, Heard, Say
+from vicinal.node.protocol.errors import AgentError
 from vicinal.node.protocol.shapes import COUNT, ID, REAL, integer, many, optional, reals, row, text
 
 if TYPE_CHECKING:
@@ -193,6 +194,20 @@ def convergecast(
             body = (root, hops, parent, ready, down)
         if down is not None and ready is not None and round_ >= down[2]:
             return _build_result(me, root, hops, parent, ready, children, down, round_)
+
+
+def require_parent_listens(say: Say, config: AgentConfig, root: AgentId) -> None:
+    """Raise ``AgentError`` if ``say`` is a message of ``convergecast`` that the sender's final parent cannot
+    receive, so that the sums would omit the sender. ``root`` is the smallest id of all agents.
+    """
+    if say.kind != "tree" or say.steady != _MAX_COUNT:  # a user's own message may have the same kind
+        return
+    named_root, _, parent, *_ = say.body
+    if named_root == root and parent != config.agent and parent not in config.out_neighbours:
+        raise AgentError(
+            f"tree_sum and convergecast need edges in both directions, but agent {config.agent} listens to "
+            f"{parent} and {parent} does not listen to {config.agent}; use an undirected graph"
+        )
 
 
 def _aggregate_subtree(

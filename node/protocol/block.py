@@ -168,8 +168,10 @@ def step_protocols_in_turn(
                 raise
         if results:
             if following:
+                in_tree = all(says[i].kind == say.kind == "tree" for i, say in following.items())
+                hint = "; tree_sum and convergecast need edges in both directions" if in_tree else ""
                 raise ProtocolMisaligned(
-                    f"round {round_}: {sorted(results)} returned, {sorted(following)} did not"
+                    f"round {round_}: {sorted(results)} returned, {sorted(following)} did not{hint}"
                 )
             return results
         round_ += 1

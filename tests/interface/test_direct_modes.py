@@ -1,6 +1,7 @@
 """Test that a user's one-class mechanism gives the same result in every mode, whichever helpers it uses."""
 
 import random
+import re
 
 import networkx as nx
 import pytest
@@ -62,3 +63,24 @@ def test_a_number_that_is_not_finite_gives_one_line(field, message, mode):
     with pytest.raises(vicinal.RunFailed, match=message) as failure:
         vicinal.run([("a", "b")], plot=False, **problem, **{mode: True})
     assert "\n" not in str(failure.value)
+
+
+@pytest.mark.parametrize("mode", ["lockstep", "virtual"])
+def test_a_tree_sum_on_a_directed_graph_is_right_or_names_a_one_way_edge(mode):
+    refusals = []
+    for seed in range(30):
+        rng = random.Random(seed)
+        nodes = rng.sample(range(6), rng.randint(3, 6))
+        graph = nx.cycle_graph(nodes, nx.DiGraph)
+        graph.add_edges_from(rng.sample(nodes, 2) for _ in range(seed // 2))
+        problem = {"private": dict.fromkeys(nodes, 1.0), "rules": {"helpers": "two_tree_sums"}, mode: True}
+        try:
+            result = vicinal.run(graph, mechanism=Helped, plot=False, **problem)
+        except vicinal.RunFailed as error:
+            edge = re.search(r"both directions, but agent (\d) listens to (\d)", str(error))
+            assert edge
+            assert not graph.has_edge(int(edge[2]), int(edge[1]))
+            refusals.append(seed)
+        else:
+            assert [x for (x,) in result.allocation.values()] == pytest.approx([len(nodes)] * len(nodes))
+    assert 0 < len(refusals) < 30

@@ -16,6 +16,7 @@ from vicinal.interface.footprint import Footprint, ProblemSize
 from vicinal.interface.mechanism import Mechanism
 from vicinal.interface.outcome import AgentResult, Column, OutcomeSpec
 from vicinal.interface.strategies import STRATEGIES, Strategy
+from vicinal.node.consensus.spanning_tree import require_parent_listens
 from vicinal.node.consensus.survey import survey
 from vicinal.node.protocol.errors import AgentError
 from vicinal.node.protocol.imports import import_object
@@ -166,7 +167,8 @@ def run_agent(config: AgentConfig, resume: None = None, strategy: Strategy | Non
             raise ValueError(f"{config.rules['mechanism']} supports only the strategies scale and exaggerate")
         private = mechanism.misreport(private, strategy.size)
     routes = yield from survey(config.agent)
-    result, rounds = yield from _run_counting_rounds(mechanism.protocol(config.agent, private, routes))
+    protocol = mechanism.protocol(config.agent, private, routes)
+    result, rounds = yield from _run_counting_rounds(protocol, config, routes)
     if not isinstance(result, AgentResult):
         raise TypeError(f"protocol() returned {result!r}; expected an Allocation or another AgentResult")
     for column in mechanism.outcome.columns if mechanism.outcome else ():
@@ -178,12 +180,15 @@ def run_agent(config: AgentConfig, resume: None = None, strategy: Strategy | Non
     return replace(result, agents=len(routes.agents), diameter=routes.diameter, play_rounds=rounds)
 
 
-def _run_counting_rounds(protocol: Protocol) -> Generator[Say, Heard, tuple[object, int]]:
+def _run_counting_rounds(
+    protocol: Protocol, config: AgentConfig, routes: Routes
+) -> Generator[Say, Heard, tuple[object, int]]:
     """Run a protocol, and return its result and its number of rounds."""
     rounds = 0
     try:
         say = next(protocol)
         while True:
+            require_parent_listens(say, config, routes.agents[0])
             sent = copy_if_mutable(say)
             heard = yield sent
             rounds += 1 + heard.skipped
