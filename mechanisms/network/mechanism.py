@@ -106,6 +106,10 @@ class UnicastMechanism(Mechanism):
 
         return {"play_rounds": count_price_rounds(found, int(found["diameter"])), **found}
 
+    def _count_closing_rounds(self, found: Mapping[str, Any]) -> int:
+        """Return the rounds of the settlement, which is one exchange of quotes."""
+        return int(found["depth"])
+
     def trim_record_to_outcome(self, record: Record, found: Mapping[str, Any]) -> Record:
         """Return the run's record, cut off after the iteration that produced the final allocation."""
         from vicinal.mechanisms.network._evaluation.iteration_metrics import (

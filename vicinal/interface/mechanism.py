@@ -230,6 +230,10 @@ class Mechanism(Plugin):
         """Upgrade the contents of a ``result.json`` from an earlier version by adding missing keys."""
         return dict(found)
 
+    def _count_closing_rounds(self, found: Mapping[str, Any]) -> int:
+        """Return the number of rounds at the end of a run that ``play_rounds`` omits."""
+        return 0
+
     def trim_record_to_outcome(self, record: Record, found: Mapping[str, Any]) -> Record:
         """Return the recorded measurements up to the round that determined the outcome. Later rounds are
         dropped.

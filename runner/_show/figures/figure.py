@@ -419,8 +419,13 @@ def _headline(run: PlottedRun) -> str:
     if not run.ended:
         return f"{said}no result; recorded until {run.x_axis_unit} {result.rounds - 1}"
     unit = "decision" if counts_decisions(result) else run.x_axis_unit
-    said += f"{result.play_rounds} {unit}{'' if result.play_rounds == 1 else 's'}"
-    if unit == run.x_axis_unit and result.play_rounds != result.rounds:
+    count = result.play_rounds
+    # Some mechanisms count only some of the rounds after setup. The title must agree with the axis, up to the
+    # one round by which the record lags.
+    if unit == "round" and result.rounds - run.first_round_after_setup > count + 1:
+        count = result.rounds
+    said += f"{count} {unit}{'' if count == 1 else 's'}"
+    if unit == run.x_axis_unit and count != result.rounds:
         said += " after setup"
     if (off := result.numbers.get("allocation_error", result.numbers.get("error"))) is not None:
         said += f", final error {format_scientific(off)}"

@@ -13,7 +13,7 @@ from vicinal.runner._judge import result as results
 from vicinal.runner._judge.components import Component
 from vicinal.runner._judge.result import Result
 from vicinal.runner._record import parquet as record
-from vicinal.runner._record.directory import read_json_object, read_meta
+from vicinal.runner._record.directory import read_json_object, read_meta, refuse_deviation_output
 from vicinal.runner._record.stored_code import load_for_display
 from vicinal.runner.errors import UserError
 
@@ -88,14 +88,20 @@ class PlottedRun:
 
     @cached_property
     def first_round_after_setup(self) -> int:
-        """The first round after the agents' setup phase. It is detected as the first round with a recorded
-        value of a plotted quantity, such as the allocation.
+        """The first round after the agents' setup phase. It is the first round with a recorded value of
+        a plotted quantity, or an earlier one if the result shows that play began before that.
         """
         # The quantities of an unfinished run include measurements from the setup phase, which would make
         # setup appear to end too early. So for an unfinished run, use only the first quantity.
         known = self.quantities if self.ended else self.quantities[:1]
         every = [self.record.goods(quantity.name)[0] for quantity in known if not quantity.log]
-        return int(min((int(rounds[0]) for rounds in every if rounds.size), default=self.result.rounds))
+        result = self.result
+        first = min((int(rounds[0]) for rounds in every if rounds.size), default=result.rounds)
+        if not self.ended or result.synchrony == "free":
+            return first
+        # A step of several rounds is recorded only when it ends.
+        played = result.play_rounds + result.family._count_closing_rounds(result.numbers)
+        return max(0, min(first, result.rounds - played))
 
     @property
     def partial_recording_suffix(self) -> str:
@@ -128,6 +134,7 @@ def open_runs(directories: Sequence[Path]) -> list[PlottedRun]:
 
 def _open_run(directory: Path) -> PlottedRun:
     meta = read_meta(directory)
+    refuse_deviation_output(directory)
     kept = record.read_downsampled_record(directory)
     if kept.unreadable:
         raise UserError(f"{kept.unreadable[0]}: not a valid Parquet record; the run's directory is damaged")

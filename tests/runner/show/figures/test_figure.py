@@ -12,6 +12,7 @@ import numpy as np
 import pytest
 from matplotlib.text import Text
 
+import vicinal
 from tests.runner.results import result_of
 from tests.runner.show.figures.made_up import optimum, recorded
 from tests.runner.show.figures.test_series import KEYS
@@ -208,3 +209,13 @@ def test_control_characters_in_names_become_blanks_in_an_svg_file(tmp_path):
     text = xml.dom.minidom.parse(str(tmp_path / "names.svg")).toxml()
     assert "Early shift" in text
     assert "Late shift" in text
+
+
+@pytest.mark.parametrize("scenario", ["network-microgrid-7", "star-9", "trading-lie-5"])
+def test_the_title_agrees_with_the_end_of_setup_and_the_stop(scenario, tmp_path):
+    result = vicinal.run(scenario, lockstep=True, plot=False, out=tmp_path / "run")
+    (run,) = open_runs([tmp_path / "run"])
+    count, after_setup = re.search(r"(\d+) rounds( after setup)?", figure._headline(run)).groups()
+    assert int(count) == result.rounds - (run.first_round_after_setup if after_setup else 0)
+    if "network" in scenario:  # agents record that they use nothing just before their first step
+        assert run.first_round_after_setup == run.record.series("in_use")[0][0] + 1
