@@ -253,7 +253,8 @@ def _copy_scenario_per_mechanism(
     problems: _Problems = {}
     for label, entry in entries.items():
         kinds = _supported_environments(entry) or (kind,)
-        if entry == arguments.get("mechanism", base.spec.mechanism.name):
+        is_own_class = "mechanism" not in arguments and entry is type(base.family)
+        if is_own_class or entry == arguments.get("mechanism", base.spec.mechanism.name):
             problems[label] = base  # The scenario already uses this mechanism, so keep its settings.
         elif kind not in kinds:
             problems[label] = (
@@ -262,7 +263,9 @@ def _copy_scenario_per_mechanism(
         else:
             found = problems[label] = _load_source(base, mechanism=entry)
             if not isinstance(found, str):
-                found.graph.graph |= base.graph.graph | found.graph.graph | {"notes": base.notes}
+                stated = from_python.explicit_settings(base.spec).get("mechanism")
+                notes = (*base.notes, *from_python.describe_lost_settings(stated, found))
+                found.graph.graph |= base.graph.graph | found.graph.graph | {"notes": notes}
     return base, problems
 
 

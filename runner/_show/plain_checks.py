@@ -7,6 +7,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from vicinal.interface import checks
+from vicinal.interface.mechanism import PRIVATE_INPUTS
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -38,7 +39,9 @@ def list_plain_checks(result: Result) -> Iterator[Check]:
     # Without a guarantee, the constants and rates are the evidence on convergence.
     guaranteed = result.numbers.get("guaranteed")
     constants = (*result.numbers.get("parameters", ()), *_RATES) if guaranteed else ()
-    every = result.list_run_checks()
+    every, statements = result.list_run_checks(), _STATEMENTS
+    if PRIVATE_INPUTS in result.family.environments:
+        statements = statements | {checks.EFFICIENCY: "as good as the mechanism's own optimum()"}
     passed = {check.name for check in every if check.verdict == "pass"}
     for check in every:
         if check.name == checks.CONTRACTION and check.verdict == "does not apply":
@@ -50,7 +53,7 @@ def list_plain_checks(result: Result) -> Iterator[Check]:
             continue  # the rounding error of a property that has its own verdict
         negligible = is_small and _SMALL_FIGURE.fullmatch(check.text) is not None
         if check.verdict == "pass" and negligible:
-            if statement := check.statement or _STATEMENTS.get(check.name):
+            if statement := check.statement or statements.get(check.name):
                 yield replace(check, value="passed", reason=statement)
             else:
                 yield replace(check, value="negligible" if check.number else "none")

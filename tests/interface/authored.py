@@ -82,3 +82,19 @@ class Billing(Mechanism):
 
     def checks(self, found):
         yield measured("revenue", found.revenue, 10.0, "the sum of all fees")
+
+
+class FirstPrice(PostedPrice):
+    def protocol(self, agent, bid, routes):
+        heard = yield Say(bid, kind="bid")
+        return Allocation([1], bid) if bid > max(heard.messages.values()) else Allocation([0])
+
+    def optimum(self, values):
+        return {agent: [float(value == max(values.values()))] for agent, value in values.items()}
+
+
+class RefusesSeven(PostedPrice):
+    def protocol(self, agent, value, routes):
+        if value == 7:
+            raise ValueError("no bids of seven")
+        return (yield from super().protocol(agent, value, routes))

@@ -146,3 +146,51 @@ def test_all_exported_names_exist_and_those_for_agents_import_nothing_heavy():
 
 def test_the_version_is_that_of_the_distribution():
     assert vicinal.__version__ == tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["version"]
+
+
+def two_bidders(mechanism, **settings):
+    return {
+        "topology": {"edges": [["a", "b"]]},
+        "environment": {"values": {"a": 10.0, "b": 5.0}},
+        "mechanism": {"name": f"{authored.__name__}:{mechanism}", **settings},
+    }
+
+
+def find_lies(mechanism, tmp_path):
+    (tmp_path / "two.json").write_text(json.dumps(two_bidders(mechanism)))
+    return vicinal.mechanisms.check_scenario(tmp_path / "two.json", storms=0)["no profitable misreport"]
+
+
+def test_the_conformance_kit_finds_a_lie_that_pays_only_at_a_middle_size(tmp_path):
+    finding = find_lies("FirstPrice", tmp_path)
+    assert finding.broken
+    assert finding.reason == "a gains 4.5 by scale 0.55"
+
+
+def test_a_refused_lie_is_reported_and_does_not_change_the_verdict(tmp_path):
+    finding = find_lies("RefusesSeven", tmp_path)
+    assert not finding.broken
+    assert "only a lied, in 16 ways" in finding.reason
+    assert "2 more failed, such as scale 0.7 (no bids of seven)" in finding.reason
+
+
+def test_a_scenarios_own_class_keeps_its_settings_in_a_comparison(caplog):
+    table = vicinal.compare(two_bidders("PostedPrice", price=2.0), [authored.PostedPrice], lockstep=True)
+    assert list(table["payments"]) == [4.0]
+    assert not caplog.text
+
+
+@pytest.mark.parametrize("entry", [{"name": authored.PostedPrice}, authored.RefusesSeven])
+def test_settings_that_a_passed_mechanism_resets_get_a_notice(entry, caplog, tmp_path):
+    scenario = two_bidders("PostedPrice", price=2.0)
+    assert list(vicinal.compare(scenario, {"other": entry}, lockstep=True)["payments"]) == [0.0]
+    assert caplog.text.count("runs without price = 2") == 1
+    for settings, count in (({}, 1), ({"overrides": {"mechanism.price": 3.0}}, 0)):
+        caplog.clear()
+        vicinal.run(scenario, mechanism=entry, lockstep=True, out=tmp_path / str(count), **settings)
+        assert caplog.text.count("runs without price = 2") == count
+
+
+def test_efficiency_names_the_users_own_optimum(tmp_path, capsys):
+    assert main(["run", AUCTION, "--lockstep", "--out", str(tmp_path / "run")]) == 0
+    assert "as good as the mechanism's own optimum()" in " ".join(capsys.readouterr().out.split())

@@ -13,6 +13,7 @@ import networkx as nx
 from vicinal.interface import plugins
 from vicinal.interface.environment import Environment
 from vicinal.interface.errors import Invalid, Problem, ScenarioError, format_for_error, format_name_list
+from vicinal.interface.mechanism import PRIVATE_INPUTS
 from vicinal.topologies._files.graph_data import format_count
 from vicinal.topologies._files.naming import assign_agent_ids, replace_control_characters
 from vicinal.topologies._files.reading import READERS_BY_SUFFIX
@@ -107,7 +108,7 @@ def _build_scenario(
     with as_scenario_errors(path, data, {}):
         brought, code_folders = arguments_to_sections(brought, nodes)
     utilities, capacities, environment, mechanism = map(brought.get, DATA_ARGUMENTS)
-    told = "environment" in data
+    told, replaced = "environment" in data, None if mechanism is None else data.get("mechanism")
     if mechanism is not None:
         data["mechanism"] = {"name": mechanism} if isinstance(mechanism, str) else to_builtin_types(mechanism)
     if environment is not None and isinstance(data.setdefault("environment", {}), dict):
@@ -193,11 +194,34 @@ def _build_scenario(
         loaded.graph.graph["nodes"] = nodes
     if code_folders:
         loaded.graph.graph["code_folders"] = code_folders
-    if drawn:
+    if drawn and loaded.spec.environment.kind != PRIVATE_INPUTS:  # which a user's class may have selected
         notes.append(_describe_default_sampling(source, loaded.spec.seed))
     added = (f"{path}: {note}" for note in (*notes, *table.notes))
-    loaded.graph.graph["notes"] = (*loaded.notes, *_describe_removed_edges(source, loaded), *added)
+    lost = describe_lost_settings(replaced, loaded)
+    loaded.graph.graph["notes"] = (*loaded.notes, *_describe_removed_edges(source, loaded), *added, *lost)
     return loaded
+
+
+def describe_lost_settings(replaced: object, loaded: LoadedScenario) -> list[str]:
+    """Return a notice if the argument ``mechanism`` has reset keys of the section that it ``replaced`` to
+    other values. Another bundled mechanism is expected to use its defaults, and gets no notice.
+    """
+    section = loaded.spec.mechanism
+    if not isinstance(replaced, Mapping):
+        return []
+    if ":" not in section.name and section.name != replaced.get("name", loaded.environment.mechanism):
+        return []
+    stated = section.model_dump(mode="json", by_alias=True, exclude_unset=True, warnings=False)
+    lost = [
+        f"{key} = {format_for_error(replaced[key])}"
+        for key, default in section.model_dump(mode="json", by_alias=True, warnings=False).items()
+        if key not in stated and replaced.get(key, default) != default
+    ]
+    notice = (
+        f"{loaded.path}: the mechanism that was passed replaces all of [mechanism], so it runs without "
+        f"{', '.join(lost)}; repeat what you need in a dict with its name"
+    )
+    return [notice] if lost else []
 
 
 def _convert_if_graph(source: object, notes: list[str]) -> object:
