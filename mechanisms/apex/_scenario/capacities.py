@@ -28,6 +28,7 @@ _COUNT = re.compile(r"(\d{1,9})(?:[.,]00?)?")
 _PLACES_HEADER = re.compile(
     r"\b(places|capacity|capacities|seats|spots|spaces|slots|max(imum)?|limit)\b", re.I
 )
+_FOREIGN_PLACES_HEADER = re.compile(r"pla(e?tze|zas|atsen|sser)|[ck]apa[cz]i|posti|vagas|cupos|maxim")
 _ITEM_HEADER = re.compile(r"item|name|title|project|course|topic", re.I)
 # The part of a name that tells apart the items of a series, as in "Room 12" and "Group B".
 _SERIAL_LABEL = re.compile(r"\d+|\b\w$")
@@ -40,16 +41,20 @@ class Capacities:
 
     Attributes:
         default: the places of every item that is not named; None if not given.
-        listed: the places of the items in tables.
+        tables: the files that list places.
+        encoding: their character encoding; None detects it.
+        listed: the places of the items in the tables, once ``find_unchosen_items`` has read them.
         named: the places given as ``ITEM=N``, which override a table.
     """
 
     default: int | None = None
+    tables: list[Path] = field(default_factory=list)
+    encoding: str | None = None
     listed: dict[str, int] = field(default_factory=dict)
     named: dict[str, int] = field(default_factory=dict)
 
-    def find_unchosen_items(self, chosen: Sequence[str], *, complete: bool) -> list[str]:
-        """Return the items that have a capacity but do not occur in the file of preferences.
+    def find_unchosen_items(self, chosen: Sequence[str], notes: list[str], *, complete: bool) -> list[str]:
+        """Read the tables, and return the items that have a capacity but are not among the preferences.
 
         Args:
             complete: whether that file declares its items, so that only a table can add one.
@@ -57,6 +62,8 @@ class Capacities:
         Raises:
             Invalid: if an ``ITEM=N`` seems to be misspelt, or a table omits an item.
         """
+        for path in self.tables:
+            self.listed |= _read_capacity_table(path, self.encoding, chosen, notes)
         listed = _respell(self.listed, chosen)
         known = list(dict.fromkeys([*chosen, *listed]))
         named = _respell(self.named, known)
@@ -67,14 +74,20 @@ class Capacities:
                     _OPTION, f"got {format_for_error(name)}", f"{expected}, or a table of all items"
                 )
         unchosen = [name for name in listed | named if name not in chosen]
-        if listed and self.default is None:
-            for name in chosen:
-                if name not in listed and name not in named:
-                    raise invalid(
-                        _OPTION,
-                        f"the table has no row for {format_for_error(name)}{did_you_mean(name, unchosen)}",
-                        "a row for every item, or also --capacity N for the others",
-                    )
+        missing = [name for name in chosen if name not in listed and name not in named]
+        if listed and missing:
+            unrelated, similar = listed.keys().isdisjoint(chosen), did_you_mean(missing[0], unchosen)
+            if self.default is None or (self.default == 0 and len(missing) == len(chosen)):
+                got = f"the table has no row for {format_for_error(missing[0])}{similar}"
+                if unrelated:
+                    got += f", or for any other choice; its items are {format_name_list(list(listed))}"
+                # With --capacity N, an item that the files spell differently would count as two.
+                remedy = "" if unrelated or similar else ", or also --capacity N for the others"
+                raise invalid(_OPTION, got, f"a row for every item, named as in the preferences{remedy}")
+            notes.append(
+                f"the table of capacities has no row for {format_name_list(missing)}{similar}; "
+                f"each takes {self.default}"
+            )
         return unchosen
 
     def count_places(self, items: Sequence[str], agents: int, notes: list[str]) -> list[int]:
@@ -93,9 +106,9 @@ class Capacities:
         return places
 
 
-def parse_capacities(given: Sequence[str], encoding: str | None, notes: list[str]) -> Capacities:
+def parse_capacities(given: Sequence[str], encoding: str | None) -> Capacities:
     """Parse the values of ``--capacity``: ``N``, ``ITEM=N`` or the path of a table."""
-    found = Capacities()
+    found = Capacities(encoding=encoding)
     for text in given:
         name, _, count = (part.strip() for part in text.rpartition("="))
         if count.isdecimal() and name:
@@ -103,14 +116,16 @@ def parse_capacities(given: Sequence[str], encoding: str | None, notes: list[str
         elif count.isdecimal():
             found.default = int(count)
         elif Path(text).suffix.lower() in (".csv", ".tsv", ".txt", ".xlsx"):
-            found.listed |= _read_capacity_table(Path(text), encoding, notes)
+            found.tables.append(Path(text))
         else:
             expected = "N or ITEM=N with a whole number N >= 0, or a .csv, .tsv or .xlsx table"
             raise invalid(_OPTION, f"got {format_for_error(text)}", expected)
     return found
 
 
-def _read_capacity_table(path: Path, encoding: str | None, notes: list[str]) -> dict[str, int]:
+def _read_capacity_table(
+    path: Path, encoding: str | None, chosen: Sequence[str], notes: list[str]
+) -> dict[str, int]:
     file, remarks = path.name, list[str]()
     try:
         header, body, _ = split_header_and_rows(read_text(path, remarks, encoding, None), remarks)
@@ -118,8 +133,8 @@ def _read_capacity_table(path: Path, encoding: str | None, notes: list[str]) -> 
         raise invalid(_OPTION, f"{file}, {error}", "a CSV file") from None
     body = pad_rows(header, body)
     filled = [k for k in range(len(header)) if any(cells[k] for _, cells in body)]
-    texts = [k for k in filled if not any(_COUNT.fullmatch(cells[k]) for _, cells in body)]
-    item, places = _find_capacity_columns(file, {k: header[k] for k in filled}, texts)
+    columns = {k: [cells[k] for _, cells in body] for k in filled}
+    item, places = _find_capacity_columns(file, {k: header[k] for k in filled}, columns, chosen)
     found, seen = {}, dict[str, int]()
     for line, cells in body:
         name, count = cells[item], _COUNT.fullmatch(cells[places])
@@ -143,16 +158,23 @@ def _read_capacity_table(path: Path, encoding: str | None, notes: list[str]) -> 
     return found
 
 
-def _find_capacity_columns(file: str, header: dict[int, str], texts: Sequence[int]) -> tuple[int, int]:
-    """Return the indices of the columns of items and of places. The columns ``texts`` hold no counts."""
+def _find_capacity_columns(
+    file: str, header: dict[int, str], columns: dict[int, list[str]], chosen: Sequence[str]
+) -> tuple[int, int]:
+    """Return the indices of the columns of items and of places. The former names most of ``chosen``."""
     places = [k for k, name in header.items() if _PLACES_HEADER.search(name.replace("_", " "))]
     if len(header) == 2 and len(places) != 1:
         places = [max(header)]
-    items = [k for k in header if k not in places]
-    if len(items) > 1:
-        items = [k for k in items if _ITEM_HEADER.fullmatch(header[k])] or [
-            k for k in items[:1] if k in texts
-        ]
+    places = places or [
+        k for k, name in header.items() if _FOREIGN_PLACES_HEADER.search(normalise_name(name))
+    ]
+    hits = {
+        k: len(_respell(dict.fromkeys(cells, 0), chosen).keys() & set(chosen))
+        for k, cells in columns.items()
+        if k not in places
+    }
+    items = [k for k in hits if hits[k] == max(hits.values())]
+    items = ([k for k in items if _ITEM_HEADER.fullmatch(header[k])] or items)[:1]
     if len(items) != 1 or len(places) != 1 or _COUNT.fullmatch(header[places[0]]):
         got = f"{file}: got the columns {format_name_list(list(header.values())) or 'nothing'}"
         raise invalid(_OPTION, got, 'a header with one column "Item" and one column "Places"')

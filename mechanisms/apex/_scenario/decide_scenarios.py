@@ -47,7 +47,7 @@ def build_voting_scenario(arguments: Namespace, notes: list[str]) -> dict[str, o
 
 def build_allocation_scenario(arguments: Namespace, notes: list[str]) -> dict[str, object]:
     """Return a scenario that gives each agent at most one item."""
-    places = parse_capacities(arguments.capacity, arguments.encoding, notes)
+    places = parse_capacities(arguments.capacity, arguments.encoding)
     found = read_preferences(arguments.files[0], arguments, notes, capacities=places)
     items, scores = list(found.names), found.scores
     capacities = places.count_places(items, len(scores), notes)
@@ -179,8 +179,8 @@ def _allocate_partners(
         forbidden: pairs of names, in either order.
     """
     one, other = (path.name for path in arguments.files)
-    places = parse_capacities(arguments.capacity, arguments.encoding, notes)
-    if unknown := places.find_unchosen_items(hosts, complete=True):
+    places = parse_capacities(arguments.capacity, arguments.encoding)
+    if unknown := places.find_unchosen_items(hosts, notes, complete=True):
         raise invalid("--capacity", f"got {format_for_error(unknown[0])}", f"the name of a row of {one}")
     notes.append(
         f"each row of {other} gets one partner, and --capacity limits how many each row "

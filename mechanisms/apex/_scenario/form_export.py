@@ -42,7 +42,9 @@ _VOTER_NAME_HEADERS = (
 )
 # Headers of the columns that describe a response or a respondent. They never name an alternative.
 _METADATA_HEADER = re.compile(
-    r"(start|completion|last modified) time|total points|(your )?age|(zip|post(al)?) ?code", re.I
+    r"(start|completion|last modified) time|total points|(your )?age|(zip|post(al)?) ?code"
+    r"|gesamtpunktzahl|total (des points|de puntos|de pontos)|alter|âge|edad|idade|età|leeftijd",
+    re.I,
 )
 # Online forms export a grid question as several columns, each with a header "question [row]".
 GRID_HEADER = re.compile(r"(.*)\[(.+)\]")

@@ -24,8 +24,6 @@ if TYPE_CHECKING:
 # The marks of Doodle, and of Framadate in English, besides Yes and No. "unkown" is Framadate's spelling.
 _POLL_MARKS = {"ok": 1.0, "(ok)": 0.5, "under reserve": 0.5, "ifneedbe": 0.5, "unknown": 0.0, "unkown": 0.0}
 _POLL_MARKS["\u274c"] = 0.0  # the cross that goes with a tick
-# These words only show that a table is a poll. Their scores must still be given.
-_YES = re.compile(r"ja|oui|si|sim|tak|da|ano|igen|kylla|evet|\u0434\u0430|\u662f|\u306f\u3044")
 # A cell of Doodle's last row: the number of "yes", or the numbers of "yes", "if need be" and "no".
 _COUNT = re.compile(r"\d+([.,]0)?|\d+:\d+:\d+")
 _TIME = re.compile(r"\d[-:./h]\d\d")
@@ -181,7 +179,10 @@ def _check_unnamed_marks(
     if None not in scores.values():
         return familiar
     rows = ([row[k] for k in used if row[k] and not cell_words.is_placeholder(row[k])] for _, row in body)
-    approves = any(scores.values()) or any(map(_YES.fullmatch, words))
+    # A single question about consent does not make a form a poll.
+    cells = Counter(row[k] for _, row in body for k in used if row[k])
+    known = sum(n for cell, n in cells.items() if scores[cell] is not None or cell_words.is_yes(cell))
+    approves = any(map(cell_words.is_yes, cells)) and 4 * known >= cells.total()
     if not (familiar or approves or 2 * sum(len({*r}) < len(r) for r in rows) >= len(body)):
         return False
     line, k, cell = next((line, k, row[k]) for line, row in body for k in used if scores[row[k]] is None)

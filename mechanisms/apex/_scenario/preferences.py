@@ -81,7 +81,7 @@ def read_preferences(
     else:
         layout = table.layout if table else "each line is a PrefLib ballot, best first"
     if capacities and (
-        unchosen := capacities.find_unchosen_items(names, complete=not table or table.complete)
+        unchosen := capacities.find_unchosen_items(names, notes, complete=not table or table.complete)
     ):
         remarks.append(f"nobody chose {format_name_list(unchosen)}, which --capacity adds as a last resort")
         names = (*names, *unchosen)

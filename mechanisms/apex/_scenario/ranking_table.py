@@ -4,23 +4,24 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from vicinal.interface.errors import format_for_error, format_name_list
 from vicinal.mechanisms.apex._scenario import cell_words
+from vicinal.mechanisms.apex._scenario.answer_columns import check_choice_columns, find_answer_columns
 from vicinal.mechanisms.apex._scenario.form_export import (
-    can_hold_preferences,
     cell_error,
     find_grid_siblings,
     find_voter_names,
+    is_name_header,
     pad_rows,
     split_header_and_rows,
     table_error,
 )
 from vicinal.mechanisms.apex._scenario.preference_files import PreferenceFile
 from vicinal.mechanisms.apex._scenario.repeated_responses import keep_last_responses
-from vicinal.mechanisms.apex._scenario.score_table import holds_numbers, is_score
+from vicinal.mechanisms.apex._scenario.score_table import holds_numbers, is_score, select_named_columns
 from vicinal.topologies._files.table_loading import normalise_name
 
 if TYPE_CHECKING:
@@ -96,18 +97,19 @@ def parse_ranking_table(
     notes: list[str] = []
     header, body, _ = split_header_and_rows(file, text, notes)
     body = pad_rows(header, keep_last_responses(file, header, body, notes) if keep_last else body)
-    if selected and any(header.count(name) != 1 for name in selected):
-        return None  # the parser of score tables reports the missing or duplicate column
-    indices = [header.index(name) for name in selected] if selected else range(len(header))
+    indices = select_named_columns(file, header, selected) if selected else range(len(header))
     columns = {k: [row[k] for _, row in body] for k in indices}
-    if not selected:
-        columns = {k: column for k, column in columns.items() if _is_answer_column(header[k], column)}
-    table = _Table(file, header, body, columns, bool(selected), cells)
+    answers, dates = (indices, []) if selected else find_answer_columns(header, columns)
+    table = _Table(file, header, body, {k: columns[k] for k in answers}, bool(selected), cells)
     names: list[str] = []
     if used := _find_place_columns(table):
         names, rankings = [header[k] for k in used], _parse_places(table, used, notes)
         layout = f"the columns {format_name_list(names)} give each agent's place for that choice"
-    elif used := _find_choice_columns(table) or _find_unlabelled_columns(table):
+    elif used := (
+        _find_choice_columns(table)
+        or _find_wish_columns(table)
+        or _find_unlabelled_columns(table := _add_dates(table, {k: columns[k] for k in dates}), notes)
+    ):
         if len(used) == 1 and cell_words.parse_choice_header(header[used[0]]) is None:
             rankings, layout = _parse_list_answers(table, used[0])
             if header[used[0]] in columns[used[0]]:
@@ -121,12 +123,10 @@ def parse_ranking_table(
     voters = find_voter_names(file, header, body, used)
     if blank := [str(line) for (line, _), ranking in zip(body, rankings, strict=True) if not any(ranking)]:
         notes.append(f"agents without any choice count as indifferent (line {format_name_list(blank)})")
-    unread = (
-        name
-        for k, name in enumerate(header)
-        if k not in (*used, *voters.columns) and any(row[k] for _, row in body)
-    )
-    notes += [f"column {format_for_error(name)} is not read" for name in unread]
+    for k, name in enumerate(header):
+        if k not in (*used, *voters.columns) and any(row[k] for _, row in body):
+            remedy = "; to decide on its dates, select it with --columns" * (k in dates)
+            notes.append(f"column {format_for_error(name)} is not read{remedy}")
     complete = bool(names)
     if not complete:
         names, rankings = _unify_spellings(rankings, body, notes)
@@ -138,12 +138,6 @@ def parse_ranking_table(
     orders = tuple((1, tuple(tuple(index[name] for name in tie) for tie in each)) for each in rankings)
     ballots = PreferenceFile(tuple(names), orders, notes=tuple(notes))
     return RankingTable(ballots, voters.names, layout, complete)
-
-
-def _is_answer_column(name: str, column: Sequence[str]) -> bool:
-    """Return whether a column can hold preferences. Dates and times can if its header names a rank."""
-    parsers = (cell_words.parse_choice_header, cell_words.parse_rank_header, cell_words.parse_option_header)
-    return can_hold_preferences(name, column) or any(parse(name) is not None for parse in parsers)
 
 
 def _parse_choices(table: _Table, used: Sequence[int], notes: list[str]) -> list[Ranking]:
@@ -238,6 +232,62 @@ def _find_choice_columns(table: _Table) -> list[int]:
     return []
 
 
+def _find_wish_columns(table: _Table) -> list[int]:
+    """Return the indices of columns such as "Erstwunsch" and "Zweitwunsch", best first, unless the user's
+    options or the cells show that the table holds scores.
+
+    Raises:
+        Invalid: if two questions have such columns, or their numbers may also be scores.
+    """
+    rank = {k: place for k in table.columns if (place := cell_words.parse_wish_header(table.header[k]))}
+    used = sorted(rank, key=rank.__getitem__)
+    if len(set(rank.values())) < 2 or set(rank.values()) != set(range(1, max(rank.values()) + 1)):
+        return []
+    if table.selected and (table.cells or len(used) < len(table.columns)):
+        return []
+    if table.cells != "choices":
+        rivals = [k for k in table.columns if k not in rank and any(table.columns[k])]
+        rivals = [k for k in rivals if _holds_scores(table, [k])]
+        rated = len(rivals) > (1 if table.cells or find_grid_siblings(table.header, rivals) else 2)
+        rows = [[row[k] for k in used if row[k]] for _, row in table.body]
+        rows = [[cell for cell in row if not cell_words.is_placeholder(cell)] for row in rows]
+        marked = any(cell_words.is_yes(cell) for row in rows for cell in row)
+        if (
+            rated
+            or marked
+            or table.cells == "scores"
+            or 2 * sum(len({*r}) < len(r) for r in rows) >= len(rows)
+        ):
+            return []
+        if _holds_scores(table, used):
+            if table.cells or table.selected or not _may_name_choices(table, used):
+                return []
+            expected = (
+                "--cells choices if the numbers name items, or --cells scores if the columns are the items"
+            )
+            raise table.first_cell_error(used, expected)
+    if len(set(rank.values())) < len(rank):
+        got = format_name_list([f'"{table.header[k]}"' for k in used if rank[k] == 1])
+        expected = "--columns with words that occur only in the headers of one question"
+        raise table_error(
+            f"{table.file}: got several columns for one rank; the first choices are {got}", expected
+        )
+    return used
+
+
+def _add_dates(table: _Table, dates: dict[int, list[str]]) -> _Table:
+    """Return the table with these columns of dates as answers, if it has too few other answers."""
+    filled = {k for k, column in table.columns.items() if any(column)}
+    if dates and len(filled) < 4:
+        filled -= {*find_voter_names(table.file, table.header, table.body, [max(*dates, *filled, 0)]).columns}
+        # Under unknown headers, a column without repetitions may be a second name of the voters.
+        if not any(map(is_name_header, table.header)) and any(len({*c}) < len(c) for c in dates.values()):
+            filled = {k for k in filled if len({*table.columns[k]}) < len(table.body)}
+        if not filled or (table.cells == "choices" and len(filled) < 2 <= len(dates)):
+            return replace(table, columns=dict(sorted((table.columns | dates).items())))
+    return table
+
+
 def _order_by_header(table: _Table, parse: Callable[[str], int | None]) -> list[int]:
     rank = {k: place for k in table.columns if (place := parse(table.header[k])) is not None}
     if len(set(rank.values())) < len(rank):
@@ -272,7 +322,7 @@ def _may_name_choices(table: _Table, used: Sequence[int]) -> bool:
     return any(rows) and odd <= max(1, len(rows) // 10) and odd < len(rows)
 
 
-def _find_unlabelled_columns(table: _Table) -> list[int]:
+def _find_unlabelled_columns(table: _Table, notes: list[str]) -> list[int]:
     """Return the indices of the columns that name choices although no header says so, best first.
 
     Raises:
@@ -289,6 +339,8 @@ def _find_unlabelled_columns(table: _Table) -> list[int]:
     if not table.selected:
         voters = find_voter_names(table.file, table.header, table.body, [max(filled)])
         filled = [k for k in filled if k not in voters.columns]
+        if in_order and len(filled) > 1:
+            check_choice_columns(table.file, table.header, {k: table.columns[k] for k in filled}, notes)
     if in_order or (
         len(filled) == 1 and not (table.selected and len(table.columns) > 1 and (numbers or marks))
     ):
@@ -297,8 +349,8 @@ def _find_unlabelled_columns(table: _Table) -> list[int]:
         return []  # the parser of score tables reads a selected empty column, or reports too few alternatives
     raise table_error(
         f"{table.file}: got no numbers, and text in the columns {table.list_headers(filled)}",
-        "scores as numbers, or --columns with the columns that name choices; "
-        "for several, best first, add --cells choices",
+        "--columns with the question to decide; --columns FIRST SECOND ... --cells choices if the cells name "
+        "a first and a second choice; or scores as in --cells Good=2,Fair=1 if they rate the headers",
     )
 
 
@@ -339,14 +391,17 @@ def _split_lists(table: _Table, k: int) -> list[list[str]]:
     column = table.columns[k]
     # A comma may be part of a choice's name. Treat commas as separators only between numbers, or if one of
     # the resulting parts also occurs in a different answer.
-    parts = Counter(part.strip() for cell in set(column) for part in set(cell.split(",")))
+    parts = Counter(part for cell in set(column) for part in set(cell_words.split_at_commas(cell)))
     commas = not any(";" in cell for cell in column) and (
         max(parts.values()) > 1 or any(map(_NUMBER_LIST.fullmatch, column))
     )
-    lists = [[*filter(None, map(str.strip, cell.split("," if commas else ";")))] for cell in column]
+    split = (cell_words.split_at_commas(cell) if commas else cell.split(";") for cell in column)
+    lists = [[*filter(None, map(str.strip, each))] for each in split]
     known = {choice for each in lists for choice in each}
     for (line, row), each in zip(table.body, lists, strict=True):
-        if any("," in choice and known.intersection(map(str.strip, choice.split(","))) for choice in each):
+        if any(
+            len(inner) > 1 and known.intersection(inner) for inner in map(cell_words.split_at_commas, each)
+        ):
             raise cell_error(
                 table.file, line, table.header[k], row[k], '";" between choices, as in other rows'
             )

@@ -97,7 +97,9 @@ def parse_score_table(
     names = tuple(header[k] for k in scored)
     if len(names) < 2 or len(set(names)) < len(names):
         got = f"{file}: got scores for {format_name_list(names) or 'nothing'}"
-        raise table_error(got, "at least 2 columns of numbers under a header of names, all different")
+        expected = "at least 2 columns of numbers under a header of names, all different"
+        remedy = ", or environment.columns = [...] to name the columns with the answers" * (columns is None)
+        raise table_error(got, expected + remedy)
     rest = [k for k in range(len(header)) if k not in scored]
     for line, cells in body:
         if summary := next(
@@ -169,19 +171,29 @@ def _split_csv(file: str, text: str, notes: list[str]) -> tuple[list[str], Rows,
     for line, cells in body:
         if len(cells) < needed or any(cells[len(header) :]):
             got = f"{file}, line {line}: got {format_count(len(cells), 'cell')}"
-            raise table_error(got, f"{len(header)}, one for each of {format_name_list(header)}")
+            expected = f"{len(header)}, one for each of {format_name_list(header)}"
+            stray = "; if that is not the header, delete the cells above it" * (len(cells) > len(header))
+            raise table_error(got, expected + stray)
     return header, pad_rows(header, body), separator
 
 
 def select_named_columns(file: str, header: list[str], columns: Sequence[str]) -> list[int]:
-    """Return the indices of the columns with these headers, each of which must occur once."""
+    """Return the indices of the columns with these headers, each of which must occur once.
+
+    Words that are not a whole header select all columns whose headers contain them.
+    """
+    found = []
     for name in columns:
-        if header.count(name) != 1:
-            got = f"{file} has {header.count(name)} columns {format_for_error(name)}"
+        words = re.compile(rf"(?<!\w){re.escape(normalise_name(name))}(?!\w)")
+        whole = [k for k, text in enumerate(header) if text == name]
+        partial = [k for k, text in enumerate(header) if name.strip() and words.search(normalise_name(text))]
+        if len(whole) > 1 or not (whole or partial):
+            got = f"{file} has {len(whole)} columns {format_for_error(name)}"
             raise invalid(
                 "environment.columns", got, f"one of {format_name_list(header)}{did_you_mean(name, header)}"
             )
-    return [header.index(name) for name in columns]
+        found += whole or partial
+    return found
 
 
 def _detect_score_columns(file: str, header: list[str], body: Rows) -> list[int]:
@@ -290,7 +302,7 @@ def _reject_id_columns(file: str, names: Sequence[str], scores: Sequence[Sequenc
     are much larger than all other scores.
     """
     columns = list(zip(*scores, strict=True))
-    if len(columns) < 3 or len(scores) < 3:
+    if len(scores) < 3:
         return
     sizes = [max(map(abs, column)) for column in columns]
     for k, column in enumerate(columns):
@@ -298,7 +310,8 @@ def _reject_id_columns(file: str, names: Sequence[str], scores: Sequence[Sequenc
             continue
         others = max(sizes[:k] + sizes[k + 1 :])
         counts = k == 0 and all(value == column[0] + row for row, value in enumerate(column))
-        if (counts and (len(column) > 4 or column[0] > others)) or min(column) > 10.0 * others > 0.0:
+        counts = counts and len(columns) > 2 and (len(column) > 4 or column[0] > others)
+        if counts or min(column) > (10.0 if len(columns) > 2 else 1000.0) * others > 0.0:
             raise table_error(
                 f"{file}: column {format_for_error(names[k])} may hold voters' numbers, not scores",
                 _SELECT_COLUMNS_HINT,
