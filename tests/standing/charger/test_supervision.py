@@ -20,8 +20,11 @@ from tests.standing.charger.test_link import NETWORK, START
 from vicinal import Schedule
 from vicinal._cli.entry_point import main
 from vicinal._standing.charger import connection, session
-from vicinal._standing.charger.readings import parse_meter_values
-from vicinal._standing.charger.record import read_record
+from vicinal._standing.charger.ceiling import CurrentCeiling
+from vicinal._standing.charger.profiles import Wiring
+from vicinal._standing.charger.readings import MeterReading, parse_meter_values
+from vicinal._standing.charger.record import ChargerRecord, read_record
+from vicinal._standing.charger.register import RegisterCheck
 from vicinal._standing.files.network import load_network
 from vicinal._standing.files.usual_request import read_usual_request
 from vicinal._standing.member.decision import Decision
@@ -236,6 +239,22 @@ async def test_a_jump_of_the_register_loses_nothing_in_silence(bench, registers,
     await bench.settle()
     assert bool(findings(bench, "doubt")) == doubtful
     assert bench.metered() == pytest.approx(counted / 1000)
+
+
+@pytest.mark.parametrize("step", [1, 10, 100, 1000])
+@pytest.mark.parametrize("refresh", [1, 7, 10, 25, 60])
+def test_a_coarse_or_slow_register_at_a_high_voltage_is_no_excess(step, refresh):
+    record = ChargerRecord(ceiling=tuple((START + 300.0 * k, (16.0, 0.0, 6.0)[k % 3]) for k in range(12)))
+    ceiling = CurrentCeiling(record, Wiring(3, 230), 30)
+    check, energy = RegisterCheck(record, ceiling), 5678.9
+    for second in range(3600):
+        now = START + second
+        power = 1.09 * 0.69 * ceiling.list_amperes(now, now)[0]
+        if second % refresh == 0:
+            shown = energy // step * step / 1000
+        if second % 10 == 0:
+            assert check.add_reading(MeterReading(now, shown, power), now, 10, live=True).excess is None
+        energy += power / 3.6
 
 
 def test_the_register_at_the_start_of_a_transaction_is_not_the_present_one():
