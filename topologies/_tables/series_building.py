@@ -66,6 +66,8 @@ def build_series(
     ]
     reached, outer = float(ends[-1]), (places[rows[0]], places[rows[-1]])
     if not timeline.dated:
+        if (ends - starts).min() > 3600:
+            gaps = []  # rates that last for hours have no regular step
         midnight = float(starts[0]) + SECONDS_PER_DAY
         if reached < midnight and timeline.bounded:
             gaps.append((reached, midnight, outer[1]))
@@ -98,4 +100,6 @@ def _explain_overlaps(
         settle += "; rows of daily totals must be removed"
     elif timeline.zone is None:
         settle += "; environment.timezone explains an hour that daylight saving time repeats"
+    elif not options.timezone and not pairs[12:]:
+        settle += f"; if the file's clocks went back then, set its own zone as {key}.timezone"
     return invalid(key, f"{table.source}, {got}", f"one value for each time; {settle}")

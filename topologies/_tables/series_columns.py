@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Literal
 
 from vicinal.interface.errors import format_for_error, format_name_list, invalid
 from vicinal.topologies._files.table_loading import index_by_normalised_name, normalise_name
-from vicinal.topologies._tables.series_table import contains_words
+from vicinal.topologies._tables.series_table import contains_words, refuse_daily_rows
 from vicinal.topologies._tables.table_file import find_column
 from vicinal.topologies._tables.time_zones import parse_zone, zone_in_heading, zone_in_text
 from vicinal.topologies._tables.units import parse_price_unit, unit_in_heading
@@ -88,6 +88,8 @@ def find_default_column(
     empty = [x for x, cells in table.distinct.items() if owner and not cells and contains_words(x, owner)]
     if len(found) == 1 and not whose:
         return empty[0] if empty and not contains_words(found[0], owner) else found[0]
+    if not named:
+        refuse_daily_rows(key, table.source, zip(*table.columns.values(), strict=True))
     got = f"{len(numeric) or 'no'} columns hold numbers"
     if own or whose:
         got = f"{len(own) or 'no'} columns are named after {format_for_error(owner)}"

@@ -27,6 +27,7 @@ from vicinal.topologies._tables.series_units import (
     check_unit,
     choose_unit,
     convert_values,
+    describe_doubts,
 )
 from vicinal.topologies._tables.table_file import TABLE_FILE_NAME, TableFile, find_column
 from vicinal.topologies._tables.table_times import (
@@ -289,6 +290,8 @@ class SeriesReader:
         if quantity == "power":
             check_not_cumulative(key, options, series, column, self.notes)
         result = convert_values(series, lengths, unit, options)
+        if options.file and not unit and quantity != "other" and abs(options.scale) == 1:
+            self.notes += describe_doubts(options, quantity, selected, column, agent, result)
         stamps = describe_stamps(options, timeline, stamps_end, self.notes)
         zone_text = describe_zone(zone, stated=known, in_rows=timeline.has_offsets)
         if options.file or (unit and not options.unit):

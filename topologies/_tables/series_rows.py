@@ -16,7 +16,7 @@ import numpy as np
 from vicinal.interface.errors import format_for_error, format_name_list, invalid
 from vicinal.topologies._files.table_loading import normalise_column_name
 from vicinal.topologies._tables.series_columns import find_zone_column
-from vicinal.topologies._tables.series_table import RANGE_SEPARATOR
+from vicinal.topologies._tables.series_table import RANGE_SEPARATOR, refuse_daily_rows
 from vicinal.topologies._tables.table_times import (
     SECONDS_PER_DAY,
     TimeError,
@@ -97,6 +97,7 @@ def find_time_columns(key: str, table: SeriesTable, values: str = "") -> TimeCol
     """Return the times that belong to the column ``values``. Of several columns, the first one counts."""
     names = list(table.times)
     if not names:
+        refuse_daily_rows(key, table.source, zip(*table.columns.values(), strict=True))
         got = f"{table.source}: no times in the columns {format_name_list(list(table.columns))}"
         raise invalid(key, got, "a column of times such as 2027-01-05 18:00 or 18:00")
     if values and names[1:]:

@@ -27,7 +27,7 @@ from vicinal.topologies._tables.table_times import TimeError, WrittenTime, parse
 from vicinal.topologies._tables.units import parse_power_unit
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
+    from collections.abc import Iterable, Mapping, Sequence
     from datetime import tzinfo
     from pathlib import Path
 
@@ -205,6 +205,7 @@ def load_series_table(file: TableFile, folder: Path, key: str, notes: list[str])
         raise invalid(key, f"{file.file}: has no data", "a header of at least 2 columns, and rows below it")
     top, first = _find_header(rows)
     if first == 0:
+        refuse_daily_rows(key, file.file, (cells for _, cells in rows))
         got = f"{file.file}: begins with {format_name_list(rows[0][1])}"
         raise invalid(key, got, "a header such as time,value")
     header = rows[top][1]
@@ -214,6 +215,7 @@ def load_series_table(file: TableFile, folder: Path, key: str, notes: list[str])
     flat: list[str] = []
     for line, cells in body:
         if any(cells[len(header) :]):
+            refuse_daily_rows(key, file.file, (cells for _, cells in rows[first:]))
             got = f"{file.file}: line {line}: got {len(cells)} cells under {len(header)} names"
             raise invalid(key, got, "one table, with a heading for each column")
         flat += cells[: len(header)] + [""] * (len(header) - len(cells))
@@ -231,6 +233,18 @@ def load_series_table(file: TableFile, folder: Path, key: str, notes: list[str])
         [*(cells for _, cells in rows[:top]), *([line] for line in above if line.startswith("#"))],
         dict(zip(names, map(" ".join, between), strict=False)),
     )
+
+
+def refuse_daily_rows(key: str, source: str, rows: Iterable[Sequence[str]]) -> None:
+    """Raise ``Invalid`` if an unreadable table's rows hold a number for each hour, but no clock times."""
+    wide = [x for x in itertools.islice(rows, 20) if sum(map(bool, map(possible_decimal_marks, x))) >= 23]
+    if wide and not any(time and time.seconds for x in wide for time in map(_parse_sample, x[:5])):
+        raise invalid(
+            key,
+            f"{source}: seems to have one row per day, as NEM12 files do, which is not supported",
+            "one row per interval; reshape it, for example with pandas.melt, into the columns start,kWh with "
+            "rows such as 2027-01-05 18:30,0.25, and keep imports and exports apart",
+        )
 
 
 def _find_header(rows: Rows) -> tuple[int, int]:

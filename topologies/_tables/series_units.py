@@ -14,7 +14,13 @@ from vicinal.interface.errors import format_for_error, format_name_list, invalid
 from vicinal.topologies._files.number_formats import possible_decimal_marks
 from vicinal.topologies._tables.series_columns import MIN_TOTAL_RISES
 from vicinal.topologies._tables.series_registers import suggest_where
-from vicinal.topologies._tables.units import parse_power_unit, parse_price_unit, unit_in_heading, unit_in_text
+from vicinal.topologies._tables.units import (
+    parse_power_unit,
+    parse_price_unit,
+    respell_units,
+    unit_in_heading,
+    unit_in_text,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -28,6 +34,15 @@ if TYPE_CHECKING:
 
 # An amount such as "11 kW" describes the customer, and does not state the unit of the table.
 _AMOUNT = re.compile(r"\d ?(\S+/)?[km]?wh?\b|[km]?wh?[)\]]?[:=] ?\d", re.I)
+_UNIT_LIKE = re.compile(
+    r"[(\[/\uff08€$£¢]|[kmgt]wh|(?<![a-z])([kmgt]?(wh?|var?h?)|[kmg]j|btu|therms?|amps?"
+    r"|eur|usd|gbp|p|c|ct|cents?|pence|[öø]re)(?![a-z])",
+    re.I,
+)
+_UNIT_HEADING = re.compile(r"\b(units?|uom|einheit|unit[éeà]|unidade?|eenheid|enhe[dt])\b", re.I)
+_WATT_HOURS = {"Wh": 1, "kWh": 1000, "MWh": 1_000_000}
+# The usual sizes of a price per kWh and of an agent's power in kW.
+_USUAL_SIZES = {"price": (0.002, 3.0), "power": (0.005, 50.0)}
 
 
 def choose_unit(
@@ -44,7 +59,10 @@ def choose_unit(
     Args:
         lengths: the seconds that the rows last.
     """
-    if (unit := check_unit(key, options, quantity, table.source, column)) or quantity == "other":
+    unit = check_unit(key, options, quantity, table.source, column)
+    if unit and not options.unit and abs(options.scale) == 1:
+        unit = check_unit(key, options, quantity, table.source, respell_units(column))
+    if unit or quantity == "other":
         return unit, unit and f"unit {unit}"
     unit, place = _find_stated_unit(key, options, table, column, quantity)
     if unit and abs(options.scale) == 1:
@@ -61,6 +79,38 @@ def choose_unit(
     elif (step := np.median(lengths)) != 3600:
         effect = f'unit = "{options.per}" gives {3600 / step:.3g} times as much'
     return "", f"unit {own} (assumed; {effect})"
+
+
+def describe_doubts(
+    options: SeriesOptions,
+    quantity: Quantity,
+    table: SeriesTable,
+    column: str,
+    agent: str,
+    series: TimeSeries,
+) -> list[str]:
+    """Return a notice if a unit seems to be stated that is not known, or if the values have an unusual size.
+    The unit of ``series`` was assumed, and ``agent`` is the written name of its owner or "".
+    """
+    texts = [column.replace(agent, ""), table.subheadings.get(column, "")]
+    unknown = [x for x in texts if _UNIT_LIKE.search(x)]
+    unknown += [cells[0] for name, cells in table.labels.items() if _UNIT_HEADING.search(name)]
+    values, (low, high) = np.abs(np.asarray(series.values) - options.add), _USUAL_SIZES[quantity]
+    size, kilo = values.sum() / max(np.count_nonzero(values), 1), _WATT_HOURS[options.per] / 1000
+    price, doubts = (
+        quantity == "price",
+        [f"{x.strip()!r} seems to state an unknown unit" for x in unknown[:1]],
+    )
+    if size and (price or agent) and not low <= (size / kilo if price else size * kilo) <= high:
+        doubts.append(f"values around {size:.4g} are unusual")
+    own, examples = (
+        (f"per {options.per}", '"EUR/MWh" or "ct/kWh"') if price else (options.per[:-1], '"W" or "Wh"')
+    )
+    note = (
+        f"{table.source}: the column {column!r} is read as {own}, but {' and '.join(doubts)}, so bills may "
+        f"be far off; set its true unit, such as unit = {examples}, or convert it with scale"
+    )
+    return [note] if doubts else []
 
 
 def _find_stated_unit(
@@ -119,7 +169,7 @@ def convert_values(
     series: TimeSeries, seconds: float | NDArray[np.float64], unit: str, options: SeriesOptions
 ) -> TimeSeries:
     """Return the series in prices per ``options.per`` or the matching powers, with ``scale`` and ``add``."""
-    values, target = np.array(series.values), {"Wh": 1, "kWh": 1000, "MWh": 1_000_000}[options.per]
+    values, target = np.array(series.values), _WATT_HOURS[options.per]
     with np.errstate(over="ignore"):  # validation refuses infinite values
         if price := parse_price_unit(unit):
             values = values / (price / target)

@@ -30,7 +30,19 @@ _POWER_OR_ENERGY = re.compile(r"([km]?)w(h?)", re.I)
 _PRICE = re.compile(r"(.+?) ?(?:/|per) ?([km]?)wh", re.I)
 _HUNDREDTH = re.compile(r"(eur?o? ?|€ ?)?(c|ct|cents?)\.?|¢|p|pence|rp\.?|øre|öre|ore|snt|gr", re.I)
 # A unit anywhere in a heading whose underscores were replaced. A lone W counts only in brackets.
-_PRICE_IN_HEADING = re.compile(r"([^\s(\[,]+)(?: ?/ ?| per |(?<=eur|usd|gbp|chf| ct) )([km]?wh)\b", re.I)
+_PRICE_IN_HEADING = re.compile(
+    r"([^\s(\[,]+)(?: ?/ ?| (?:p[aeo]r|pro|pr\.?|je) |(?<=eur|usd|gbp|chf| ct) )([km]?wh)\b", re.I
+)
+# Other spellings of units, each with its replacement.
+_SPELLINGS = (
+    (r"(?i)(?:(k)ilo|(m)ega)[- ]?watts?", r"\1\2W"),
+    (r"(?i)(?:(?<=[km])w|\bwatt)[- ·]?(?:h|hrs?|hours?|stunden?|heures?|uur)(?![a-z])", "Wh"),
+    (r"(?i)([km]wh|\b[km]w)(?:e|el|elec|th|ac|dc)(?![a-z])", r"\1"),
+    (
+        r"(?i)(?<![a-z])(?:cts|ct?s?(?:€|eur)|centimes?|c[eé]ntimos?|rappen|gbx|(?-i:GBp)|us[c¢])(?![a-z])",
+        "ct",
+    ),
+)
 _POWER_IN_HEADING = re.compile(
     r"\b(?:[km]?wh\b(?!/h\b)|[km]w(?=h/h\b)|[km]w\b(?!/))|(?<=[(\[])w(?=[)\]])", re.I
 )
@@ -66,10 +78,18 @@ def unit_in_heading(heading: str) -> str:
     return found[0] if (found := _POWER_IN_HEADING.search(text)) else ""
 
 
+def respell_units(text: str) -> str:
+    """Replace spellings such as ``MWhe``, ``kW·h`` and ``Rappen`` with the usual ones."""
+    for pattern, replacement in _SPELLINGS:
+        text = re.sub(pattern, replacement, text)
+    return text
+
+
 def unit_in_text(text: str) -> str:
     """Like ``unit_in_heading``, but also find a unit that is joined to a word, as in ``ImportKWh`` or
-    ``PriceEurPerMWh``, and watts without brackets.
+    ``PriceEurPerMWh``, watts without brackets, and spellings such as ``MWhe`` or ``kilowatt hours``.
     """
+    text = respell_units(text)
     text = re.sub(r"(?<=[a-z])(?=[kKM]Wh?(?![a-z])|[KM]wh|(?<![km])Wh\b)|(?<=[kKM]Wh)(?=[A-Z])", " ", text)
     text = re.sub(
         r"(?i)(eur|usd|gbp|chf|dkk|nok|sek|cents?|ct)[ _]?(?:per|pro)?[ _]?([km]wh)", r" \1/\2", text

@@ -7,6 +7,7 @@ from __future__ import annotations
 import itertools
 import math
 import re
+import statistics
 from collections import Counter
 from dataclasses import dataclass, replace
 from datetime import UTC, date, datetime, time, timedelta
@@ -257,7 +258,10 @@ def _usual_step(series: TimeSeries, start: float) -> float:
     spans = list(itertools.pairwise(series.edges))
     if series.repeat:
         return math.gcd(3600, *(round(edge) for edge in series.edges))
-    counts = Counter(b - a for a, b in [s for s in spans if start < s[1] and s[0] < start + 86_400] or spans)
+    steps = [b - a for a, b in spans]
+    longest = 2 * statistics.median(steps) + SECONDS_PER_DAY / 2  # anything longer is a gap
+    near = [b - a for a, b in spans if start < b and a < start + SECONDS_PER_DAY and b - a <= longest]
+    counts = Counter(near or steps)
     return min(counts, key=lambda step: (-counts[step], step))
 
 

@@ -372,3 +372,75 @@ def test_a_total_without_a_time_is_left_out(footer):
     power, notes = read("time;kWh\n" + PLAIN + footer)
     assert power == [2.5, 1.5]
     assert notes[0].endswith("is left out")
+
+
+def read_tariff(heading, value, **keys):
+    file = write(f"time,{heading}\n2027-01-25 18:00,{value}\n2027-01-25 18:30,{value}\n")
+    loaded = load({"flat": 1, "shop": 1}, tariff={"file": file, **keys}, **EVENING)
+    return loaded.spec.environment.tariff, [x for x in loaded.notes if "far off" in x]
+
+
+@pytest.mark.parametrize(
+    ("unit", "value"),
+    [(x, 250) for x in ("EUR/MWhe", "EUR/MWh_el", "€/MWhel", "USD per megawatt-hour", "EUR je MWh")]
+    + [(f"{x}/kWh", 25) for x in ("ct", "p", "öre", "c", "c€", "cts", "Rappen", "GBp")]
+    + [("Cent pro kWhel", 25), ("GBP/kWh", 0.25)],
+)
+def test_prices_in_other_spellings_are_converted(unit, value):
+    assert read_tariff(f"Price ({unit})", value) == (pytest.approx([0.25, 0.25]), [])
+
+
+@pytest.mark.parametrize(("unit", "value"), [("EUR/MWhe", 250), ("Rappen/kWh", 25)])
+def test_a_scale_still_makes_up_for_a_spelling(unit, value):
+    assert read_tariff(f"Price ({unit})", value, scale=0.25 / value) == (pytest.approx([0.25, 0.25]), [])
+
+
+@pytest.mark.parametrize("heading", ["kWhel", "use_kWh_el", "Use (kWhe)", "Kilowatt hours", "Use [kW·h]"])
+def test_energies_in_other_spellings_are_converted(heading):
+    assert read(f"time;{heading}\n{PLAIN}")[0] == pytest.approx([2.5, 1.5])
+
+
+@pytest.mark.parametrize(
+    ("heading", "value", "doubt"),
+    [("Price (p)", 1, "unknown unit"), ("EUR/GJ", 1, "unknown unit"), ("Price", 98, "around 98 are unusual")],
+)
+def test_a_doubtful_unit_of_prices_gets_a_notice(heading, value, doubt):
+    assert doubt in read_tariff(heading, value)[1][0]
+    assert not read_tariff(heading, value, unit="EUR/kWh")[1]
+
+
+@pytest.mark.parametrize(
+    ("text", "doubt"),
+    [
+        ("time;Use (kVAh)\n" + PLAIN, "unknown unit"),
+        ("time;Use;Unit\n" + ROWS.format(";MJ"), "'MJ' seems"),
+        ("time;Use\n" + PLAIN.replace(",", "0"), "are unusual"),
+    ],
+)
+def test_a_doubtful_unit_of_loads_gets_a_notice(text, doubt):
+    assert doubt in read(text)[1][0]
+
+
+@pytest.mark.parametrize(
+    ("top", "day"),
+    [
+        ("100,NEM12,202701270000,A,B\n200,123,E1,E1,E1,,45,KWH,30,\n", "300,2027012{}"),
+        ("date," + ",".join(f"{k // 2:02}:{k % 2 * 30:02}" for k in range(48)) + "\n", "2027-01-2{}"),
+        ("day," + ",".join(f"p{k}" for k in range(48)) + "\n", "2027012{}"),
+        ("", "2027-01-2{}"),
+    ],
+)
+def test_one_row_per_day_is_refused_with_advice(top, day):
+    with pytest.raises(ScenarioError, match=r"one row per day.*reshape"):
+        read(top + "".join(day.format(k) + ",0.25" * 48 + "\n" for k in (5, 6)))
+
+
+@pytest.mark.parametrize(("keys", "power"), [({}, 2), ({"gaps": "zero"}, 0)])
+def test_a_day_inside_a_gap_keeps_the_step_of_the_meter(keys, power):
+    rows = [f"2027-01-{day} {clock},2\n" for day in (23, 27) for clock in ("10:00", "10:30", "11:00")]
+    assert read("time,kW\n" + "".join(rows), {"start": "2027-01-25"}, **keys)[0] == [power] * 48
+
+
+def test_rates_by_the_clock_have_no_gaps():
+    rates = {"02:00": 0.1, "05:00": 0.2, "08:00": 0.3, "23:00": 0.2}
+    assert not [x for x in load({"flat": 1, "shop": 1}, tariff=rates, **EVENING).notes if "no value" in x]
