@@ -26,8 +26,6 @@ _FOREIGN_NAME_HEADER = re.compile(
 )
 _RECORD_DATE_HEADER = re.compile(r"today|birth|\bsign|submit", re.I)
 _SECONDS = re.compile(r"\d:\d\d:(?!00)\d\d")
-# With this many answers, it is no accident if a column shares none of them with the other choices.
-_ENOUGH_ANSWERS = 10
 
 
 def find_answer_columns(
@@ -70,10 +68,10 @@ def check_choice_columns(
 ) -> None:
     """Check columns that are taken for a first, second and later choice only because they are filled.
 
-    Such columns share their answers. One that does not gets a notice, or is refused if there is no doubt.
+    Such columns share their answers. One that does not gets a notice.
 
     Raises:
-        Invalid: if a column answers another question, or the header is a response.
+        Invalid: if the header is a response.
     """
     cells = {
         k: [c for c in column if c and not cell_words.is_placeholder(c)] for k, column in columns.items()
@@ -82,12 +80,9 @@ def check_choice_columns(
     if all(spread[header[k]] > (header[k] in cells[k]) and not header[k].isdecimal() for k in cells):
         got = f"{file}: got the answer {format_for_error(header[min(cells)])} in the header"
         raise table_error(got, "a line above the first response, such as Name,Choice 1,Choice 2")
-    sharing = [k for k, column in cells.items() if any(spread[cell] > 1 for cell in column)]
-    kinds = {k: (all(map(str.isdecimal, column)), holds_only_dates(column)) for k, column in cells.items()}
-    for k, column in cells.items():
-        if column and k not in sharing:
-            got = f"column {format_for_error(header[k])} shares no answer with the other columns"
-            many = len(column) >= _ENOUGH_ANSWERS and len(set(column)) > 1
-            if sharing and (many or (len(column) > 1 and all(kinds[k] != kinds[j] for j in sharing))):
-                raise table_error(f"{file}: {got}", "--columns with the columns of choices only, best first")
-            notes.append(f"{got}; if it is another question, select the choices with --columns")
+    notes += [
+        f"column {format_for_error(header[k])} shares no answer with the other columns; if it is another "
+        "question, select the choices with --columns"
+        for k, column in cells.items()
+        if column and all(spread[cell] == 1 for cell in column)
+    ]

@@ -14,6 +14,7 @@ from vicinal.mechanisms.apex._scenario.form_export import (
     cell_error,
     find_grid_siblings,
     find_voter_names,
+    holds_only_dates,
     is_name_header,
     pad_rows,
     split_header_and_rows,
@@ -123,9 +124,13 @@ def parse_ranking_table(
     voters = find_voter_names(file, header, body, used)
     if blank := [str(line) for (line, _), ranking in zip(body, rankings, strict=True) if not any(ranking)]:
         notes.append(f"agents without any choice count as indifferent (line {format_name_list(blank)})")
+
+    def holds_dates(k: int) -> bool:
+        return k in dates or (k in answers and holds_only_dates(columns[k]))
+
     for k, name in enumerate(header):
         if k not in (*used, *voters.columns) and any(row[k] for _, row in body):
-            remedy = "; to decide on its dates, select it with --columns" * (k in dates)
+            remedy = "; to decide on its dates, select it with --columns" * holds_dates(k)
             notes.append(f"column {format_for_error(name)} is not read{remedy}")
     complete = bool(names)
     if not complete:
@@ -280,12 +285,16 @@ def _add_dates(table: _Table, dates: dict[int, list[str]]) -> _Table:
     filled = {k for k, column in table.columns.items() if any(column)}
     if dates and len(filled) < 4:
         filled -= {*find_voter_names(table.file, table.header, table.body, [max(*dates, *filled, 0)]).columns}
-        # Under unknown headers, a column without repetitions may be a second name of the voters.
-        if not any(map(is_name_header, table.header)) and any(len({*c}) < len(c) for c in dates.values()):
-            filled = {k for k in filled if len({*table.columns[k]}) < len(table.body)}
+        if any(len({*column}) < len(column) for column in dates.values()):
+            filled = {k for k in filled if not _may_name_voters(table, k)}
         if not filled or (table.cells == "choices" and len(filled) < 2 <= len(dates)):
             return replace(table, columns=dict(sorted((table.columns | dates).items())))
     return table
+
+
+def _may_name_voters(table: _Table, k: int) -> bool:
+    """Return whether a column without repetitions, under unknown headers, may name the voters."""
+    return not any(map(is_name_header, table.header)) and len({*table.columns[k]}) == len(table.body)
 
 
 def _order_by_header(table: _Table, parse: Callable[[str], int | None]) -> list[int]:
@@ -345,6 +354,9 @@ def _find_unlabelled_columns(table: _Table, notes: list[str]) -> list[int]:
         len(filled) == 1 and not (table.selected and len(table.columns) > 1 and (numbers or marks))
     ):
         return filled
+    others = [k for k in filled if not holds_only_dates(table.columns[k])]
+    if len(others) == 1 and not table.selected and not _may_name_voters(table, others[0]):
+        return others  # the caller's notice says how to decide on the dates instead
     if len(filled) == 1 or (numbers and _holds_scores(table, numbers)):
         return []  # the parser of score tables reads a selected empty column, or reports too few alternatives
     raise table_error(

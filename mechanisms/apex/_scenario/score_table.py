@@ -124,7 +124,7 @@ def parse_score_table(
             file, names, _remove_rating_labels(rows, notes), notes, separator, decimal
         )
     if columns is None:
-        _reject_id_columns(file, names, scores)
+        _check_for_id_columns(file, names, scores, notes)
     voter_column = header[voters.columns[0]] if voters.columns else ""
     return ScoreTable(
         names, tuple(zip(voters.names, scores, strict=True)), voter_column, tuple(notes), marked
@@ -297,9 +297,11 @@ def _parse_score_cells(
     return [tuple(values[cell] for cell in cells) for _, cells in body]
 
 
-def _reject_id_columns(file: str, names: Sequence[str], scores: Sequence[Sequence[float]]) -> None:
+def _check_for_id_columns(
+    file: str, names: Sequence[str], scores: Sequence[Sequence[float]], notes: list[str]
+) -> None:
     """Raise an error if a score column looks like voter ids: distinct integers that either count the rows or
-    are much larger than all other scores.
+    are much larger than all other scores. Of only two columns, such a one gets a notice.
     """
     columns = list(zip(*scores, strict=True))
     if len(scores) < 3:
@@ -312,7 +314,7 @@ def _reject_id_columns(file: str, names: Sequence[str], scores: Sequence[Sequenc
         counts = k == 0 and all(value == column[0] + row for row, value in enumerate(column))
         counts = counts and len(columns) > 2 and (len(column) > 4 or column[0] > others)
         if counts or min(column) > (10.0 if len(columns) > 2 else 1000.0) * others > 0.0:
-            raise table_error(
-                f"{file}: column {format_for_error(names[k])} may hold voters' numbers, not scores",
-                _SELECT_COLUMNS_HINT,
-            )
+            doubt = f"column {format_for_error(names[k])} may hold voters' numbers, not scores"
+            if len(columns) > 2:
+                raise table_error(f"{file}: {doubt}", _SELECT_COLUMNS_HINT)
+            notes.append(f"{doubt}; if so, select the answers with --columns")

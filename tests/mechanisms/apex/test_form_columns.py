@@ -77,12 +77,8 @@ def test_the_answers_are_read_and_nothing_else(text, options, expected):
 @pytest.mark.parametrize(
     ("text", "options", "message"),
     [
-        (table("Zeit,Name,Fach,Wunschtermin", STAMPS, NAMES, SUBJECTS, FIRST), "", "Fach, Wunschtermin"),
-        (table("Aika,Nimi,Aine,Päivä", STAMPS, NAMES, SUBJECTS, FIRST), "", "Aine, Päivä.*--columns"),
-        (table("Name,Aine,Eka,Toka", NAMES, SUBJECTS, FIRST, SECOND), "--cells choices", '"Aine" shares no'),
         (table(f"400001,{A},{B}", IDS, FIRST, SECOND), "--cells choices", "above the first response"),
         (table("Tunnus,Nimi,Päivä", "xyz", NAMES, FIRST), "", "Nimi, Päivä"),
-        (table("Matrikel,Projekt", IDS, "121"), "", "voters' numbers"),
         (table("Name,Wunsch 1,Wunsch 2", NAMES, "353", "434"), "", "--cells choices if the numbers"),
         ("Name,Wunschtag 1,Wunschtag 2\nAda,Ja,Nein\nBen,Nein,Ja", "", "--cells Ja=1"),
         ("Name,Wahl 1,Wahl 2,Tag: Wahl 1,Tag: Wahl 2\nAda,a,b,Mo,Di\nBen,b,a,Di,Mo", "", "one question"),
@@ -91,6 +87,19 @@ def test_the_answers_are_read_and_nothing_else(text, options, expected):
 def test_doubtful_columns_are_refused(text, options, message):
     with pytest.raises(UserError, match=message):
         load(text, options)
+
+
+@pytest.mark.parametrize(
+    ("text", "options", "notice"),
+    [
+        (table("Zeit,Name,Fach,Wunschtermin", STAMPS, NAMES, SUBJECTS, FIRST), "", "to decide on its dates"),
+        (table("Aika,Nimi,Aine,Päivä", STAMPS, NAMES, SUBJECTS, FIRST), "", "to decide on its dates"),
+        (table("Name,Aine,Eka,Toka", NAMES, SUBJECTS, FIRST, SECOND), "--cells choices", '"Aine" shares no'),
+        (table("Matrikel,Projekt", IDS, "121"), "", "may hold voters' numbers"),
+    ],
+)
+def test_a_doubtful_form_that_version_0_3_read_gets_a_notice(text, options, notice):
+    assert notice in " ".join(load(text, options).notes)
 
 
 def test_doubtful_columns_of_a_readable_table_get_a_notice():
