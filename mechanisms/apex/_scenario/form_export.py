@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import re
 import unicodedata
+from collections import Counter
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from vicinal.interface.errors import Invalid, format_for_error, invalid
+from vicinal.interface.errors import Invalid, format_for_error, format_name_list, invalid
 from vicinal.topologies._files.graph_data import UnreadableFile
 from vicinal.topologies._files.table_loading import (
     DATE_PATTERN,
@@ -23,6 +24,7 @@ if TYPE_CHECKING:
 
     from vicinal.topologies._files.cells import Rows
 
+_MENTIONS_NAME = re.compile(r"name|\bnom|naam|navn|handle|login", re.I)
 _AGENT_HEADER = re.compile(r"agent", re.I)
 _FIRST_NAME_HEADER = re.compile(r"(your |recipient )?(first|given|fore) ?name", re.I)
 _LAST_NAME_HEADER = re.compile(r"(your |recipient )?(last |family |last|sur)name", re.I)
@@ -151,6 +153,22 @@ def find_voter_names(file: str, header: Sequence[str], body: Rows, answers: Sequ
             remedy = f"or {KEEP_LAST_HINT}; if these are two people, add an initial or a number to one name"
             raise table_error(f"{got}, as in line {first}", f"{expected}, {remedy}")
     return VoterNames(names, columns)
+
+
+def list_naming_notices(
+    header: Sequence[str], body: Rows, answers: Sequence[int], voters: VoterNames
+) -> list[str]:
+    """Return a notice if the voters have no names, although an unread column seems to hold them."""
+    if voters.columns:
+        return []
+    notice = "no column names the people, so a second response counts as another person"
+    for k, text in enumerate(header):
+        cells = [identify_voter(text, row[k]) for _, row in body if row[k]]
+        if k not in answers and _MENTIONS_NAME.search(text) and len(set(cells)) > len(cells) / 2:
+            repeated = [name for name, count in Counter(cells).items() if count > 1]
+            notice += f'; if {format_for_error(text)} names them, change its header to "Name"'
+            return [notice + f" (it repeats {format_name_list(repeated)})" * bool(repeated)]
+    return []
 
 
 def identify_voter(header: str, name: str) -> str:

@@ -16,6 +16,7 @@ from vicinal.mechanisms.apex._scenario.form_export import (
     find_voter_names,
     holds_only_dates,
     is_name_header,
+    list_naming_notices,
     pad_rows,
     split_header_and_rows,
     table_error,
@@ -122,6 +123,7 @@ def parse_ranking_table(
     else:
         return None
     voters = find_voter_names(file, header, body, used)
+    notes += list_naming_notices(header, body, used, voters)
     if blank := [str(line) for (line, _), ranking in zip(body, rankings, strict=True) if not any(ranking)]:
         notes.append(f"agents without any choice count as indifferent (line {format_name_list(blank)})")
 

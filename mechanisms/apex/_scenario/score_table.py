@@ -21,6 +21,7 @@ from vicinal.mechanisms.apex._scenario.form_export import (
     find_grid_siblings,
     find_voter_names,
     holds_only_dates,
+    list_naming_notices,
     pad_rows,
     split_header_and_rows,
     table_error,
@@ -109,6 +110,7 @@ def parse_score_table(
                 f"{file}, line {line}: got a row {format_for_error(summary)}", "only rows of voters"
             )
     voters = find_voter_names(file, header, body, scored)
+    notes += list_naming_notices(header, body, scored, voters)
     for k in rest:
         if not any(cells[k] for _, cells in body):
             if header[k] and can_hold_preferences(header[k], ()):

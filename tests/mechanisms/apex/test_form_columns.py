@@ -125,3 +125,13 @@ def test_a_table_of_other_items_is_refused_without_advice_that_would_assign_them
         load(WISHES, f"--capacity places.csv {options}")
     assert "--capacity N" not in str(error.value)
     assert "no row for P1, P2; each takes 2" in str(load(WISHES, "--capacity places.csv --capacity 2").notes)
+
+
+@pytest.mark.parametrize("header", ["Name and surname", "First and last name", "Discord handle"])
+@pytest.mark.parametrize(
+    ("questions", "cells"), [("Choice 1,Choice 2", ("aba", "bab")), ("a,b", ("515", "252"))]
+)
+def test_repetitions_in_an_unread_column_of_names_get_a_notice(header, questions, cells):
+    text = table(f"Timestamp,{header},{questions}", STAMPS, ["Ada", "Ben", "Ada"], *cells)
+    notices = " ".join(load(text, "--cells scores" * (questions == "a,b")).notes)
+    assert f'if "{header}" names them, change its header to "Name" (it repeats ada)' in notices
