@@ -37,6 +37,7 @@ __tracebackhide__ = is_verdict
 DEFAULT_STEPS = 300_000
 _RUN_COST = 50  # the steps that starting a run counts as
 _FEW_RUNS = 100
+_NOTHING_RETURNED = "No operation returned, so linearizability was not tested"
 _RETURNED = "restarting agents that have returned"
 # Duplicates of duplicates can multiply without end. A run is abandoned when it has taken this many times the
 # steps of the run without faults, and at least this many steps.
@@ -58,6 +59,7 @@ class Exploration:
         abandoned: the runs that were given up without a verdict, because their steps kept multiplying.
         quiet: the seconds without faults at the end of each run.
         not_tried: the faults that were left out.
+        operations: how many operations returned in all runs; None if no condition checks a history.
     """
 
     runs: int = 0
@@ -70,6 +72,7 @@ class Exploration:
     abandoned: int = 0
     quiet: float = 0.0
     not_tried: tuple[str, ...] = ()
+    operations: int | None = None
 
     def __str__(self) -> str:
         def describe(counts: dict[str, int]) -> str:
@@ -83,6 +86,10 @@ class Exploration:
             f"Faults struck {struck} kinds of step, and spared the last {self.quiet:g} s.",
             f"Not tried: {', '.join(self.not_tried)}.",
         ]
+        if self.operations is not None:
+            lines.append(f"The histories held {self.operations:,} completed operations.")
+        if self.operations == 0:
+            lines[0] = f"{_NOTHING_RETURNED}. {lines[0]}"
         if self.abandoned:
             lines.append(f"{self.abandoned} runs have no verdict, because their steps kept multiplying.")
         if self.runs < _FEW_RUNS:
@@ -195,7 +202,7 @@ class Explorer:
         left_out += (
             ["reordering"] * setup.fifo + ["clock drift"] * (not drift) + ["amnesia", "permanent crashes"]
         )
-        self.tried = Exploration(quiet=quiet, not_tried=tuple(left_out))
+        self.tried = Exploration(quiet=quiet, not_tried=tuple(left_out), operations=0 if histories else None)
 
     def find_failure(self, *, shrink: bool, progress: bool) -> Failure | None:
         """Run plans until one fails or the budget is spent.
@@ -221,6 +228,8 @@ class Explorer:
                 if tried.runs == 1:
                     self._max_steps = max(_MAX_GROWTH * world.steps, _MIN_STEP_LIMIT)
                 plan = self._planner.draw(tried.runs, self._classifier.counts)
+        if tried.operations == 0:
+            self._setup.warn(_NOTHING_RETURNED)
         return None
 
     def _count(self, world: StruckWorld, *, abandoned: bool) -> None:
@@ -233,6 +242,8 @@ class Explorer:
         tried.complete_runs += world.snapshot.digest is not None
         tried.steps += world.steps + _RUN_COST
         tried.abandoned += abandoned
+        if tried.operations is not None:
+            tried.operations += sum(each.returned is not None for each in world.history.operations)
         if world.snapshot.results and _RETURNED not in tried.not_tried:
             tried.not_tried += (_RETURNED,)
         events = Counter[str](event.kind for event in world.events if event.at <= world.clock.now)

@@ -10,7 +10,7 @@ from dataclasses import replace
 import pytest
 
 from benchmarks.planted_bugs import PROTOCOLS
-from vicinal.agents import Failure, Nondeterministic, Simulation, explore, search
+from vicinal.agents import Failure, Nondeterministic, Register, Simulation, explore, linearizable, search
 from vicinal.runner._agents.plans import FAULT_CLASSES, Planner
 from vicinal.runner._agents.seed_search import find_failing_run
 from vicinal.runner._agents.setup import parse_faults
@@ -248,3 +248,22 @@ def test_a_failure_that_does_not_repeat_is_not_dropped():
 def test_invalid_arguments_are_refused(options, text):
     with pytest.raises((ValueError, TypeError), match=text):
         explore(PAIR, metronome, **options)
+
+
+@pytest.mark.parametrize("answers", [True, False])
+def test_a_pass_says_whether_any_operation_returned(answers, caplog):
+    async def agent(node):
+        if node.id == "server":
+            async for client, _ in node:
+                if answers:
+                    node.send(client, None)
+        with node.operation("read") as read:
+            node.send("server", "read")
+            read.result = (await node.receive()).body
+
+    tried = explore(
+        {"server": ["client"]}, agent, duration=1, steps=500, eventually=[linearizable(Register())]
+    )
+    assert bool(tried.operations) == answers
+    assert str(tried).startswith("No failure" if answers else "No operation returned")
+    assert ("linearizability was not tested" in caplog.text) != answers
