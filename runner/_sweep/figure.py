@@ -99,7 +99,9 @@ def draw_metric_panels(
     if all(isinstance(place, int) for place in places) and bottom.get_xscale() == "linear":
         bottom.locator_params(axis="x", integer=True)
     if name is not None:
-        title = f"{name}: means over {runs} seed{'s' if runs > 1 else ''}, 95 % intervals ({interval})"
+        fewest = min(entry["metrics"][metric].runs or runs for entry in summary for metric in metrics)
+        count = f"{fewest} to {runs}" if fewest < runs else runs
+        title = f"{name}: means over {count} seed{'s' if runs > 1 else ''}, 95 % intervals ({interval})"
         figure.suptitle(title, wrap=True, fontsize="medium")
     if keys[1:]:
         longest = max(len(_label(keys[1:], values)) for values in lines)

@@ -272,11 +272,12 @@ def print_summary(
     for entry in summary:
         lost = f" ({entry['failed']} failed)" if entry["failed"] else ""
         lost += f" ({entry['broken']} failed checks)" if entry["broken"] else ""
-        table.add_row(
-            *(str(value) for value in entry["parameters"].values()),
-            f"{entry['runs']}{lost}",
-            *(format_confidence_interval(entry["metrics"][metric]) for metric in metrics),
-        )
+        cells = [
+            format_confidence_interval(found)
+            + (f" ({found.runs} of {entry['runs']})" if 0 < found.runs < entry["runs"] else "")
+            for found in (entry["metrics"][metric] for metric in metrics)
+        ]
+        table.add_row(*map(str, entry["parameters"].values()), f"{entry['runs']}{lost}", *cells)
     console.print(table)
     seen = dict.fromkeys(row["error"] for row in rows if row["error"] is not None)
     for error in list(seen)[:5]:
