@@ -96,6 +96,11 @@ def compare(
         problems |= _refuse_ignored_bounds(problems)
     elif common:
         base, problems = _copy_scenario_per_mechanism(source, common, given, named=mechanisms is not None)
+    if base and environment and _shares_one_capacity(source, given | {"environment": None}):
+        implied = base.environment.capacity_sharing_settings or {}
+        if lost := {k: v for k, v in implied.items() if k not in base.spec.environment.model_fields_set}:
+            notice = "environment: replaces the settings for sharing a capacity; add %s to keep them"
+            logging.getLogger("vicinal").warning(notice, lost)
     if mechanisms is None and base and base.spec.environment.kind == PRIVATE_INPUTS:
         own = base.spec.mechanism.name  # no installed mechanism may solve the problem of a user's class
         entries[own], problems[own] = own, base

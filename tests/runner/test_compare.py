@@ -114,3 +114,13 @@ def test_a_market_reads_both_spellings():
     assert load({"theta": 0, "sigma": 2.0}) == load({"valuation": {"form": "linear", "slope": 2.0}})
     with pytest.raises(ScenarioError, match="increasing"):
         load({"theta": -1, "sigma": 2.0})
+
+
+def test_an_environment_that_loses_the_floor_of_a_shared_capacity_gets_a_notice(caplog):
+    utilities = [{"theta": -1.0, "sigma": sigma} for sigma in (8.0, 9.0, 10.0)]
+    compare(
+        utilities, ["summary"], environment={"ceiling": 4.0, "floor": 0.0, "at_most": True}, lockstep=True
+    )
+    assert "to keep them" not in caplog.text
+    compare(utilities, ["summary"], environment={"ceiling": 4.0}, lockstep=True)
+    assert "add {'floor': 0.0, 'at_most': True} to keep them" in caplog.text
