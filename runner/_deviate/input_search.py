@@ -27,6 +27,8 @@ DEFAULT_RUNS, DEFAULT_AGENTS = 40, 3
 _PROBED_AGENTS, _PROBE_RUNS = 9, 8
 # The search starts by halving and doubling numbers, and ends when the factor has fallen this close to 1.
 _FIRST_FACTOR, _LAST_FACTOR = 2.0, 1.001
+# After a climb of this many runs, distant entries get every other run, since a climb towards 0 leaves none.
+_NEARBY_RUNS = 20
 
 
 @dataclass(frozen=True, slots=True)
@@ -121,7 +123,10 @@ def search_scenario(
     _limits.require_within_limits(trials.base, _limits.ExecutionMode("lockstep", recorded=False))
     honest = trials.run_scenario(trials.base)
     if not honest.has_passed():
-        raise RunFailed(f"with the true inputs: {honest.verdict}; there is nothing to compare with")
+        advice = "there is nothing to compare with"
+        if trials.is_direct and not (honest.stopped_unsatisfied or honest.explain_stall()):
+            advice = "to search anyway, remove what does not hold from the class's `claims`"
+        raise RunFailed(f"with the true inputs: {honest.verdict}; {advice}")
     margins = trials.compare_with_vcg()
     bounds = margins if loaded.environment.vcg_tax_bounds_gain else {}
     chosen, probed = (agents, []) if agents else _choose_agents(trials, honest, able or fixed, margins)
@@ -161,7 +166,8 @@ def _choose_agents(
 
 def _climb(trials: InputTrials, honest: Result, agent: str, bound: float | None) -> Iterator[FalseInput]:
     """Try the entries next to the rivals', and then climb from the best: keep each change that helps, and try
-    smaller ones when none does. Yield the best finding before the first run, and after every run.
+    smaller ones when none does. Spend the runs that are left on distant entries. Yield the best finding
+    before the first run, and after every run.
     """
     true = best = trials.entry_of(agent)
     plain = highest = trials.payoff(honest, agent)
@@ -207,8 +213,13 @@ def _climb(trials: InputTrials, honest: Result, agent: str, bound: float | None)
         yield from attempt(entry)
     factor, position, failures = _FIRST_FACTOR, 0, 0
     candidates = trials.list_candidates(agent, best, factor)
-    while factor > _LAST_FACTOR and candidates:
-        if (yield from attempt(candidates[position % len(candidates)])):
+    distant, due = trials.list_distant_candidates(agent), _NEARBY_RUNS
+    while (is_climbing := factor > _LAST_FACTOR and bool(candidates)) or distant:
+        if distant and (not is_climbing or runs >= due):
+            due = runs + 2
+            if (yield from attempt(distant.pop(0))):
+                factor, failures, due = _FIRST_FACTOR, 0, runs + _NEARBY_RUNS
+        elif (yield from attempt(candidates[position % len(candidates)])):
             failures = 0
         else:
             position, failures = position + 1, failures + 1

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from vicinal.interface._default_evaluation import flatten_numbers
-from vicinal.interface._input_changes import approach_rivals, collect_numbers
+from vicinal.interface._input_changes import approach_rivals, collect_numbers, overshoot_rivals
 from vicinal.interface.direct import DirectMechanism
 from vicinal.interface.errors import Invalid
 from vicinal.interface.mechanism import PRIVATE_INPUTS
@@ -97,6 +97,12 @@ class InputTrials:
         rivals = [entry for i, entry in self._entries.items() if i != agent]
         public = list(collect_numbers(self._sections["mechanism"]))
         return approach_rivals(self.entry_of(agent), rivals, public)[:_RIVAL_NUMBERS]
+
+    def list_distant_candidates(self, agent: str) -> list[object]:
+        """Return the false entries that scaling does not reach. Only a user's one-class mechanism has any."""
+        if not self.is_direct or type(self._loaded.family).__module__.startswith("vicinal."):
+            return []
+        return overshoot_rivals(self.entry_of(agent), list(self._entries.values()))
 
     def can_lie(self, agent: str) -> bool:
         entry = self.entry_of(agent)

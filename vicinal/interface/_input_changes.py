@@ -5,10 +5,12 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from collections.abc import Container, Iterator, Sequence
+    from collections.abc import Callable, Container, Iterable, Iterator, Sequence
 
 # The relative distance at which a false number stays on one side of a rival's.
 _NEARLY = 1e-4
+# How far a false number lies outside the range of all agents' numbers, in widths of that range.
+_OVERSHOOTS = (1 / 4, 1, 1 / 32, 4, 1 / 1024, 32)
 
 
 def vary_numbers(entry: object, factor: float, periods: Container[str] = ()) -> Iterator[object]:
@@ -47,29 +49,46 @@ def approach_rivals(entry: object, rivals: Sequence[object], public: Sequence[fl
         rivals: the other agents' data. Only numbers under the same key are compared.
         public: further numbers to compare with, such as a reserve price.
     """
-    return [new for _, new in sorted(_rank_approaches(entry, rivals, public), key=lambda pair: pair[0])]
+    ranked = _rank_changes(entry, rivals, lambda own, others: _rank_approaches(own, {*others, *public}))
+    return [new for _, new in sorted(ranked, key=lambda pair: pair[0])]
 
 
-def _rank_approaches(
-    entry: object, rivals: Sequence[object], public: Sequence[float]
+def overshoot_rivals(entry: object, rivals: Sequence[object]) -> list[object]:
+    """Return copies of JSON data in which one number lies outside all the rivals', or has the other sign."""
+    return [new for _, new in sorted(_rank_changes(entry, rivals, _rank_outliers), key=lambda pair: pair[0])]
+
+
+def _rank_changes(
+    entry: object,
+    rivals: Sequence[object],
+    change: Callable[[float, set[float]], Iterable[tuple[int, float]]],
 ) -> Iterator[tuple[int, object]]:
     if isinstance(entry, dict):
         for key, item in entry.items():
             same = [rival.get(key) for rival in rivals if isinstance(rival, dict)]
-            yield from ((rank, entry | {key: new}) for rank, new in _rank_approaches(item, same, public))
+            yield from ((rank, entry | {key: new}) for rank, new in _rank_changes(item, same, change))
     elif isinstance(entry, list):
         for k, item in enumerate(entry):
             same = [x for rival in rivals if isinstance(rival, list) for x in rival]
-            for rank, new in _rank_approaches(item, same, public):
+            for rank, new in _rank_changes(item, same, change):
                 yield rank, [*entry[:k], new, *entry[k + 1 :]]
     elif isinstance(entry, int | float) and not isinstance(entry, bool):
-        numbers = {*collect_numbers(list(rivals)), *public}
-        for sign in (-1, 1):
-            beyond = sorted((x for x in numbers if sign * x >= sign * entry), key=lambda x: sign * x)
-            for rank, number in enumerate(beyond):
-                step = sign * (1 if isinstance(entry, int) else _NEARLY * abs(number or entry))
-                sides = (type(entry)(number - step), type(entry)(number + step))
-                yield from ((rank, x) for x in sides if sign * x > sign * entry and x * entry >= 0)
+        yield from change(entry, set(collect_numbers(list(rivals))))
+
+
+def _rank_approaches(own: float, others: set[float]) -> Iterator[tuple[int, float]]:
+    for sign in (-1, 1):
+        beyond = sorted((x for x in others if sign * x >= sign * own), key=lambda x: sign * x)
+        for rank, number in enumerate(beyond):
+            step = sign * (1 if isinstance(own, int) else _NEARLY * abs(number or own))
+            sides = (type(own)(number - step), type(own)(number + step))
+            yield from ((rank, x) for x in sides if sign * x > sign * own and x * own >= 0)
+
+
+def _rank_outliers(own: float, others: set[float]) -> Iterable[tuple[int, float]]:
+    low, high = min({own, *others}), max({own, *others})
+    steps = [share * (high - low or abs(own) or 1) for share in _OVERSHOOTS]
+    return enumerate([*(type(own)(x) for step in steps for x in (low - step, high + step)), -own])
 
 
 def collect_numbers(data: object) -> Iterator[float]:

@@ -153,3 +153,21 @@ def test_a_strategy_finds_the_small_lie_between_its_default_sizes(market, tmp_pa
     points = json.loads(capsys.readouterr().out)["points"]
     (gaining,) = (point for point in points if point["gains"]["cem"] > 1e-5)
     assert 0.9 < gaining["size"] < 1.1
+
+
+def test_a_broken_claim_is_named_by_the_search_and_marks_the_mean_of_a_sweep(tmp_path, capsys):
+    path = tmp_path / "auction.toml"
+    path.write_text(
+        'topology = { generator = "ring", agents = 3 }\nenvironment.values = { uniform = [0.0, 10.0] }\n'
+        'mechanism = { name = "tests.runner.deviate.textbook:EfficientFirstPrice", reserve = 8.0 }\n'
+    )
+    unsold = [
+        seed
+        for seed in range(4)
+        if not vicinal.run(path, seed=seed, lockstep=True, out=tmp_path / str(seed), plot=False).has_passed()
+    ]
+    with pytest.raises(vicinal.RunFailed, match="`claims`"):
+        search_false_inputs(path, seed=unsold[0])
+    options = "--seeds 0-3 --lockstep --jobs 1 --metric gain --out"
+    assert main(["sweep", str(path), *options.split(), str(tmp_path / "sweep")]) == 1
+    assert f"({4 - len(unsold)} of 4)" in capsys.readouterr().out

@@ -52,3 +52,15 @@ def test_the_search_finds_nine_tenths_of_the_best_gain_and_none_if_truth_is_domi
     assert best.pays == bool(gain)
     assert 0.9 * gain <= best.gain <= gain + 1e-9
     assert all(one.usable_runs for one in (best, *others))
+
+
+@pytest.mark.parametrize(
+    "places", [(-3.0, 0.5, 11.0), (1.0, 4.5, 15.0), (-11.0, -0.5, 3.0), (-3.0, 0.0, 11.0)]
+)
+@pytest.mark.parametrize("rule", ["mean", "midrange", "median"])
+def test_the_middle_agent_moves_a_facility_to_itself_with_a_report_of_the_other_sign(rule, places):
+    low, own, high = places
+    cost = abs(own - {"mean": sum(places) / 3, "midrange": (low + high) / 2, "median": own}[rule])
+    problem = {"mechanism": {"name": textbook.Facility, "rule": rule}, "private": dict(enumerate(places))}
+    (found,) = vicinal.search_false_inputs(nx.path_graph(3), [1], **problem)
+    assert 0.9 * cost <= found.gain <= cost + 1e-9

@@ -12,6 +12,8 @@ def collect(agent, report, routes):
 
 class Sealed(DirectMechanism[float]):
     def protocol(self, agent, report, routes):
+        if report < 0:
+            raise ValueError("a bid cannot be negative")
         reports = yield from collect(agent, report, routes)
         return self.decide(agent, reports)
 
@@ -29,6 +31,13 @@ class FirstPrice(Sealed):
 
     def rule(self, rank, bids):
         return (1, bids[0]) if rank == 0 and bids[0] >= self.reserve else (0, 0)
+
+
+class EfficientFirstPrice(FirstPrice):
+    """Promise efficiency, which fails if no bid reaches the reserve."""
+
+    def optimum(self, values):
+        return {i: [float(i == max(values, key=values.get))] for i in values}
 
 
 class SecondPrice(Sealed):
@@ -95,6 +104,22 @@ class MeanVote(Sealed):
 class MedianVote(MeanVote):
     def rule(self, rank, peaks):
         return peaks[len(peaks) // 2], 0
+
+
+class Facility(DirectMechanism[float]):
+    """Place a facility on a line. An agent's cost is its distance."""
+
+    rule: str = "mean"
+
+    def protocol(self, agent, place, routes):
+        places = sorted((yield from collect(agent, place, routes)).values())
+        mean, midrange = math.fsum(places) / len(places), (places[0] + places[-1]) / 2
+        return Allocation(
+            [{"mean": mean, "midrange": midrange, "median": places[len(places) // 2]}[self.rule]]
+        )
+
+    def utility(self, place, allocation):
+        return -abs(place - allocation[0])
 
 
 class DoubleAuction(DirectMechanism[dict]):
