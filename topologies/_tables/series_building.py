@@ -92,6 +92,15 @@ def _explain_overlaps(
 ) -> Invalid:
     earlier, later = pairs[0]
     got = f"{table.places[later]}: {format_for_error(timeline.texts[later])} overlaps {table.places[earlier]}"
+    hours = next(filter(table.resembles_hours, table.columns), None)
+    if hours and set(table.times.values()) == {"date"}:
+        return invalid(
+            key,
+            f"{table.source}, {got}, and the column {hours!r} is not read as the time of day",
+            f"clock times such as 18:00 in it, not {format_for_error(table.columns[hours][later])}; "
+            "write each row's start, which is 00:00 for the first hour, and leave stamps unset; a day of 23 "
+            "hours omits the skipped hour, and one of 25 has the repeated hour twice",
+        )
     if not (settle := suggest_where(key, table, options.where, pairs[0])):
         settle = "correct the file"
         if pairs[1:]:

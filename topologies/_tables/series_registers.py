@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 import numpy as np
 
 from vicinal.interface.errors import format_name_list
+from vicinal.topologies._tables.series_rows import find_time_columns
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -48,6 +49,13 @@ def find_twin_rows(table: SeriesTable, column: str, own: Sequence[str]) -> dict[
     """Return the cells of ``column`` that take turns with the cells ``own``, each with its rows."""
     groups, times = table.group_rows(column), table.time_indices
     twins = find_twins(own, {cell: times[rows] for cell, rows in groups.items()})
+    if twins and (start := find_time_columns("", table).start):
+        # A total ends later than the first of its own rows, but begins with it.
+        starts = {x: {tuple(table.columns[n][k] for n in start) for k in groups[x]} for x in groups}
+        mine = set().union(*(starts.get(x, ()) for x in own))
+        twins = {
+            x: at for x, at in twins.items() if 4 * len(mine & starts[x]) < min(len(mine), len(starts[x]))
+        }
     return {cell: groups[cell][np.isin(times[groups[cell]], x)].tolist() for cell, x in twins.items()}
 
 
@@ -68,7 +76,10 @@ def suggest_where(key: str, table: SeriesTable, where: Mapping[str, object], row
 
     A suggested value selects a register together with its twins, so that no part of the day is lost.
     """
-    kinds = {name: list(dict.fromkeys(table.columns[name][k] for k in rows)) for name in table.labels}
+    # A column that numbers the rows or tells the time of day would select only a part of one series.
+    most = max(2, 0.75 * len(table.places))
+    names = [x for x, cells in table.labels.items() if len(cells) <= most and not table.resembles_hours(x)]
+    kinds = {name: list(dict.fromkeys(table.columns[name][k] for k in rows)) for name in names}
 
     def rank(name: str) -> tuple[float, int]:
         groups = [table.time_indices[table.group_rows(name)[cell]] for cell in kinds[name]]

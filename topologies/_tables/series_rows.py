@@ -16,7 +16,7 @@ import numpy as np
 from vicinal.interface.errors import format_for_error, format_name_list, invalid
 from vicinal.topologies._files.table_loading import normalise_column_name
 from vicinal.topologies._tables.series_columns import find_zone_column
-from vicinal.topologies._tables.series_table import RANGE_SEPARATOR, refuse_daily_rows
+from vicinal.topologies._tables.series_table import HOUR_RANGE, RANGE_SEPARATOR, refuse_daily_rows
 from vicinal.topologies._tables.table_times import (
     SECONDS_PER_DAY,
     TimeError,
@@ -138,6 +138,7 @@ def _read_rows(
     if first[1:]:
         # A workbook's dates have the time 00:00:00.
         days = (re.sub(r"[ T]00:00(:00)?$", "", day) for day in table.columns[first[0]])
+        texts = [HOUR_RANGE.sub(r"\1:00 - \2:00", clock) for clock in texts]
         texts = [clock and f"{day} {clock}".strip() for day, clock in zip(days, texts, strict=True)]
     if day_first is None:
         # ENTSO-E calls its periods "market time units", and always writes the day first.

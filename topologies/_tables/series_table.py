@@ -38,6 +38,11 @@ if TYPE_CHECKING:
     Indices = NDArray[np.intp]
 
 RANGE_SEPARATOR = re.compile(r" [-\u2013] |(?<=:\d\d)\u2013|(?<=^\d\d:\d\d)-(?=\d\d:\d\d$)")
+HOUR_RANGE = re.compile(r"\A(?:kl\.?\s?)?([01]\d|2[0-3])\s?[-\u2013]\s?([01]\d|2[0-4])\Z", re.I)
+_HOUR_HEADING = re.compile(
+    r"(hours?|hr|he|h?ora|heure|stunde|uur|time|timme|tid|uhrzeit|period[eo]?|interval|quarter|minute)\b",
+    re.I,
+)
 _MISSING_VALUES = frozenset(
     {"", "-", "--", "\u2013", "n/e", "n/a", "na", "nan", "null", "none", "#n/a", "unknown", "unavailable"}
 )
@@ -90,6 +95,12 @@ class SeriesTable:
                 found[name] = "clock" if undated else "stamp" if timed else "date"
         # A time that all rows share is that of the export, or a customer number that resembles a Unix time.
         varying = {name: x for name, x in found.items() if x != "stamp" or self.distinct[name][1:]}
+        if set(varying.values()) == {"date"} and len(self.distinct[next(iter(varying))]) < len(self.places):
+            for name, cells in self.distinct.items():
+                if cells[1:] and all(
+                    x and (int(x[2]) - int(x[1])) % 24 == 1 for x in map(HOUR_RANGE.match, cells)
+                ):
+                    varying[name] = "clock"
         return varying if self.places[1:] and set(varying.values()) - {"date"} else found
 
     @cached_property
@@ -122,6 +133,16 @@ class SeriesTable:
         found: dict[tuple[str, ...], int] = {}
         times = zip(*(self.columns[name] for name in self.times), strict=True)
         return np.array([found.setdefault(time, len(found)) for time in times], np.intp)
+
+    def resembles_hours(self, column: str) -> bool:
+        """Return whether a column that is not read as times seems to tell the time of day."""
+        numbers = [re.search(r"\d+", cell) for cell in self.distinct[column][:101]]
+        if column in self.times or not 1 < len(numbers) <= 100 or not all(numbers):
+            return False
+        counts = set(self.times.values()) == {"date"} and {int(x[0][:9]) for x in numbers if x} >= {
+            *range(1, 24)
+        }
+        return counts or bool(_HOUR_HEADING.match(column))
 
     def take_rows(self, rows: Sequence[int]) -> SeriesTable:
         """Return a table of the rows with these indices."""

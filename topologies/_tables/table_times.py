@@ -32,6 +32,8 @@ _CLOCK = re.compile(
 )
 # A zone after a time: "18:00 CET", "18:00 (CEST)" or "18:00 [Europe/Berlin]".
 _ZONE_SUFFIX = re.compile(r"(.*\S) ?\[([^\[]+)\]|(.*\S) (?:\(([A-Z/]+)\)|([A-Z]{3,4}))")
+# A dot separates hours from minutes only after a date, because 7.30 alone may be a number.
+_DOTTED_CLOCK = re.compile(r"\A(\d+[-./]\d+[-./]\d+[ T])(\d\d?(?:\.\d\d){1,2})(?![.\d])")
 _DAY_FIRST_HINT = ", or --set inputs.day_first=true or false"
 _DAYS = re.compile(r"(\d{1,4}) days?")  # Python, pandas and workbooks write durations as "1 day, 2:00:00"
 _WEEKDAY = re.compile(r"\A(mon|tue|wed|thu|fri|sat|sun)[a-z]*,? ", re.I)
@@ -125,7 +127,7 @@ def parse_time(text: str, *, day_first: bool | None) -> WrittenTime:
     Raises:
         TimeError: if the text is not a time.
     """
-    text = " ".join(text.split())
+    text = _DOTTED_CLOCK.sub(lambda x: x[1] + x[2].replace(".", ":"), " ".join(text.split()))
     if suffix := _ZONE_SUFFIX.fullmatch(text):
         name = suffix[2] or suffix[4] or suffix[5]
         hours = None if suffix[2] else ABBREVIATION_OFFSETS.get(name)

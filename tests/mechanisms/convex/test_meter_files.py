@@ -444,3 +444,41 @@ def test_a_day_inside_a_gap_keeps_the_step_of_the_meter(keys, power):
 def test_rates_by_the_clock_have_no_gaps():
     rates = {"02:00": 0.1, "05:00": 0.2, "08:00": 0.3, "23:00": 0.2}
     assert not [x for x in load({"flat": 1, "shop": 1}, tariff=rates, **EVENING).notes if "no value" in x]
+
+
+@pytest.mark.parametrize(
+    "form", ["{0};{1:02} - {2:02}", "{0};{1:02}\xa0-\xa0{2:02}", "{0};Kl. {1:02}-{2:02}", "{0} {1:02}.00;x"]
+)
+@pytest.mark.parametrize(
+    ("day", "hours"), [("2027-03-28", [0, 1, *range(3, 24)]), ("2027-10-31", [0, 1, 2, *range(2, 24)])]
+)
+def test_ranges_of_hours_and_dotted_times_are_read_when_the_clocks_change(form, day, hours):
+    rows = "".join(f"{form.format(day, hour, (hour + 1) % 24)};{k}\n" for k, hour in enumerate(hours))
+    powers, _ = read("day;part;kW\n" + rows, {"timezone": "Europe/Oslo", "start": day})
+    assert powers == list(range(len(hours)))
+
+
+@pytest.mark.parametrize("form", ["{}", "H{}", "{:02}.00", "{:02}Ê-Ê00"])
+@pytest.mark.parametrize(("heading", "hours"), [("Hora", [1, 2]), ("x", range(24)), ("x", range(1, 26))])
+def test_numbered_hours_are_refused_by_name(form, heading, hours):
+    rows = "".join(f"25.01.2027;{form.format(hour)};1\n" for hour in hours)
+    with pytest.raises(ScenarioError, match=f"column '{heading}' is not read as the time of day") as error:
+        read(f"day;{heading};kW\n{rows}", column="kW")
+    assert ".where" not in str(error.value)
+
+
+@pytest.mark.parametrize(
+    ("heading", "cells"), [("id", "1234"), ("row", "abcd"), ("Quarter", ["Q1", "Q2"] * 2)]
+)
+def test_no_hint_selects_by_a_row_number_or_a_part_of_the_hour(heading, cells):
+    rows = "".join(f"25.01.2027 {18 + k // 2}:00;{cell};{k}\n" for k, cell in enumerate(cells))
+    with pytest.raises(ScenarioError, match="correct the file"):
+        read(f"time;{heading};kW\n{rows}", column="kW")
+
+
+def test_a_total_does_not_take_turns_with_its_own_rows():
+    rows = [("18:00", "18:30", 1, "Part"), ("18:30", "19:00", 2, "Part"), ("18:00", "19:00", 3, "Sum")]
+    text = "from;to;kWh;Type\n" + "".join("25.01.2027 {};25.01.2027 {};{};{}\n".format(*x) for x in rows)
+    powers, notes = read(text, where={"Type": "Part"})
+    assert powers == [2, 4]
+    assert not [x for x in notes if "Sum" in x]
