@@ -382,7 +382,8 @@ def _describe_best_gain(report: DeviationReport, total: float, best: DeviationPo
     why = "an agent that misreports from the start shifts the equilibrium the others reach"
     if not report.learning_matters:
         why = "the same as with the others fixed"
-    return f"size {best.size:g} gains {total:.4g}{_format_percentage(total, honest, report.scale)}: {why}"
+    gain = f"{total:.4g}{_format_percentage(total, honest, report.scale)}"
+    return f"size {best.size:g} gains {gain}{' in sum' * (len(report.agents) > 1)}: {why}"
 
 
 def _format_percentage(gain: float, honest: float, scale: float) -> str:
