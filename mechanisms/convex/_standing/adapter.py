@@ -92,6 +92,8 @@ class HorizonAdapter(StandingAdapter):
         )
         if self.network.pooled:
             self._check_limits()
+            pairs = {(j, a) for own in self._public.values() for j, a in own["coefficients"].items() if a}
+            self._unequal = len(pairs) > len(dict(pairs))
             if self.price_cap is not None and is_masked(self.spec):
                 reason = "cars are admitted by totals per rank and lot, which would show single cars' claims"
                 raise masking_conflict(
@@ -223,6 +225,7 @@ class HorizonAdapter(StandingAdapter):
                 tuple(self.step / weight for weight in public["coefficients"].values()),
                 self.price_cap,
                 self._max_power_within_shares(member, occasion.average_fallback),
+                self._unequal,
             )
         plan = plan_device(private, horizon, grants, occasion.memory)
         if (ended := series_end(private["tariff"])) <= horizon.first * horizon.interval:

@@ -32,6 +32,9 @@ _LEEWAY = 1e-3
 # share would deliver. Missing energy costs the corresponding multiple of the cap, so the car that is furthest
 # beyond its share goes short first. The lowest cost exceeds any difference of the capped tariff.
 _TIER_STARTS, _TIER_COSTS = (0.0, 1.0, 1.5, 2.0, 3.0), (6.0, 5.0, 4.0, 3.0, 2.0)
+# The room of 1 kW on one phase can give a three-phase car 3 kW. Where coefficients differ, the first tier
+# must therefore cost over three times the second. Its cost stays that of members with earlier versions.
+_UNEQUAL_TIER_COSTS = (6.0, 1.9, 1.7, 1.5, 1.3)
 
 
 @dataclass(frozen=True)
@@ -44,6 +47,7 @@ class GrantedLimits:
         steps: for each shared limit of the device, the rounding unit of shares converted to power.
         price_cap: the network's highest price of energy, or None. It lets vehicles miss energy.
         average_fallback: the power that the fallback share allows, on average over any turns.
+        unequal: whether the members of some limit have different coefficients in it.
     """
 
     limit_of: Callable[[int], float]
@@ -51,6 +55,7 @@ class GrantedLimits:
     steps: Vector
     price_cap: float | None = None
     average_fallback: float = 0.0
+    unequal: bool = False
 
     def drawn_power(self, number: int, power: float, min_power: float = 0.0) -> float:
         """Return the most that a device can draw in an interval. It pauses below ``min_power``."""
@@ -216,7 +221,9 @@ def _plan_vehicle(
         problem = _allow_missing_energy(
             _model_delayed_charging(use, need, power, before, delay, square),
             np.diff(np.clip(edges, 0.0, need)),
-            grants.price_cap * horizon.hours * np.array(_TIER_COSTS),
+            grants.price_cap
+            * horizon.hours
+            * np.array(_UNEQUAL_TIER_COSTS if grants.unequal else _TIER_COSTS),
         )
         window = ChargingWindow(
             first=arrive,

@@ -27,6 +27,26 @@ def test_cars_whose_shares_are_below_their_minimum_charge_one_after_another(stud
     assert sum(figures(summary, "due").values()) == pytest.approx(0, abs=1e-12)
 
 
+@pytest.mark.parametrize("interval", [1800, 3600])
+def test_three_phase_cars_do_not_displace_a_single_phase_car_within_its_share(study, interval):
+    """The minimums do not fit together, so rounding costs some car part of an interval at its minimum."""
+    thirds = dict.fromkeys("ab", 1 / 3)
+    limits = {j: {"upper": 3.68, "coefficients": thirds} for j in ("L1", "L2", "L3")}
+    limits["L1"]["coefficients"] = thirds | {"c": 1}
+    network = CAPPED | {
+        "topology": ring("abc"),
+        "fallback": {"a": [1.14, 1.84, 1.84], "b": [1.14, 1.84, 1.84], "c": [1.4, 0, 0]},
+        "environment": CAPPED["environment"] | {"limits": limits, "periods": 8},
+        "decisions": {"interval": interval, "guard": 10},
+    }
+    rows = [*(f"18:00,{i},vehicle,11,4.14,23,22:00" for i in "ab"), "18:00,c,vehicle,3.68,1.38,5,22:00"]
+    _, summary = study(network, "\n".join([HEADER, *rows]))
+    charged = figures(summary, "charged")
+    assert list(failed(summary)) == ["demands"]
+    assert charged["c"] > 5 - 1.38 * interval / 3600
+    assert min(charged["a"], charged["b"]) > 3 * 1.14 * 4 - 4.14 * interval / 3600
+
+
 def test_an_impossible_request_falls_short_alone_and_pays(study):
     table = f"{HEADER}\n18:00,a,vehicle,1000,4.14,9000,22:00\n18:00,b,vehicle,11,4.14,10,22:00"
     code, summary = study(CAPPED, table)
