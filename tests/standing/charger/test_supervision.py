@@ -257,6 +257,56 @@ def test_a_coarse_or_slow_register_at_a_high_voltage_is_no_excess(step, refresh)
         energy += power / 3.6
 
 
+@pytest.mark.parametrize(
+    ("status", "limit", "watts", "growth", "seconds", "doubtful"),
+    [
+        ("Charging", 11, 0, 0, 200, True),
+        ("Charging", 11, 0, 0, 150, False),  # a slow start
+        ("Charging", 11, 30, 0, 400, False),  # a trickle that only the power shows
+        ("Charging", 11, 0, 0.2, 400, False),  # one that only the register shows
+        ("Charging", 0, 0, 0, 400, False),
+        ("SuspendedEV", 11, 0, 0, 400, False),
+    ],
+)
+async def test_a_dead_meter_is_doubtful(bench, status, limit, watts, growth, seconds, doubtful):
+    charger = await bench.commission()
+    assert await bench.offer((0, limit))
+    charger.car_draws = False
+    await report_status(bench, status)
+    for k in range(seconds // 10):
+        bench.now += 10
+        samples = [
+            {"value": str(int(1000 * charger.register + growth * k))},
+            {"value": str(watts), "measurand": "Power.Active.Import"},
+        ]
+        await charger.send(
+            call.MeterValues(1, [{"timestamp": charger.timestamp(), "sampled_value": samples}])
+        )
+    await bench.settle()
+    assert ("stands still" in (bench.problems["charger meter"] or "")) == doubtful
+    assert bool(findings(bench, "doubt")) == doubtful
+
+
+def test_an_excess_in_stored_values_is_dated_from_the_last_live_reading():
+    record = ChargerRecord(ceiling=((0.0, 0.0),), resolution_kwh=0.001)
+    check = RegisterCheck(record, CurrentCeiling(record, Wiring(3, 230), 2))
+    check.add_reading(MeterReading(START, 5.0, 0.0), START, 1, live=True)
+    for register, starts in ((5.0, False), (5.04, True)):
+        reading = MeterReading(START + 16, register, None)
+        change = check.add_transaction_value(reading, START + 16, 1, starts=starts)
+    assert "within 16 s" in change.excess
+
+
+async def test_an_aborted_commissioning_test_is_reported(bench):
+    charger = await bench.connect()
+    assert await bench.offer((0, 11))
+    await charger.plug_in()
+    await bench.wait(20)
+    assert await bench.offer((0, 0))
+    await bench.wait(10)
+    assert "the last test was aborted, because the limit fell" in bench.problems["charger"]
+
+
 def test_the_register_at_the_start_of_a_transaction_is_not_the_present_one():
     samples = [{"value": "7000"}, {"value": "5000", "context": "Transaction.Begin"}]
     assert parse_meter_values([{"sampled_value": samples}], 230, 0)[0].register == 7

@@ -173,6 +173,7 @@ class ChargerMonitor:
             supervisor.connectors = max(supervisor.connectors, session.highest_connector)
         if status is None:
             return
+        self._register.note_status(status)
         if supervisor.sample_seconds:
             supervisor.check_status(status, since, now)
         drawing = supervisor.drew_at > max(since, now - readings.longest_silence(self._sample_seconds))

@@ -25,6 +25,8 @@ _POWER_TOLERANCE, _COMPARED_KWH = 0.25, 1.0
 # A meter that reports the power of one phase is off by a factor of 3. A register that outruns the power by
 # more than this factor, and at more kW than 63 A give, has a wrong unit and says nothing about the limits.
 _WRONG_UNIT_FACTOR, _WRONG_UNIT_KILOWATTS = 4.0, 50.0
+# A car may take a while to start. After this many seconds of charging at 0 W, the meter is doubted.
+_STANDSTILL_SECONDS = 180.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,11 +75,18 @@ class RegisterCheck:
         self._missing_since, self._may_restart = math.inf, False
         self._comparison = _Comparison()
         self._restored_at = self.arrived
+        self._charging, self._standstill = False, 0.0
 
     @property
     def watched_until(self) -> float:
         """The Unix time of the latest live reading. The charger took any that it has stored after it."""
         return max(self._power_at, self._restored_at)
+
+    def note_status(self, status: str) -> None:
+        """Take note of the charger's status. A pause that the limit imposes does not end a standstill."""
+        self._charging = status == "Charging"
+        if not self._charging and status != "SuspendedEVSE":
+            self._standstill = 0.0
 
     def add_reading(self, reading: MeterReading, now: float, sample: float, *, live: bool) -> RegisterChange:
         """Judge a meter value.
@@ -102,8 +111,16 @@ class RegisterCheck:
             self._comparison = _Comparison(least=owed, most=owed)
         elif unbroken and self.arrived == now:
             self._compare_with_power(counted, now - since, sample)
-        excess = self._compare_with_limits(counted, since)
+        if counted or reading.power != 0:
+            self._standstill = 0.0
+        elif unbroken and self._charging and self._ceiling.has_offered(since, now):
+            self._standstill += self.arrived - since
+        if self._standstill >= _STANDSTILL_SECONDS:
+            doubt = doubt or "the charger says that it is charging, but its meter stands still at 0 W"
+        excess = self._compare_with_limits(counted, since, sample)
         if live and self.arrived == now:
+            # Only a live reading dates the register. Values that were stored offline arrive in a burst.
+            self._within_at = now if self.surplus <= 0 else self._within_at
             unreported = abs(now - reading.time) + 1 + sample if counted else _REFRESH_SECONDS
             self.surplus = max(self.surplus, -self._ceiling.allowed_energy(now - unreported, now))
         fault = self._record.register_fault
@@ -183,11 +200,10 @@ class RegisterCheck:
             record.register_fault = None if agrees else record.register_fault
             self._comparison = _Comparison()
 
-    def _compare_with_limits(self, counted: float, since: float) -> str | None:
+    def _compare_with_limits(self, counted: float, since: float, sample: float) -> str | None:
         if self.arrived < since:  # the agent's clock was set back
             return None
-        if self.surplus <= 0:
-            self._within_at = since
+        self._within_at = self._within_at or self.arrived
         self.surplus += counted - self._ceiling.allowed_energy(since or self.arrived, self.arrived)
         if self._record.register_too_fast:
             self.surplus = min(self.surplus, 0.0)
@@ -196,7 +212,7 @@ class RegisterCheck:
         surplus, self.surplus = self.surplus, 0.0
         return (
             f"drew at least {surplus:.3g} kWh more than its limits allowed within "
-            f"{self.arrived - self._within_at:,.0f} s, according to its energy register"
+            f"{max(self.arrived - self._within_at, sample):,.0f} s, according to its energy register"
         )
 
 

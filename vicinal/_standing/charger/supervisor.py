@@ -125,6 +125,8 @@ class ChargerSupervisor:
         if self._test is not None and now >= self._test.end:
             cause = self._meter_fault or f"the meter did not show the car {self._test.missing_stage}"
             self._test, self._retest_reason = None, f": in the last test, {cause}"
+        if self._test is not None and not self._test.fits(allowed, now):
+            self._retest_reason = ": the last test was aborted, because the limit fell"
         self._test = self._test or CommissioningTest(now, self.reaction_seconds, self._period_count)
         if can_test and self.trusted and self._test.fits(allowed, now):
             return self._test.periods
