@@ -159,8 +159,7 @@ def _choose_agents(
     stakes = {i: abs(margins[i]) if i in margins else trials.measure_stake(honest, i) for i in able}
     ranked = sorted(able, key=lambda i: (-stakes[i], -sum(map(abs, collect_numbers(trials.entry_of(i))))))
     if not margins and not trials.is_direct and all(stakes[i] == abs(trials.payoff(honest, i)) for i in able):
-        # Without money, those with most at stake already get what they want, so sample the whole range.
-        ranked = list(dict.fromkeys([ranked[0], ranked[len(ranked) // 2], ranked[-1]]))
+        ranked = list(able)  # without money, those with most at stake already get what they want
     chosen, rest = ranked[:DEFAULT_AGENTS], ranked[DEFAULT_AGENTS:] if trials.is_direct else []
     marginal = sorted((i for i in rest if stakes[i]), key=lambda i: abs(trials.payoff(honest, i)))
     losers = [i for i in rest if not stakes[i]]
