@@ -105,7 +105,7 @@ def report_finds(trials, bugs, seeds, *, with_table):
             cells.append(
                 f"{method} {found}/{seeds}, median {median(seconds):4.1f} s, most {max(seconds):4.1f} s"
             )
-        print(f"{name:12}{bug:28}{'   '.join(cells)}", flush=True)
+        print(f"{name:16}{bug:28}{'   '.join(cells)}", flush=True)
     print("; ".join(f"{method} found {count} of {seeds * len(bugs)}" for method, count in totals.items()))
 
 
@@ -115,7 +115,7 @@ def report_correct(trials, names):
         verdict = (
             f"FAILS {outcome.check}" if isinstance(outcome, Failure) else f"passes {outcome.runs:,} runs"
         )
-        print(f"{name:12}{verdict} in {seconds:.1f} s", flush=True)
+        print(f"{name:16}{verdict} in {seconds:.1f} s", flush=True)
 
 
 def report_shrinking(trials, bugs):
@@ -126,7 +126,7 @@ def report_shrinking(trials, bugs):
             sizes.append(len(outcome.faults.get("event", ())))
             rates = sorted(outcome.faults.keys() - {"event", "until"})
             print(
-                f"{name:12}{bug:28}{sizes[-1]} events, rates {rates}, {seconds:.1f} s with the search",
+                f"{name:16}{bug:28}{sizes[-1]} events, rates {rates}, {seconds:.1f} s with the search",
                 flush=True,
             )
     print(f"{sum(size <= 5 for size in sizes)} of {len(sizes)} failures have at most five events")
