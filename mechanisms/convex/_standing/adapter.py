@@ -44,6 +44,8 @@ if TYPE_CHECKING:
 _PROFILE_KEYS = ("power", "outside", "low", "high", "linear", "u", "tariff")
 _BOUND_KEYS = ("upper", "lower", "equal")
 _TIME_KEYS = {"vehicle": ("arrive", "depart", "measured"), "heat-pump": ("measured",)}
+# In seconds. A later departure is no next clock time, and may be a slip such as 70:00 for 07:00.
+_LONGEST_DAY = 25 * 3600
 # The key that holds a reading of each device's state.
 _READING_KEYS = {"vehicle": "energy", "heat-pump": "start"}
 
@@ -320,10 +322,12 @@ class HorizonAdapter(StandingAdapter):
 
     def list_input_warnings(self, private: PrivateInput, now: float) -> list[str]:
         zone, warnings = self._reader.zone or UTC, []
-        if private["device"].get("energy") and (depart := private["times"].get("depart", math.inf)) <= now:
-            warnings.append(
-                f"depart: {format_time(depart, zone)} is in the past, so the vehicle does not charge"
+        depart = private["times"].get("depart") if private["device"].get("energy") else None
+        if depart is not None and not now < depart <= now + _LONGEST_DAY:
+            doubt = (
+                "in the past, so the vehicle does not charge" if depart <= now else "more than a day ahead"
             )
+            warnings.append(f"depart: {format_time(depart, zone)} is {doubt}")
         if (ended := series_end(private["tariff"])) <= now:
             warnings.append(f"tariff: ended on {format_time(ended, zone)}; its last value is kept")
         return warnings

@@ -118,6 +118,8 @@ def test_outdated_prices_and_departures_get_a_notice(tmp_path):
     pool = network(tmp_path).pool("a", CAR)
     warn = [pool.list_input_warnings(pool.check_input({}), unix(CAR["depart"]) + k) for k in (-1, 1)]
     assert warn == [[], ["depart: 2027-01-05 06:00+00:00 is in the past, so the vehicle does not charge"]]
+    early = pool.list_input_warnings(pool.check_input({}), unix(CAR["depart"]) - 60 * 3600)
+    assert early == ["depart: 2027-01-05 06:00+00:00 is more than a day ahead"]
 
 
 def test_an_update_may_give_local_times(tmp_path):
