@@ -35,8 +35,8 @@ def test_a_command_names_the_interpreter_and_the_packages(monkeypatch, pip, uv, 
     monkeypatch.setattr(installation, "find_spec", lambda name: pip or None)
     monkeypatch.setattr(installation.shutil, "which", lambda name: uv)
     command = installation.install_extra_command("check")
-    assert shlex.split(command) == [*start, "cvxpy>=1.5", "clarabel>=0.9"]
-    assert command.endswith("'clarabel>=0.9'")
+    assert shlex.split(command) == [*start, "cvxpy>=1.5", "clarabel>=0.11"]
+    assert command.endswith("'clarabel>=0.11'")
 
 
 def test_no_message_or_page_asks_the_package_index_for_vicinal():

@@ -2,6 +2,7 @@
 
 import random
 import re
+from pathlib import Path
 
 import networkx as nx
 import pytest
@@ -45,7 +46,8 @@ def test_lockstep_and_the_virtual_network_agree_on_any_connected_graph(seed):
 
 
 @pytest.mark.processes
-def test_processes_agree_with_lockstep():
+def test_processes_agree_with_lockstep(monkeypatch):
+    monkeypatch.setenv("PYTHONPATH", str(Path(__file__).parents[2]))  # a dependency also installs `tests`
     run_in_modes(0, list(HELPERS), [{"lockstep": True}, {"hosts": 2}])
 
 
