@@ -43,11 +43,12 @@ test-changed: $(VENV)/.installed
 
 # The quick tests, the commands and both MQTT clients, with the lowest version of each dependency that pyproject.toml
 # allows. Old versions use each other's deprecated names, so warnings are no errors here. The t quantiles of old SciPy
-# versions are too inexact to serve as a reference.
+# versions are too inexact to serve as a reference, and old matplotlib warns under a newer pyparsing.
 LOWEST := $(VENV)/lowest
 test-lowest: $(VENV)/.installed
 	$(BIN)/uv venv --quiet --clear --python python3.11 $(LOWEST)
-	$(BIN)/uv pip install --quiet --python $(LOWEST) --resolution lowest-direct --editable '.[$(LOWEST_EXTRAS)]'
+	$(BIN)/uv pip install --quiet --python $(LOWEST) --resolution lowest-direct --editable '.[$(LOWEST_EXTRAS)]' \
+	    pyparsing==3.1.1
 	$(LOWEST)/bin/python -m pytest -n auto --dist loadfile -W default -m 'not processes and not slow' \
 	    -k 'not students_quantile' \
 	    $(addprefix tests/,$(QUICK) cli broker/test_transport_contract.py)
