@@ -106,6 +106,21 @@ def pad_with_zeros(
     return replace(series, edges=edges, values=values), lengths
 
 
+def find_first_difference(first: TimeSeries, second: TimeSeries) -> float | None:
+    """Return the earliest time at which two series have different values, or only one has any, or None."""
+    starts = np.union1d(first.edges, second.edges)[:-1]
+    is_same = np.isclose(_get_values(first, starts), _get_values(second, starts), atol=0)
+    return None if is_same.all() else float(starts[is_same.argmin()])
+
+
+def _get_values(series: TimeSeries, times: NDArray[np.float64]) -> NDArray[np.float64]:
+    """Return the values at these times, and NaN outside a dated series."""
+    if not series.dated:
+        times = series.edges[0] + (times - series.edges[0]) % SECONDS_PER_DAY
+    values = np.concatenate([[np.nan], series.values, [np.nan]])
+    return values[np.searchsorted(series.edges, times, side="right")]
+
+
 def _fill_zeros(
     timeline: Timeline, numbers: NDArray[np.float64], idle: Indices, *, all_blanks: bool
 ) -> NDArray[np.float64]:

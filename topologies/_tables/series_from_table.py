@@ -5,19 +5,20 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import replace
 from functools import cached_property
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 import numpy as np
 
-from vicinal.interface.errors import format_for_error, invalid
+from vicinal.interface.errors import Invalid, format_for_error, invalid
 from vicinal.topologies._sections.overrides import TimedValues
 from vicinal.topologies._tables import series_columns, series_rows
-from vicinal.topologies._tables.series_building import build_series, pad_with_zeros
+from vicinal.topologies._tables.series_building import build_series, find_first_difference, pad_with_zeros
 from vicinal.topologies._tables.series_flaws import explain_word
 from vicinal.topologies._tables.series_notices import (
     Reading,
     are_stamps_doubtful,
     describe_blanks,
+    describe_differing_keys,
     describe_likely_sensor,
     describe_stamps,
     describe_times,
@@ -43,15 +44,29 @@ from vicinal.topologies._tables.series_zones import (
     find_varying_zone_column,
 )
 from vicinal.topologies._tables.table_file import find_column
+from vicinal.topologies._tables.time_series import format_time
 from vicinal.topologies._tables.time_zones import read_zone
 from vicinal.topologies._tables.units import unit_in_heading
 
 if TYPE_CHECKING:
     from datetime import tzinfo
 
-    from vicinal.topologies._tables.series_options import SeriesRequest
+    from numpy.typing import NDArray
+
+    from vicinal.topologies._tables.series_flaws import Flaw
+    from vicinal.topologies._tables.series_options import SeriesOptions, SeriesRequest
     from vicinal.topologies._tables.series_sources import SeriesSources
+    from vicinal.topologies._tables.series_table import Indices
     from vicinal.topologies._tables.time_series import TimeSeries
+
+
+class _BuiltSeries(NamedTuple):
+    """The first three attributes of ``TableSeries``, and the rows in which another register counts."""
+
+    series: TimeSeries
+    lengths: NDArray[np.float64]
+    flaws: list[Flaw]
+    zeros: Indices
 
 
 class TableSeries:
@@ -76,19 +91,15 @@ class TableSeries:
         self._selected = self._read_column(self._select_rows())
         self.has_loose_zone = False
         self._zone, self._zone_place = self._find_zone()
-        self._rows = self._find_stated_rows() if self._options.time else self._guess_rows()
-        column, timeline = self._rows.column, self._rows.timeline
-        self._zeros = find_idle_rows(timeline, column.numbers, self._rows.idle)
-        series, lengths, self.flaws = build_series(self._key, self._options, column, timeline, self._zeros)
-        if (whole_timeline := self._rows.whole_timeline) is not None:
-            if self._options.gaps == "zero":
-                series, lengths = pad_with_zeros(series, lengths, whole_timeline)
-            elif request.is_metered:
-                advice = f'; {self._key}.gaps = "zero" makes it zero while only other sensors have rows'
-                series = replace(series, time_advice=series.time_advice + advice)
-        self.series = replace(series, gaps_may_be_zero=request.is_metered)
-        self.lengths = lengths
-        if self._options.gaps != "zero":
+        self._search = TwinSearch(request, sources, self._read_timeline, lambda: self._unit.is_energy)
+        if self._options.time:
+            self._rows = self._find_stated_rows(self._options)
+        else:
+            self._rows = self._search.find_rows(self._whole, self._selected)
+        self._has_zero_gaps = self._options.gaps == "zero" or self._search.rests_in_pauses(self._rows)
+        options = self._options.model_copy(update={"gaps": "zero"}) if self._has_zero_gaps else self._options
+        self.series, self.lengths, self.flaws, self._zeros = self._build(options, self._rows)
+        if not self._has_zero_gaps:
             self._note_blank_ends()
 
     def convert(self) -> tuple[TimeSeries, Reading | None]:
@@ -191,7 +202,7 @@ class TableSeries:
                 "add that column to time"
             )
 
-    def _read_timeline(self, table: SeriesTable) -> Timeline:
+    def _read_timeline(self, table: SeriesTable, stated_step: float | None = None) -> Timeline:
         options = self._options
         columns = find_time_columns(table, self._selected.name)
         settings = TimeSettings(
@@ -200,31 +211,39 @@ class TableSeries:
             day_first=options.day_first,
             stamps_end=options.stamps == "end" if options.stamps else not columns.start,
             pattern=options.time_format,
-            stated_step=options.every,
+            stated_step=stated_step,
             lone_step=self._request.lone_step or 3600,
         )
         return self._sources.once(
             (table, settings), lambda: series_rows.read_timeline(self._key, table, settings)
         )
 
-    def _find_stated_rows(self) -> SeriesRows:
+    def _find_stated_rows(self, options: SeriesOptions) -> SeriesRows:
         """Return only the rows that have a value."""
         column = self._selected
-        timeline = self._read_timeline(column.table)
+        timeline = self._read_timeline(column.table, options.every)
         is_own = column.has_value[timeline.positions]
         if np.isin(timeline.times[~is_own], timeline.times[is_own]).any():
             # Another sensor's row in an hour that the clocks repeat would pass for the first of the two.
             column = column.drop_blank_rows()
-            timeline = self._read_timeline(column.table)
+            timeline = self._read_timeline(column.table, options.every)
         else:
             timeline = timeline.select(is_own)
-        whole_timeline = self._read_timeline(self._whole) if self._options.gaps == "zero" else None
+        whole_timeline = self._read_timeline(self._whole, options.every) if options.gaps == "zero" else None
         return SeriesRows(column, timeline, whole_timeline)
 
-    def _guess_rows(self) -> SeriesRows:
-        """Return the rows that have a value, those of gaps, and those of twin registers."""
-        search = TwinSearch(self._request, self._sources, self._read_timeline, lambda: self._unit.is_energy)
-        return search.find_rows(self._whole, self._selected)
+    def _build(self, options: SeriesOptions, rows: SeriesRows) -> _BuiltSeries:
+        """Return the series of these rows. If its gaps are zero, it spans the rows that were left out too."""
+        is_metered = self._request.is_metered
+        zeros = find_idle_rows(rows.timeline, rows.column.numbers, rows.idle)
+        series, lengths, flaws = build_series(self._key, options, rows.column, rows.timeline, zeros)
+        if rows.whole_timeline is not None:
+            if options.gaps == "zero":
+                series, lengths = pad_with_zeros(series, lengths, rows.whole_timeline)
+            elif is_metered:
+                advice = f'; {self._key}.gaps = "zero" makes it zero while only other sensors have rows'
+                series = replace(series, time_advice=series.time_advice + advice)
+        return _BuiltSeries(replace(series, gaps_may_be_zero=is_metered), lengths, flaws, zeros)
 
     def _note_blank_ends(self) -> None:
         column = self._rows.column
@@ -246,9 +265,15 @@ class TableSeries:
                 ignored=find_export_zone(table),
             ),
             describe_stamps(options, timeline, self._sources.notes),
-            describe_blanks(options, has_idle_rows=self._zeros.size > 0, set_step=blanks_set_step),
+            describe_blanks(
+                options,
+                rests_in_pauses=self._has_zero_gaps,
+                has_idle_rows=self._zeros.size > 0,
+                set_step=blanks_set_step,
+            ),
             describe_likely_sensor(options) if self._rows.has_likely_sensor else "",
         )
+        keys = self._complete_keys(unit.name) if options.file else {}
         where_columns = (find_column(each, list(table.columns), self._key) for each in options.where)
         return Reading(
             source=options.file or self._key,
@@ -262,18 +287,25 @@ class TableSeries:
             registers={name, *(cell for each in where_columns for cell in table.group_rows(each))},
             twins=self._rows.twins,
             times=describe_times(timeline, list_unread_times(table, name, timeline.settings.columns)),
-            keys=self._complete_keys(unit.name) if options.file else {},
-            keys_differ=self._has_unstatable_zeros(),
+            keys=keys,
+            keys_warning=self._try_keys(keys) if keys and not options.time else "",
         )
 
-    def _has_unstatable_zeros(self) -> bool:
-        """Does ``gaps = "zero"`` with ``time`` fail to reproduce the zeros? It cannot spare a missing
-        reading, nor end rows at different lengths.
-        """
-        if not (self._zeros.size or self._options.gaps == "zero"):
-            return False
-        lengths = _find_lengths_set_by_blanks(self._rows)
-        return bool(self.series.gaps) or len(lengths) > 1
+    def _try_keys(self, keys: Mapping[str, object]) -> str:
+        """Build the series with the suggested ``keys``. Return a warning if that is another series, or ""."""
+        if self._rows.column.has_value.all() and not self._has_zero_gaps:
+            return ""  # Only rows without a value and gaps are treated differently.
+        options = self._options.model_copy(update=keys)
+        try:
+            stated = self._build(options, self._find_stated_rows(options))
+        except Invalid as error:
+            return f"the following keys are not enough ({error})"
+        time = find_first_difference(
+            convert_values(self.series, self.lengths, self._unit.name, options),
+            convert_values(stated.series, stated.lengths, self._unit.name, options),
+        )
+        zone = self.series.zone if self.series.dated else None
+        return "" if time is None else describe_differing_keys(format_time(time, zone))
 
     def _complete_keys(self, unit: str) -> dict[str, object]:
         """Return the given keys together with those that state what was inferred, or {} if nothing was."""
@@ -287,7 +319,7 @@ class TableSeries:
             "unit": unit or own_unit[self._request.quantity],
             "timezone": str(timeline.settings.zone) if timeline.settings.zone and needs_zone else None,
             "stamps": "end" if timeline.settings.stamps_end else "start",
-            "gaps": "zero" if self._zeros.size else "previous",
+            "gaps": "zero" if self._zeros.size or self._has_zero_gaps else "previous",
         }
         if are_stamps_doubtful(options, timeline):
             del inferred["stamps"]  # Pasting "start" would silence the notice that it is probably wrong.

@@ -23,9 +23,6 @@ if TYPE_CHECKING:
 _LISTED_SERIES = 5
 # The notice of a file that is read with more different keys than this gives only those that all share.
 _LISTED_KEYS = 2
-_KEYS_DIFFER = (
-    "the following keys can give other values, because they make every gap zero, and every row a whole step"
-)
 
 
 @dataclass(frozen=True)
@@ -38,7 +35,7 @@ class Reading:
         registers: its column, and the cells that ``where`` selected.
         twins: the columns or cells that have values at the times at which it has none.
         keys: the series' keys together with those that would state what was inferred, or {} if nothing was.
-        keys_differ: whether these can read some gaps or rows without a value differently.
+        keys_warning: says how these would fail to give the same values, or is "".
     """
 
     source: str
@@ -53,7 +50,7 @@ class Reading:
     twins: Sequence[str]
     times: str
     keys: Mapping[str, object]
-    keys_differ: bool
+    keys_warning: str
 
 
 def describe_times(timeline: Timeline, unread: Sequence[str]) -> str:
@@ -101,14 +98,22 @@ def describe_stamps(options: SeriesOptions, timeline: Timeline, notes: list[str]
     return 'times are starts (assumed; stamps = "end" changes it)'
 
 
-def describe_blanks(options: SeriesOptions, *, has_idle_rows: bool, set_step: bool) -> str:
+def describe_blanks(
+    options: SeriesOptions, *, rests_in_pauses: bool, has_idle_rows: bool, set_step: bool
+) -> str:
     """Return the part of a notice that says what the rows without a value mean, or "".
 
     Args:
+        rests_in_pauses: whether gaps are zero because the values pause for hours beside another sensor.
         set_step: whether they make the other rows shorter than these would be alone.
     """
     if options.gaps == "zero":
         return "gaps are zero"
+    if rests_in_pauses:
+        return (
+            "gaps are zero, because only other sensors have rows for hours "
+            '(assumed; gaps = "previous" changes it)'
+        )
     if has_idle_rows:
         return (
             'zero while another register counts (assumed; gaps = "previous" changes it, '
@@ -124,6 +129,14 @@ def describe_likely_sensor(options: SeriesOptions) -> str:
     return (
         "the rows between the readings are another sensor's "
         '(assumed; gaps = "zero" counts them as zero, and time with every sets a shorter step)'
+    )
+
+
+def describe_differing_keys(time: str) -> str:
+    """Return the part of a notice that warns of keys which give another value at a ``time``."""
+    return (
+        f"the following keys give other values, first at {time}, "
+        "because they ignore rows without a value and treat all gaps alike"
     )
 
 
@@ -144,7 +157,7 @@ def describe_file(readings: Sequence[tuple[Reading, float, Iterable[float]]], ho
         f"step {_format_range(minutes)} min",
         *itertools.chain.from_iterable(remarks_by_kind),
         _describe_amounts(series, [mean for _, mean, _ in readings], hours),
-        _KEYS_DIFFER if any(reading.keys and reading.keys_differ for reading in series) else "",
+        next((reading.keys_warning for reading in series if reading.keys_warning), ""),
         _describe_keys([reading.keys for reading in series if reading.keys]),
     ]
     summary = "; ".join(dict.fromkeys(filter(None, parts)))

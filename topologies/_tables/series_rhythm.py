@@ -26,15 +26,19 @@ LIKELY, CERTAIN = 2, 3
 _LONGEST_STEP = 4.1 * 3600
 # So is a step of more than this many usual steps, which has room for a missing reading.
 _LONGEST_STEP_RATIO = 1.5
+# Meters read at least this often. Regular rows that are further apart also fit a timer, or rotating tariffs.
+_LONGEST_METER_STEP = 1.1 * 3600
 # A logger writes the rows of its sensors within this many seconds, which is too short for a register's turn.
 _MOMENT = 60
-# The last three numbers are plain choices, and not critical.
+# The last four numbers are plain choices, and not critical.
 # Two steps are alike if they differ by less than this share, because loggers stamp their rows late.
 _JITTER = 0.2
 # A column keeps its pace if more than this share of its steps are like the step before.
 _STEADY_SHARE = 0.75
 # A register may have this share of its rows between the readings of its twin.
 _STRAY_SHARE = 0.1
+# A grid needs rows at this share of its points. One row halfway is enough, and one after a third is not.
+_OCCUPIED_SHARE = 0.45
 
 
 class ColumnRhythm:
@@ -70,12 +74,16 @@ class ColumnRhythm:
             return CERTAIN  # Registers do not overlap.
         is_off_grid = not self._lie_on_grid(chosen)
         follow_at_once = is_off_grid and self._follow_at_once(chosen)
-        return sum([self.keeps_pace, is_off_grid, follow_at_once, has_other_unit])
+        return sum([self._has_pace_of_meter, is_off_grid, follow_at_once, has_other_unit])
+
+    @cached_property
+    def _has_pace_of_meter(self) -> bool:
+        return self.keeps_pace and bool(np.median(self._distances[self._is_step]) <= _LONGEST_METER_STEP)
 
     def _follow_at_once(self, chosen: NDArray[np.bool_]) -> bool:
         """Do most of the chosen rows within steps come only a moment after a reading?"""
         times = self._timeline.times[chosen & self._is_within_step]
-        delays = times - self._own_times[np.searchsorted(self._own_times, times) - 1]
+        delays = times - self._own_times[self._find_preceding_readings(times)]
         return bool(np.median(delays) <= _MOMENT)
 
     def _fall_within_steps(self, chosen: NDArray[np.bool_]) -> bool:
@@ -88,24 +96,35 @@ class ColumnRhythm:
         return bool(within > _STRAY_SHARE * meanwhile)
 
     def _lie_on_grid(self, chosen: NDArray[np.bool_]) -> bool:
-        """Do the chosen rows divide half of their steps evenly, alone or with those of a third register?"""
-        times = self._timeline.times
-        steps = np.unique(np.searchsorted(self._own_times, times[chosen & self._is_within_step]) - 1)
-        grids = times[chosen | self._is_own], times
-        return any(self._find_even_divisions(grid)[steps].mean() >= 0.5 for grid in grids)
+        """Do the chosen rows divide half of their steps evenly, alone or with those of further registers?
 
-    def _find_even_divisions(self, grid: NDArray[np.float64]) -> NDArray[np.bool_]:
-        """Return for each distance between readings whether the times ``grid`` cut it into equal parts.
-
-        Some rows may be missing, so it is enough that the shortest parts fill most of the distance.
+        Their shortest distance in a step is the spacing of its grid, whose points any row can occupy.
         """
-        grid = np.unique(grid)
-        readings = np.searchsorted(grid, self._own_times)
-        parts = np.diff(grid[readings[0] : readings[-1] + 1])
-        first_parts = readings[:-1] - readings[0]
-        shortest = np.repeat(np.minimum.reduceat(parts, first_parts), np.diff(readings))
-        filled = np.add.reduceat(parts * _are_alike(parts, shortest), first_parts)
-        return filled > self._distances / 2
+        times = self._timeline.times
+        steps = np.unique(self._find_preceding_readings(times[chosen & self._is_within_step]))
+        spacings = self._find_shortest_parts(times[chosen | self._is_own])
+        shares = self._count_occupied_points(spacings) * spacings / self._distances
+        return bool(np.mean(shares[steps] > _OCCUPIED_SHARE) >= 0.5)
+
+    def _find_shortest_parts(self, cuts: NDArray[np.float64]) -> NDArray[np.float64]:
+        """Return for each distance between readings the shortest part into which these times cut it."""
+        cuts = np.unique(cuts)
+        readings = np.searchsorted(cuts, self._own_times)
+        return np.minimum.reduceat(np.diff(cuts[: readings[-1] + 1]), readings[:-1])
+
+    def _count_occupied_points(self, spacings: NDArray[np.float64]) -> NDArray[np.intp]:
+        """Return for each distance between readings how many inner multiples of its spacing have a row."""
+        times = self._timeline.times[self._is_within_step]
+        steps = self._find_preceding_readings(times)
+        multiples = (times - self._own_times[steps]) / spacings[steps]
+        points = np.round(multiples)
+        is_inner = (points > 0) & (points < self._distances[steps] / spacings[steps] - 0.5)
+        is_occupied = is_inner & (np.abs(multiples - points) < _JITTER / 2)
+        distinct_points = np.unique([steps[is_occupied], points[is_occupied].astype(np.intp)], axis=1)
+        return np.bincount(distinct_points[0], minlength=len(spacings))
+
+    def _find_preceding_readings(self, times: NDArray[np.float64]) -> Indices:
+        return np.searchsorted(self._own_times, times) - 1
 
     @cached_property
     def _is_within_step(self) -> NDArray[np.bool_]:
@@ -119,6 +138,17 @@ class ColumnRhythm:
             return np.zeros_like(self._is_own)
         previous = np.maximum(np.searchsorted(starts, timeline.times, side="right") - 1, 0)
         return (starts[previous] < timeline.times) & (timeline.times < ends[previous])
+
+
+def pauses_beside_sensor(times: NDArray[np.float64], sensor_times: NDArray[np.float64]) -> bool:
+    """Return whether the ``times`` pause for longer than any step, while a sensor's rows go on.
+
+    The time before the first and after the last of them counts too.
+    """
+    all_times = np.union1d(times, sensor_times)
+    bounds = np.union1d(times, all_times[[0, -1]])
+    longest_silences = np.maximum.reduceat(np.diff(all_times), np.searchsorted(all_times, bounds[:-1]))
+    return bool(np.any((np.diff(bounds) > _LONGEST_STEP) & (longest_silences <= _LONGEST_STEP)))
 
 
 def _find_steps(distances: NDArray[np.float64]) -> NDArray[np.bool_]:

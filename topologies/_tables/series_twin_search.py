@@ -19,7 +19,7 @@ from vicinal.topologies._tables.series_registers import (
     has_regular_steps,
     states_other_unit,
 )
-from vicinal.topologies._tables.series_rhythm import CERTAIN, LIKELY, ColumnRhythm
+from vicinal.topologies._tables.series_rhythm import CERTAIN, LIKELY, ColumnRhythm, pauses_beside_sensor
 from vicinal.topologies._tables.series_time_columns import find_time_columns
 from vicinal.topologies._tables.series_unit_clues import is_unit_heading
 from vicinal.topologies._tables.table_file import find_column
@@ -47,6 +47,7 @@ class SeriesRows(NamedTuple):
         whole_timeline: the times before rows were left out, or None if that does not matter.
         twins: the columns, or cells of ``where``, that have values at the times at which it has none.
         idle: the rows of those twins that make it zero.
+        sensor_times: the times of the other columns or kinds of rows that were left out as sensors.
         has_likely_sensor: whether rows between the readings are likely, but not certain, to be a sensor's.
     """
 
@@ -55,6 +56,7 @@ class SeriesRows(NamedTuple):
     whole_timeline: Timeline | None = None
     twins: Sequence[str] = ()
     idle: Sequence[Indices] = ()
+    sensor_times: Sequence[NDArray[np.float64]] = ()
     has_likely_sensor: bool = False
 
 
@@ -80,12 +82,24 @@ class TwinSearch:
         signs = self._count_signs_by_row(rows, candidates)
         signs_by_name = {name: int(signs[found].max()) for name, found in candidates.items()}
         needed_signs = self._count_needed_signs(signs_by_name.values())
+        twins = {name: found for name, found in candidates.items() if signs_by_name[name] < needed_signs}
+        sensor_times = [_get_times(rows.timeline, candidates[name]) for name in candidates.keys() - twins]
+        rows = rows._replace(sensor_times=[*rows.sensor_times, *sensor_times])
         rows = self._drop_rows_of_sensors(rows, signs, needed_signs)
         if not has_regular_steps(rows.timeline):
             return rows
-        twins = {name: found for name, found in candidates.items() if signs_by_name[name] < needed_signs}
         idle = [*rows.idle, *twins.values()] if self.request.is_metered else []
         return rows._replace(twins=[*rows.twins, *twins], idle=idle)
+
+    def rests_in_pauses(self, rows: SeriesRows) -> bool:
+        """Return whether an agent's energies pause for hours while the file's other sensors go on, as those
+        of a solar meter do at night. The logger was running, so its gaps are zero.
+        """
+        if not (self.request.is_metered and rows.sensor_times):
+            return False
+        own_rows = np.concatenate([np.flatnonzero(rows.column.has_value), *rows.idle])
+        times, sensor_times = _get_times(rows.timeline, own_rows), np.concatenate(rows.sensor_times)
+        return pauses_beside_sensor(times, sensor_times) and self.is_energy()
 
     def _count_needed_signs(self, signs_of_candidates: Iterable[int]) -> float:
         """Return the signs for which rows are left out. The key ``gaps = "zero"`` outranks a likely sensor.
@@ -112,6 +126,7 @@ class TwinSearch:
         twins = [cell for cell in candidates if signs[cell] < needed_signs]
         if not (self.request.is_metered and _are_enough_for_register(candidates.values(), column)):
             return SeriesRows(column, self.read_timeline(column.table), twins=twins)
+        sensor_rows = [_find_rows_at(merged.table, candidates[cell]) for cell in candidates.keys() - twins]
         idle = []
         if _are_enough_for_register((candidates[cell] for cell in twins), column):
             places = set().union(*(candidates[cell] for cell in twins))
@@ -120,9 +135,10 @@ class TwinSearch:
         return SeriesRows(
             column,
             self.read_timeline(column.table),
-            whole_timeline=merged_timeline if len(twins) < len(candidates) else None,
+            whole_timeline=merged_timeline if sensor_rows else None,
             twins=twins,
             idle=idle,
+            sensor_times=[_get_times(merged_timeline, found) for found in sensor_rows],
             has_likely_sensor=self._reports_likely_sensor(LIKELY in signs.values(), needed_signs),
         )
 
@@ -232,6 +248,10 @@ def _find_blank_rows(column: SeriesColumn, *, excluded: Iterable[Indices]) -> In
 def _hold_numbers(table: SeriesTable, rows: Indices) -> bool:
     """Does some column have a number in most of these rows?"""
     return any(2 * np.isin(rows, filled).sum() > len(rows) for filled in table.filled.values())
+
+
+def _get_times(timeline: Timeline, rows: Indices) -> NDArray[np.float64]:
+    return timeline.times[np.isin(timeline.positions, rows)]
 
 
 def _find_rows_at(table: SeriesTable, places: set[str]) -> Indices:

@@ -205,6 +205,7 @@ def test_the_notice_names_the_column_of_times_and_its_rivals():
 )
 def test_the_keys_of_the_notice_give_the_same_numbers_without_an_assumption(text, keys):
     guessed, notes = read(text, **keys)
+    assert "the following keys" not in notes
     stated, notes = read(text, **suggested_keys(notes))
     assert stated == guessed
     assert "assumed" not in notes
@@ -443,12 +444,105 @@ def test_a_refusal_names_the_key_that_counts_a_sensors_rows_as_zero():
     assert read(text, where={"sensor": "sun"}, gaps="zero")[0] == pytest.approx([2, 0, 0])
 
 
-def test_the_notice_says_if_its_keys_would_make_a_missing_reading_zero():
-    hours = {16: ",1", 17: ",1", 18: "2,", 20: "2,", 21: "2,", 22: ",1"}
-    text = table("time,Day (kWh),Night (kWh)", "2027-01-05 {h}:00,{value}", hours)
-    power, notes = read(text, column="Day")
-    assert (power, read(text, **suggested_keys(notes))[0]) == ([2, 2, 2], [2, 0, 2])
-    assert "the following keys can give other values" in notes
+def solar_log(layout, unit="kWh", *, night=range(19, 30)):
+    """Return 36 hours of a thermometer's rows and of a meter that is silent at night, and the meter's keys."""
+    meter, air = ("sun,2", "air,4") if layout == "rows" else ("2,", ",4")
+    rows = []
+    for hour, time in enumerate(pd.date_range("2027-01-05", periods=36, freq="h")):
+        rows += [f"{time},{meter}\n"] * (hour not in night) + [f"{time + pd.Timedelta('7s')},{air}\n"]
+    if layout == "rows":
+        return f"time,sensor,{unit}\n" + "".join(rows), {"where": {"sensor": "sun"}}
+    return f"time,sun ({unit}),air\n" + "".join(rows), {"column": "sun"}
+
+
+@pytest.mark.parametrize("layout", ["columns", "rows"])
+@pytest.mark.parametrize("night", [range(19, 30), range(19, 36)], ids=["between", "last"])
+def test_energies_that_pause_for_hours_beside_a_sensor_are_zero(layout, night):
+    text, keys = solar_log(layout, night=night)
+    power, notes = read(text, **keys)
+    assert power == [2, 0, 0]
+    assert 'only other sensors have rows for hours (assumed; gaps = "previous" changes it)' in notes
+    assert "the following keys" not in notes
+    assert read(text, **suggested_keys(notes))[0] == power
+
+
+@pytest.mark.parametrize("layout", ["columns", "rows"])
+@pytest.mark.parametrize(
+    ("unit", "night", "given"),
+    [("kW", range(19, 30), {}), ("kWh", range(19, 21), {}), ("kWh", range(19, 30), {"gaps": "previous"})],
+)
+def test_any_other_gap_beside_a_sensor_keeps_the_previous_value(layout, unit, night, given):
+    text, keys = solar_log(layout, unit, night=night)
+    assert read(text, **keys, **given)[0] == [2, 2, 2]
+
+
+def test_an_outage_of_the_whole_logger_keeps_the_previous_value():
+    text, keys = solar_log("rows")
+    text = "".join(line for line in text.splitlines(keepends=True) if " 2" not in line)
+    assert read(text, **keys)[0] == [2, 2, 2]
+
+
+@pytest.mark.parametrize("names", [("T2 (kWh)", "T3 (kWh)"), ("Night (NT)", "Peak (P)")])
+def test_registers_that_rotate_by_the_hour_take_turns(names):
+    cells = ["2,,", ",1,", ",,1"]
+    text = table(
+        f"time,T1 (kWh),{','.join(names)}", "2027-01-05 {h}:00,{value}", {h: cells[h % 3] for h in range(24)}
+    )
+    assert read(text, column="T1")[0] == [2, 0, 0]
+
+
+@pytest.mark.parametrize("sensors", [[7], [7, 130]])
+def test_sensors_do_not_hide_the_grid_of_three_registers(sensors):
+    times = pd.date_range("2027-01-05 17:00", periods=31, freq="10min")
+    rows = [f"{time},T{k % 3},2" for k, time in enumerate(times)]
+    rows += [f"{time + pd.Timedelta(seconds=s)},Air {s} (°C),4" for time in times for s in sensors]
+    text = "\n".join(["time,kind,kWh", *sorted(rows)])
+    plan = {"start": "2027-01-05 18:00", "periods": 3, "hours": 1 / 6}
+    assert read(text, plan, where={"kind": "T0"})[0] == pytest.approx([12, 0, 0])
+
+
+def test_a_timer_that_runs_every_two_hours_is_off_in_between():
+    row = "2027-01-05 {h}:00,3,\n2027-01-05 {h}:20,,0.1"
+    text = table("time,Heat (kW),Standby (kW)", row, dict.fromkeys(range(10, 24, 2)))
+    assert read(text, column="Heat")[0] == pytest.approx([1, 0, 1])
+
+
+@pytest.mark.parametrize(
+    ("text", "keys", "time"),
+    [
+        (
+            table(
+                "time,Day (kWh),Night (kWh)",
+                "2027-01-05 {h}:00,{value}",
+                {16: ",1", 17: ",1", 18: "2,", 20: "2,", 21: "2,", 22: ",1"},
+            ),
+            {"column": "Day"},
+            "19:00",
+        ),
+        (
+            table("time,kind,kW", "2027-01-05 {h}:00,use,{value}", dict.fromkeys(range(12, 22), 1))
+            + "2027-01-05 11:53,door,1\n",
+            {"where": {"kind": "use"}, "gaps": "zero"},
+            "11:53",
+        ),
+        (PLAIN + "2027-01-05 19:30,\n", {}, "19:00"),
+    ],
+    ids=["missing reading", "earlier event", "blank row"],
+)
+def test_the_notice_says_where_its_keys_would_give_other_values(text, keys, time):
+    plan = {"timezone": "Europe/Berlin"}
+    power, notes = read(text, plan, **keys)
+    assert read(text, plan, **suggested_keys(notes))[0] != power
+    assert f"the following keys give other values, first at 2027-01-05 {time}+01:00" in notes
+
+
+def test_the_notice_says_if_its_keys_would_be_refused():
+    text = table("time,kW,Air", "05/01/2027 {h}:00,{value},\n05/01/2027 {h}:00,,4") + "13/01/2027 10:00,,4\n"
+    power, notes = read(text, column="kW")
+    assert power == [2, 4, 8]
+    assert "the following keys are not enough" in notes
+    assert "day_first" in notes
+    assert read(text, **suggested_keys(notes), day_first=True)[0] == power
 
 
 def test_prices_that_are_too_large_take_the_unit_of_another_column():
