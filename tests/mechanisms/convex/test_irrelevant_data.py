@@ -1,0 +1,172 @@
+"""Test which units and zones count for a series, and that data which is not read changes no result."""
+
+import random
+from datetime import datetime, timedelta
+
+import pytest
+
+from tests.mechanisms.convex.series_files import EVENING, read, table
+
+
+@pytest.mark.parametrize(
+    ("text", "power"),
+    [
+        (table("time,Value,Yksikkö", "2027-01-05 {h}:00,{value}000,W"), [2, 4, 8]),
+        (table("time,state,unit_of_measurement", "2027-01-05 {h}:00,{value},W"), [0.002, 0.004, 0.008]),
+        (table("time,Value,Value unit", "2027-01-05 {h}:00,{value}000,Wh"), [2, 4, 8]),
+        (table("Unit,Wh\nCustomer,1000\ntime,Value", "2027-01-05 {h}:00,{value}000"), [2, 4, 8]),
+        (table("time,Meter 1 Wh", "2027-01-05 {h}:00,{value}000"), [2, 4, 8]),
+        (table("time,Meter1Wh (Wh)", "2027-01-05 {h}:00,{value}000"), [2, 4, 8]),
+        (table("From 5:00 PM to 10:00 PM UTC\ntime,kW", "2027-01-05 {h}:00,{value}"), [1, 2, 4]),
+        (table("Made 9:30 AM; times in UTC\ntime,kW", "2027-01-05 {h}:00,{value}"), [1, 2, 4]),
+    ],
+)
+def test_evidence_about_the_column_itself_still_counts(text, power):
+    assert read(text)[0] == pytest.approx(power)
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        table("Unit,Wh,Wh\nMeter,1234,5678\nstart,use,other", "2027-01-05 {h}:00,{value}000,1"),
+        table("start,use,Measure", "2027-01-05 {h}:00,{value}000,").replace(",\n", ",Wh\n", 1),
+        table("start,use,Measure", "2027-01-05 {h}:00,{value}000,").replace(",\n", ",[Wh]\n", 1),
+        table("start,use,Measure", "2027-01-05 {h}:00,{value}000,").replace(",\n", ",Watt\n", 1),
+        table("start,use,Measure", "2027-01-05 {h}:00,{value}000,").replace(",\n", ",Wh/60 min\n", 1),
+        table("Quantity,Total energy (Wh)\nMeter,4711\nstart,use", "2027-01-05 {h}:00,{value}000"),
+        table("start,Channel,Channel unit,use", "2027-01-05 {h}:00,1,Wh,{value}000"),
+        table("Site,Total (kWh),Peak (W)\nx,4,1\nstart,use", "2027-01-05 {h}:00,{value}"),
+        table("Days begin at 06:00 Europe/Helsinki\nstart,use", "2027-01-05 {next}:00,{value}"),
+    ],
+)
+def test_a_unit_or_a_zone_that_is_stated_once_applies(text):
+    assert read(text, column="use")[0] == [2, 4, 8]
+
+
+@pytest.mark.parametrize("title", ["Created 9:30 AM UTC", "Exported on 2027-01-26 10:00 UTC"])
+def test_the_notice_names_the_ignored_zone_of_an_export_time(title):
+    text = table("time,kW", "2027-01-05 {h}:00,{value}")
+    power, notices = read(f"{title}\n{text}")
+    assert power == read(text)[0]
+    assert 'timezone = "UTC" if the zone in the title' in notices
+
+
+def test_older_prices_from_smard_are_in_german_time():
+    text = table("Datum;Deutschland/Luxemburg[Euro/MWh];Polen[Euro/MWh]", "2027-01-05 {h}:00;1;{value}000")
+    assert read(text, EVENING | {"timezone": "Europe/Helsinki"}, price=True, column="Polen")[0] == [1, 2, 4]
+
+
+def test_prices_that_are_too_large_take_the_unit_of_another_column():
+    text = table("start,Price,Total,Price unit", "2027-01-05 {h}:00,1,{value}0,ct/kWh")
+    assert read(text, price=True, column="Total")[0] == [0.2, 0.4, 0.8]
+
+
+def test_the_key_unit_chooses_between_the_units_of_a_heading():
+    text = table("start,Channel 1 Wh (max kW)", "2027-01-05 {h}:00,{value}000")
+    assert read(text, unit="Wh")[0] == [2, 4, 8]
+
+
+def test_a_doubt_about_the_unit_quotes_the_whole_heading():
+    assert "'flat (MJ)' seems to state" in read(table("start,flat (MJ)", "2027-01-05 {h}:00,{value}"))[1]
+
+
+def test_a_name_in_brackets_is_no_doubtful_unit():
+    assert "far off" not in read(table("start,Meter (Normal Tariff)", "2027-01-05 {h}:00,{value}"))[1]
+
+
+class Export:
+    """A generated file of twelve quarter hours, to which irrelevant parts can be added."""
+
+    START = datetime.fromisoformat("2027-01-19 06:00")
+    STEP = timedelta(minutes=15)
+
+    def __init__(self, rng):
+        self.rng = rng
+        self.heading, self.keys = rng.choice(
+            [
+                ("Demand", {}),
+                ("Import (kWh)", {}),
+                ("Value", {"unit": "Wh", "where": {"Channel": "main"}}),
+                ("Spot (EUR/MWh)", {"price": True}),
+            ]
+        )
+        self.keys = {**self.keys, "column": self.heading}
+        self.header = ["Time", *self.keys.get("where", ()), self.heading]
+        self.titles = []
+        self.cells = {}
+        self.rows = []
+        for k in range(12):
+            self.add_own_row(self.START + k * self.STEP, rng.randrange(4, 40) / 4)
+
+    def add_own_row(self, time, value):
+        self.rows.append({"Time": time, "Channel": "main", self.heading: value})
+
+    def add_column(self):
+        cells = self.rng.choice(
+            [
+                {"Flag": lambda k: "W"},
+                {"Remark": lambda k: "kWh counter was reset" if k == 3 else ""},
+                {"Solar": lambda k: k % 3, "Solar unit": lambda k: "MWh"},
+                {"Fee": lambda k: 8.5, "Fee unit": lambda k: "ct/kWh"},
+                {"Germany/Luxembourg": lambda k: 80 + k},
+                {"No.": lambda k: k},
+            ]
+        )
+        self.header += [name for name in cells if name not in self.header]
+        self.cells |= cells
+
+    def add_sensor(self):
+        name = f"Sensor {len(self.rows)} (°C)"
+        delay = timedelta(seconds=self.rng.choice([0, 7, 60, 200]))
+        cells = {"Channel": name, self.heading: 4.5} if "where" in self.keys else {name: 4.5}
+        self.header += [] if "where" in self.keys else [name]
+        steps = range(0, 12, self.rng.choice([1, 2, 5]))
+        self.rows += [{"Time": self.START + k * self.STEP + delay, **cells} for k in steps]
+
+    def add_title(self):
+        self.titles.append(
+            self.rng.choice(
+                [
+                    "Report created 2/1/2027 9:30 AM UTC",
+                    "Exported 2027-02-01T09:30:00.250 (GMT)",
+                    "Site,Total (kWh),Days\nMill Lane,84,1",
+                    "Connection,11 kW",
+                    "Customer,1000234",
+                ]
+            )
+        )
+
+    def add_flawed_day(self):
+        day = self.START + timedelta(days=self.rng.choice([-40, 30]))
+        for k, value in enumerate(self.rng.choice([[1, 1, "Error", 1], [1, 1, 2, 3]])):
+            self.add_own_row(day + k % 3 * self.STEP, value)
+
+    def add_other_times(self):
+        self.header.insert(0, name := f"Revised {len(self.header)}")
+        self.cells[name] = lambda k: self.START + timedelta(hours=1, minutes=k)
+
+    def add_any_title_or_unit(self):
+        self.titles.append("All times in Asia/Tokyo, all values in MW")
+        self.header += [] if "Unit" in self.header else ["Unit"]
+        self.cells["Unit"] = lambda k: "MWh"
+
+    def read(self, **keys):
+        lines = [*self.titles, ",".join(self.header)]
+        for k, row in enumerate(sorted(self.rows, key=lambda row: row["Time"])):
+            cells = row | {name: make(k) for name, make in self.cells.items()}
+            lines.append(",".join(str(cells.get(name, "")) for name in self.header))
+        plan = {"timezone": "Europe/Helsinki", "start": "2027-01-19 07:00", "periods": 8, "hours": 0.25}
+        return read("\n".join(lines), plan, **self.keys, **keys)[0]
+
+
+@pytest.mark.parametrize("keys", [{}, {"time": "Time"}], ids=["guessed", "stated"])
+def test_irrelevant_columns_rows_and_titles_never_change_the_result(keys):
+    for seed in range(60):
+        export = Export(random.Random(seed))
+        plain = export.read(**keys)
+        additions = [export.add_column, export.add_sensor, export.add_title, export.add_flawed_day]
+        if keys:  # Without the key, these would be statements about the series.
+            additions += [export.add_other_times, export.add_any_title_or_unit]
+        for add in export.rng.choices(additions, k=4):
+            add()
+        assert export.read(**keys) == plain, f"seed {seed}"
