@@ -214,12 +214,12 @@ def _classify_name_columns(header: Sequence[str], columns: Mapping[int, Sequence
 
 def _asks_about_role(cells: Sequence[str], names: Sequence[str]) -> bool:
     """Return whether a column such as "Member" or "Student" is a question in a form that also has a column of
-    ``names``. It then holds yes and no, or a few categories.
+    ``names``. It then holds yes and no, or categories that several people share.
     """
     answers = set(cells)
     if all(parse_approval_mark(cell) is not None for cell in answers):
         return True
-    return 2 * len(answers) <= len(cells) and len(answers) < len(set(names))
+    return 2 * len(answers) <= len(set(names))
 
 
 def _find_name_columns(table: Responses, answers: Sequence[int]) -> tuple[int, ...]:

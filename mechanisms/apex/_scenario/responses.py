@@ -167,6 +167,7 @@ def _find_header_below_titles(rows: Rows) -> int | None:
 
     It is the first row that announces names, by a heading or by Doodle's empty corner. It must be wider than
     the titles, and be set off from them by an empty line or, with a heading, by their having fewer cells.
+    A row with an empty corner above it is no title, but the header's first row.
     """
     for k in list_header_candidates(rows):
         line, cells = rows[k]
@@ -174,7 +175,9 @@ def _find_header_below_titles(rows: Rows) -> int | None:
         if not has_name_heading and cells[0]:
             continue
         titles = [title for _, title in rows[:k]]
-        if not titles or max(map(_measure_width, titles)) >= _measure_width(cells):
+        if not titles or not all(title[0] for title in titles):
+            return None
+        if max(map(_measure_width, titles)) >= _measure_width(cells):
             return None
         follows_empty_line = line > rows[k - 1][0] + 1
         has_more_cells = len(cells) > max(map(len, titles))

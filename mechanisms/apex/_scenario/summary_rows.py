@@ -65,7 +65,9 @@ def drop_summaries(table: Responses, notes: list[str], marks: Mapping[str, float
         if _may_end_with_voter(table, marks):
             notes.append(f'if line {line} is a voter, write "Name" above the names')
         return body
-    body = drop_labelled_summaries(body, notes, table.names)
+    # The last voter of an export may be called Suma. Her row holds marks, and a summary holds numbers.
+    voters = _count_rows_through_last_without_number(body) if table.is_export else 0
+    body[voters:] = drop_labelled_summaries(body[voters:], notes, table.names)
     if len(body) == len(table.body) and _check_for_column_sums(table, notes):
         body.pop()
     if table.is_export and len(body) == len(table.body) and _ends_with_whole_numbers(table):
@@ -80,6 +82,10 @@ def drop_labelled_summaries(rows: Rows, notes: list[str], names: Sequence[int] |
     while body and SUMMARY_LABEL_PATTERN.fullmatch(label := _find_label(body[-1][1], names)):
         notes.append(f"line {body.pop()[0]} ({label}) is left out")
     return body
+
+
+def _count_rows_through_last_without_number(rows: Rows) -> int:
+    return max((k for k, (_, cells) in enumerate(rows, 1) if not re.search(r"\d", "".join(cells))), default=0)
 
 
 def _find_label(cells: Sequence[str], names: Sequence[int] | None) -> str:

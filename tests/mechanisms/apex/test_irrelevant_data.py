@@ -170,6 +170,8 @@ def test_the_suggested_options_give_the_same_reading(text, options, tmp_path):
         (",Mon,Tue\nAda,2,0\nBen,1,1\nCount,2,1\n", "--cells 2=1,1=0.5", "Ada Ben"),
         (",Mon,Tue,Guests\nAda,OK,,3\nBen,OK,OK,0\nCem,,(OK),1\nCount,2,1,\n", "--cells OK=1", "Ada Ben Cem"),
         ("Student,Name,Mon,Tue\ns1,Al,5,0\ns2,Al,0,4\n", "", "s1 s2"),
+        (",Mon,Tue\nAda,OK,\nBen,,OK\nSuma,,OK\n", "", "Ada Ben Suma"),
+        (",Mon,Tue\nAda,OK,\nSuma,OK,OK\nTotal,2,1\nMean,1,0.5\n", "", "Ada Suma"),
     ],
 )
 def test_a_last_row_is_left_out_only_on_evidence(text, options, voters, tmp_path):
@@ -181,6 +183,17 @@ def test_a_qualtrics_export_may_end_with_an_empty_response_or_a_summary(last_row
     ids = ",".join(f'"{{""ImportId"":""{name}""}}"' for name in ("startDate", "QID1_1", "QID1_2"))
     text = f"StartDate,Q1_1,Q1_2\nStart Date,Rate - Lake,Rate - Hill\n{ids}\n2027-01-05,5,3\n{last_row}\n"
     assert len(read(tmp_path, text)[0]) == voters
+
+
+def test_the_numbers_of_students_who_answer_twice_are_no_categories(tmp_path):
+    text = "Student,Name,Lake,Hill\n11,Ann,5,0\n12,Ben,0,3\n11,Ann B.,0,4\n12,Ben,0,5\n"
+    scores = read(tmp_path, text, "--keep-last --columns Lake Hill")[0]
+    assert scores == {"11": {"Lake": 0, "Hill": 4}, "12": {"Lake": 0, "Hill": 5}}
+
+
+def test_an_empty_line_may_divide_the_header_of_an_export(tmp_path):
+    scores = read(tmp_path, ",Mon,\n,,\n,9:00,10:00\nAda,OK,\nBen,,OK\n")[0]
+    assert scores["Ada"] == {"Mon 9:00": 1, "Mon 10:00": 0}
 
 
 def test_a_column_of_mostly_zeros_is_an_alternative_only_if_the_options_say_so(tmp_path):
