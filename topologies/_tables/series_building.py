@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from array import array
 from dataclasses import replace
+from itertools import compress
 from typing import TYPE_CHECKING, NamedTuple
 
 import numpy as np
@@ -14,9 +15,12 @@ from vicinal.topologies._tables.table_times import SECONDS_PER_DAY
 from vicinal.topologies._tables.time_series import TimeSeries
 
 if TYPE_CHECKING:
+    from collections.abc import Sequence
+
     from numpy.typing import NDArray
 
     from vicinal.topologies._tables.series_options import SeriesOptions
+    from vicinal.topologies._tables.series_rhythm import Pause
     from vicinal.topologies._tables.series_table import Indices, SeriesColumn, SeriesTable
     from vicinal.topologies._tables.series_timeline import Timeline
 
@@ -36,12 +40,18 @@ class _Spans(NamedTuple):
 
 
 def build_series(
-    key: str, options: SeriesOptions, column: SeriesColumn, timeline: Timeline, idle: Indices
+    key: str,
+    options: SeriesOptions,
+    column: SeriesColumn,
+    timeline: Timeline,
+    idle: Indices,
+    pauses: Sequence[Pause],
 ) -> tuple[TimeSeries, NDArray[np.float64], list[Flaw]]:
     """Return a column's sound rows as a series, the seconds that each lasts, and the other rows' flaws.
 
     Args:
         idle: the rows in which another register counts. They are zero, unless their time has a value.
+        pauses: the stretches in which a gap is zero, whatever the key ``gaps`` says.
 
     Raises:
         Invalid: if no row is sound.
@@ -62,13 +72,12 @@ def build_series(
     edges = np.append(spans.starts, end)
     values = numbers[spans.rows]
     lengths = spans.ends - spans.starts
-    if options.gaps == "zero":
-        gap_starts = [gap[0] for gap in gaps]
-        at = np.searchsorted(spans.starts, gap_starts)
-        edges = np.insert(edges, at, gap_starts)
-        values = np.insert(values, at, 0.0)
-        lengths = np.insert(lengths, at, lengths[at - 1])
-        gaps = []
+    gaps, zero_gaps = ([], gaps) if options.gaps == "zero" else _split_off_pauses(gaps, pauses)
+    zero_starts = [start for start, _, _ in zero_gaps]
+    at = np.searchsorted(spans.starts, zero_starts)
+    edges = np.insert(edges, at, zero_starts)
+    values = np.insert(values, at, 0.0)
+    lengths = np.insert(lengths, at, lengths[at - 1])
     series = TimeSeries(
         array("d", edges.tobytes()),
         array("d", values.tobytes()),
@@ -88,12 +97,14 @@ def build_series(
 def pad_with_zeros(
     series: TimeSeries, lengths: NDArray[np.float64], whole: Timeline
 ) -> tuple[TimeSeries, NDArray[np.float64]]:
-    """Extend a dated series with zeros to the span of a ``whole`` table, and its lengths to match.
+    """Extend a series with zeros to the span of a ``whole`` table, and its lengths to match.
 
     A day register has no rows in the first and the last night of its file.
     """
-    if not (series.dated and whole.dated):
+    if series.dated != whole.dated:
         return series, lengths
+    if not series.dated:
+        return _begin_daily_cycle_at(float(whole.starts[0]), series, lengths)
     edges, values = array("d", series.edges), array("d", series.values)
     if whole.times[0] <= edges[0] and whole.starts[0] < edges[0]:
         edges.insert(0, whole.starts[0])
@@ -106,6 +117,20 @@ def pad_with_zeros(
     return replace(series, edges=edges, values=values), lengths
 
 
+def _begin_daily_cycle_at(
+    start: float, series: TimeSeries, lengths: NDArray[np.float64]
+) -> tuple[TimeSeries, NDArray[np.float64]]:
+    """Return the same table of clock times from another ``start`` on, where a plan then begins by default."""
+    starts = np.union1d([start], _move_into_day(np.array(series.edges), start))
+    rows = np.searchsorted(series.edges, _move_into_day(starts, series.edges[0]), side="right") - 1
+    edges = array("d", [*starts, start + SECONDS_PER_DAY])
+    return replace(series, edges=edges, values=array("d", np.take(series.values, rows))), lengths[rows]
+
+
+def _move_into_day(times: NDArray[np.float64], start: float) -> NDArray[np.float64]:
+    return start + (times - start) % SECONDS_PER_DAY
+
+
 def find_first_difference(first: TimeSeries, second: TimeSeries) -> float | None:
     """Return the earliest time at which two series have different values, or only one has any, or None."""
     starts = np.union1d(first.edges, second.edges)[:-1]
@@ -116,7 +141,7 @@ def find_first_difference(first: TimeSeries, second: TimeSeries) -> float | None
 def _get_values(series: TimeSeries, times: NDArray[np.float64]) -> NDArray[np.float64]:
     """Return the values at these times, and NaN outside a dated series."""
     if not series.dated:
-        times = series.edges[0] + (times - series.edges[0]) % SECONDS_PER_DAY
+        times = _move_into_day(times, series.edges[0])
     values = np.concatenate([[np.nan], series.values, [np.nan]])
     return values[np.searchsorted(series.edges, times, side="right")]
 
@@ -162,6 +187,13 @@ def _find_gaps(table: SeriesTable, spans: _Spans) -> list[_Gap]:
         (float(spans.ends[k]), float(spans.starts[k + 1]), table.places[spans.rows[k]])
         for k in np.flatnonzero(spans.starts[1:] > spans.ends[:-1])
     ]
+
+
+def _split_off_pauses(gaps: list[_Gap], pauses: Sequence[Pause]) -> tuple[list[_Gap], list[_Gap]]:
+    """Return the gaps whose middle lies outside the pauses, and the others."""
+    middles = [(start + end) / 2 for start, end, _ in gaps]
+    is_inside = np.searchsorted(np.ravel(pauses), middles) % 2 == 1
+    return list(compress(gaps, ~is_inside)), list(compress(gaps, is_inside))
 
 
 def _close_daily_cycle(

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from functools import cached_property
 from typing import TYPE_CHECKING, NamedTuple
@@ -91,15 +91,9 @@ class TableSeries:
         self._selected = self._read_column(self._select_rows())
         self.has_loose_zone = False
         self._zone, self._zone_place = self._find_zone()
-        self._search = TwinSearch(request, sources, self._read_timeline, lambda: self._unit.is_energy)
-        if self._options.time:
-            self._rows = self._find_stated_rows(self._options)
-        else:
-            self._rows = self._search.find_rows(self._whole, self._selected)
-        self._has_zero_gaps = self._options.gaps == "zero" or self._search.rests_in_pauses(self._rows)
-        options = self._options.model_copy(update={"gaps": "zero"}) if self._has_zero_gaps else self._options
-        self.series, self.lengths, self.flaws, self._zeros = self._build(options, self._rows)
-        if not self._has_zero_gaps:
+        self._rows = self._find_stated_rows(self._options) if self._options.time else self._guess_rows()
+        self.series, self.lengths, self.flaws, self._zeros = self._build(self._options, self._rows)
+        if not _spans_whole_table(self._options, self._rows):
             self._note_blank_ends()
 
     def convert(self) -> tuple[TimeSeries, Reading | None]:
@@ -202,7 +196,9 @@ class TableSeries:
                 "add that column to time"
             )
 
-    def _read_timeline(self, table: SeriesTable, stated_step: float | None = None) -> Timeline:
+    def _read_timeline(
+        self, table: SeriesTable, stated_step: float | None = None, skipped_rows: Iterable[int] = ()
+    ) -> Timeline:
         options = self._options
         columns = find_time_columns(table, self._selected.name)
         settings = TimeSettings(
@@ -213,6 +209,7 @@ class TableSeries:
             pattern=options.time_format,
             stated_step=stated_step,
             lone_step=self._request.lone_step or 3600,
+            skipped_rows=frozenset(skipped_rows),
         )
         return self._sources.once(
             (table, settings), lambda: series_rows.read_timeline(self._key, table, settings)
@@ -225,24 +222,32 @@ class TableSeries:
         is_own = column.has_value[timeline.positions]
         if np.isin(timeline.times[~is_own], timeline.times[is_own]).any():
             # Another sensor's row in an hour that the clocks repeat would pass for the first of the two.
-            column = column.drop_blank_rows()
-            timeline = self._read_timeline(column.table, options.every)
+            blank_rows = np.flatnonzero(~column.has_value).tolist()
+            timeline = self._read_timeline(column.table, options.every, blank_rows)
         else:
             timeline = timeline.select(is_own)
-        whole_timeline = self._read_timeline(self._whole, options.every) if options.gaps == "zero" else None
-        return SeriesRows(column, timeline, whole_timeline)
+        if options.gaps != "zero":
+            return SeriesRows(column, timeline)
+        return SeriesRows(column, timeline, self._read_timeline(self._whole.thinned, options.every))
+
+    def _guess_rows(self) -> SeriesRows:
+        """Return the rows that have a value, those of gaps, and those of twin registers."""
+        search = TwinSearch(self._request, self._sources, self._read_timeline, lambda: self._unit.is_energy)
+        return search.find_rows(self._whole, self._selected)
 
     def _build(self, options: SeriesOptions, rows: SeriesRows) -> _BuiltSeries:
-        """Return the series of these rows. If its gaps are zero, it spans the rows that were left out too."""
+        """Return the series of these rows, as the keys ``options`` describe it."""
         is_metered = self._request.is_metered
         zeros = find_idle_rows(rows.timeline, rows.column.numbers, rows.idle)
-        series, lengths, flaws = build_series(self._key, options, rows.column, rows.timeline, zeros)
-        if rows.whole_timeline is not None:
-            if options.gaps == "zero":
+        series, lengths, flaws = build_series(
+            self._key, options, rows.column, rows.timeline, zeros, rows.pauses
+        )
+        if _spans_whole_table(options, rows):
+            if rows.whole_timeline is not None:
                 series, lengths = pad_with_zeros(series, lengths, rows.whole_timeline)
-            elif is_metered:
-                advice = f'; {self._key}.gaps = "zero" makes it zero while only other sensors have rows'
-                series = replace(series, time_advice=series.time_advice + advice)
+        elif is_metered and (rows.whole_timeline is not None or not rows.column.has_value.all()):
+            advice = f'; {self._key}.gaps = "zero" makes it zero in the rows that have no value for it'
+            series = replace(series, time_advice=series.time_advice + advice)
         return _BuiltSeries(replace(series, gaps_may_be_zero=is_metered), lengths, flaws, zeros)
 
     def _note_blank_ends(self) -> None:
@@ -267,7 +272,7 @@ class TableSeries:
             describe_stamps(options, timeline, self._sources.notes),
             describe_blanks(
                 options,
-                rests_in_pauses=self._has_zero_gaps,
+                has_pauses=bool(self._rows.pauses),
                 has_idle_rows=self._zeros.size > 0,
                 set_step=blanks_set_step,
             ),
@@ -293,7 +298,7 @@ class TableSeries:
 
     def _try_keys(self, keys: Mapping[str, object]) -> str:
         """Build the series with the suggested ``keys``. Return a warning if that is another series, or ""."""
-        if self._rows.column.has_value.all() and not self._has_zero_gaps:
+        if self._rows.column.has_value.all() and not _spans_whole_table(self._options, self._rows):
             return ""  # Only rows without a value and gaps are treated differently.
         options = self._options.model_copy(update=keys)
         try:
@@ -319,7 +324,7 @@ class TableSeries:
             "unit": unit or own_unit[self._request.quantity],
             "timezone": str(timeline.settings.zone) if timeline.settings.zone and needs_zone else None,
             "stamps": "end" if timeline.settings.stamps_end else "start",
-            "gaps": "zero" if self._zeros.size or self._has_zero_gaps else "previous",
+            "gaps": "zero" if self._zeros.size or self._rows.pauses else "previous",
         }
         if are_stamps_doubtful(options, timeline):
             del inferred["stamps"]  # Pasting "start" would silence the notice that it is probably wrong.
@@ -331,6 +336,11 @@ class TableSeries:
             ["file", *(name for name in given if name.startswith("time_") or name == "time")]
         )
         return ordered | inferred | given | {"column": self._selected.name}
+
+
+def _spans_whole_table(options: SeriesOptions, rows: SeriesRows) -> bool:
+    """Is the series zero before its first value and after its last, as far as its table has rows?"""
+    return options.gaps == "zero" or bool(rows.pauses)
 
 
 def _infer_time_keys(rows: SeriesRows) -> dict[str, object]:

@@ -252,7 +252,8 @@ def _is_footer(table: SeriesTable, row: int) -> bool:
     """Is this row a labelled total, a footnote, or one of the last few rows and without a time?"""
     first, *rest = (cells[row] for cells in table.columns.values())
     is_labelled = SUMMARY_LABEL_PATTERN.fullmatch(first) or (first[:1].isalpha() and not any(rest))
-    if is_labelled and not table.stated_start:
+    # With stated times, a label that the first row shares is that of a channel.
+    if is_labelled and not (table.stated_start and first == next(iter(table.columns.values()))[0]):
         return True
     has_time = any(re.search(r"\d", table.columns[name][row]) for name in table.times)
     return bool(table.times) and not has_time and row >= len(table.places) - _SUMMARY_ROWS

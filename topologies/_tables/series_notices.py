@@ -98,22 +98,17 @@ def describe_stamps(options: SeriesOptions, timeline: Timeline, notes: list[str]
     return 'times are starts (assumed; stamps = "end" changes it)'
 
 
-def describe_blanks(
-    options: SeriesOptions, *, rests_in_pauses: bool, has_idle_rows: bool, set_step: bool
-) -> str:
+def describe_blanks(options: SeriesOptions, *, has_pauses: bool, has_idle_rows: bool, set_step: bool) -> str:
     """Return the part of a notice that says what the rows without a value mean, or "".
 
     Args:
-        rests_in_pauses: whether gaps are zero because the values pause for hours beside another sensor.
+        has_pauses: whether the series is zero where it pauses for hours beside another sensor.
         set_step: whether they make the other rows shorter than these would be alone.
     """
     if options.gaps == "zero":
         return "gaps are zero"
-    if rests_in_pauses:
-        return (
-            "gaps are zero, because only other sensors have rows for hours "
-            '(assumed; gaps = "previous" changes it)'
-        )
+    if has_pauses:
+        return 'zero where only other sensors have rows for hours (assumed; gaps = "previous" changes it)'
     if has_idle_rows:
         return (
             'zero while another register counts (assumed; gaps = "previous" changes it, '

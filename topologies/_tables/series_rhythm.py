@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import statistics
 from functools import cached_property
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 import numpy as np
 
@@ -39,6 +39,13 @@ _STEADY_SHARE = 0.75
 _STRAY_SHARE = 0.1
 # A grid needs rows at this share of its points. One row halfway is enough, and one after a third is not.
 _OCCUPIED_SHARE = 0.45
+
+
+class Pause(NamedTuple):
+    """The times of the rows before and after a stretch without values."""
+
+    start: float
+    end: float
 
 
 class ColumnRhythm:
@@ -140,15 +147,15 @@ class ColumnRhythm:
         return (starts[previous] < timeline.times) & (timeline.times < ends[previous])
 
 
-def pauses_beside_sensor(times: NDArray[np.float64], sensor_times: NDArray[np.float64]) -> bool:
-    """Return whether the ``times`` pause for longer than any step, while a sensor's rows go on.
-
-    The time before the first and after the last of them counts too.
+def find_pauses_beside_sensor(times: NDArray[np.float64], sensor_times: NDArray[np.float64]) -> list[Pause]:
+    """Return the distances between the ``times`` that are too long for a step, but in which a sensor's rows
+    go on. Those from the sensor's first row and to its last row count too.
     """
     all_times = np.union1d(times, sensor_times)
     bounds = np.union1d(times, all_times[[0, -1]])
     longest_silences = np.maximum.reduceat(np.diff(all_times), np.searchsorted(all_times, bounds[:-1]))
-    return bool(np.any((np.diff(bounds) > _LONGEST_STEP) & (longest_silences <= _LONGEST_STEP)))
+    is_pause = (np.diff(bounds) > _LONGEST_STEP) & (longest_silences <= _LONGEST_STEP)
+    return [Pause(bounds[k], bounds[k + 1]) for k in np.flatnonzero(is_pause)]
 
 
 def _find_steps(distances: NDArray[np.float64]) -> NDArray[np.bool_]:

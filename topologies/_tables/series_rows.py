@@ -77,6 +77,7 @@ class _RowParser:
         columns = settings.columns
         self.pattern = TimePattern(settings.pattern) if settings.pattern else None
         self._table = table
+        self._skipped_rows = settings.skipped_rows
         self._starts = self._join_cells(columns.main)
         self._ends: Sequence[str] = [""] * len(self._starts)
         self._end_has_day_of_start = len(columns.end) == 1 < len(columns.start)
@@ -95,6 +96,8 @@ class _RowParser:
         """Return the rows whose times can be read, and add the others to ``faults``."""
         rows = []
         for k, text in enumerate(self._starts):
+            if k in self._skipped_rows:
+                continue
             if not text:
                 faults[k] = TimeFault(None)
                 continue

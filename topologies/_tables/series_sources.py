@@ -63,9 +63,8 @@ class SeriesSources:
             return self.once((name, "guessed"), lambda: self._open(key, name).guess_table(key))
         file = self.once(name, lambda: self._open(key, name))
         layout = name, options.time_headings, options.end_headings, options.time_format
-        top = choose_header(
-            self.once(layout, lambda: find_possible_headers(key, file, options)), options.column
-        )
+        headers = self.once(layout, lambda: find_possible_headers(key, file, options))
+        top = choose_header(headers, options.column, len(file.rows))
         return self.once((layout, top), lambda: cut_stated_table(key, file, top, options, self.notes))
 
     def select_rows(self, key: str, table: SeriesTable, where: Mapping[str, str | int]) -> SeriesTable:

@@ -55,17 +55,18 @@ def _is_time_or_number(cell: str) -> bool:
     return bool(possible_decimal_marks(cell) or try_parse_time(cell))
 
 
-def choose_header(headers: Mapping[int, Sequence[str]], column: str | None) -> int:
-    """Return the first of the possible headers that also has the column of values.
+def choose_header(headers: Mapping[int, Sequence[str]], column: str | None, row_count: int) -> int:
+    """Return the possible header that also has the column of values. Of several, return the longest table's.
 
     A title such as "Start;2027-01-05", or a summary above the table, can hold the heading of the times too.
     """
     wanted = normalise_name(column or "")
 
-    def rank(top: int) -> tuple[bool, bool, bool]:
+    def rank(top: int) -> tuple[bool, bool, bool, int]:
         names = list(map(normalise_name, headers[top]))
         has_part = any(wanted in name for name in names)
-        return wanted not in names, not has_part, any(map(_is_time_or_number, headers[top]))
+        end = next((k for k in headers if k > top and headers[k] != headers[top]), row_count)
+        return wanted not in names, not has_part, any(map(_is_time_or_number, headers[top])), top - end
 
     return min(headers, key=rank)
 

@@ -123,6 +123,12 @@ class SeriesTable:
         times = zip(*(self.columns[name] for name in self.times), strict=True)
         return np.array([found.setdefault(time, len(found)) for time in times], np.intp)
 
+    @cached_property
+    def thinned(self) -> SeriesTable:
+        """A table with the same times that is quick to parse: one row for each, if most rows repeat one."""
+        firsts = np.unique(self.time_indices, return_index=True)[1]
+        return self.take_rows(firsts.tolist()) if 2 * len(firsts) <= len(self.places) else self
+
     def resembles_hours(self, column: str) -> bool:
         """Return whether a column that is not read as times seems to tell the time of day."""
         numbers = [re.search(r"\d+", cell) for cell in self.distinct[column][:101]]
@@ -134,7 +140,9 @@ class SeriesTable:
         return counts or bool(_HOUR_HEADING.match(column))
 
     def take_rows(self, rows: Sequence[int]) -> SeriesTable:
-        """Return a table of the rows with these indices."""
+        """Return a table of the rows with these increasing indices."""
+        if len(rows) == len(self.places):
+            return self  # What was derived from it stays valid.
         columns = {name: [cells[k] for k in rows] for name, cells in self.columns.items()}
         return replace(self, columns=dict(columns), places=[self.places[k] for k in rows])
 
@@ -187,12 +195,13 @@ class SeriesTable:
     ) -> dict[str, float]:
         """Return cell -> number for the cells of a column that hold one, in any format of a spreadsheet."""
         first_places = dict(zip(reversed(self.columns[column]), reversed(self.places), strict=True))
-        records: Records = [(first_places[cell], {"value": cell}) for cell in self.distinct[column]]
-        parse_numeric_cells(records, TableFile(file=self.source, decimal=decimal), self.separator, key, [])
+        records: Records = [(first_places[cell], {column: cell}) for cell in self.distinct[column]]
+        file = TableFile(file=self.source, decimal=decimal)
+        parse_numeric_cells(records, file, self.separator, key, [], may_have_remarks=False)
         return {
-            cell: float(row["value"])
+            cell: float(row[column])
             for cell, (_, row) in zip(self.distinct[column], records, strict=True)
-            if isinstance(row["value"], int | float) and abs(row["value"]) < 1e300
+            if isinstance(row[column], int | float) and abs(row[column]) < 1e300
         }
 
 
@@ -209,13 +218,6 @@ class SeriesColumn:
     name: str
     numbers: NDArray[np.float64]
     has_value: NDArray[np.bool_]
-
-    def drop_blank_rows(self) -> SeriesColumn:
-        """Return the column in a table of only the rows that have a value."""
-        rows = np.flatnonzero(self.has_value)
-        return SeriesColumn(
-            self.table.take_rows(rows.tolist()), self.name, self.numbers[rows], self.has_value[rows]
-        )
 
     def add_blank_rows(self, whole: SeriesTable, places: set[str]) -> SeriesColumn:
         """Return the column with further rows of the table that it was selected from, but no values."""

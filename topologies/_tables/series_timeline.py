@@ -34,6 +34,7 @@ class TimeSettings:
         pattern: the key ``time_format``.
         stated_step: the seconds that every row lasts, if the key ``every`` says so.
         lone_step: the seconds that the only row of a table lasts, unless it says so itself.
+        skipped_rows: the positions that get no time. They still show the order of day and month.
     """
 
     columns: TimeColumns
@@ -43,6 +44,7 @@ class TimeSettings:
     pattern: str | None
     stated_step: float | None
     lone_step: float
+    skipped_rows: frozenset[int]
 
 
 class TimeFault(NamedTuple):

@@ -19,7 +19,13 @@ from vicinal.topologies._tables.series_registers import (
     has_regular_steps,
     states_other_unit,
 )
-from vicinal.topologies._tables.series_rhythm import CERTAIN, LIKELY, ColumnRhythm, pauses_beside_sensor
+from vicinal.topologies._tables.series_rhythm import (
+    CERTAIN,
+    LIKELY,
+    ColumnRhythm,
+    Pause,
+    find_pauses_beside_sensor,
+)
 from vicinal.topologies._tables.series_time_columns import find_time_columns
 from vicinal.topologies._tables.series_unit_clues import is_unit_heading
 from vicinal.topologies._tables.table_file import find_column
@@ -48,6 +54,7 @@ class SeriesRows(NamedTuple):
         twins: the columns, or cells of ``where``, that have values at the times at which it has none.
         idle: the rows of those twins that make it zero.
         sensor_times: the times of the other columns or kinds of rows that were left out as sensors.
+        pauses: the stretches in which it is zero, because only those sensors have rows.
         has_likely_sensor: whether rows between the readings are likely, but not certain, to be a sensor's.
     """
 
@@ -57,6 +64,7 @@ class SeriesRows(NamedTuple):
     twins: Sequence[str] = ()
     idle: Sequence[Indices] = ()
     sensor_times: Sequence[NDArray[np.float64]] = ()
+    pauses: Sequence[Pause] = ()
     has_likely_sensor: bool = False
 
 
@@ -75,7 +83,11 @@ class TwinSearch:
 
     def find_rows(self, whole: SeriesTable, column: SeriesColumn) -> SeriesRows:
         """Return the rows that matter to a ``column``, which was selected from a ``whole`` table."""
-        rows = self._add_twin_rows(whole, column)
+        rows = self._sort_out_other_columns(self._add_twin_rows(whole, column))
+        return rows._replace(pauses=self._find_pauses(rows))
+
+    def _sort_out_other_columns(self, rows: SeriesRows) -> SeriesRows:
+        """Leave out the rows that only sensors' columns fill, and mark those of twin registers as idle."""
         if rows.column.has_value.all():
             return rows
         candidates = self._find_columns_at_other_times(rows.column)
@@ -91,15 +103,16 @@ class TwinSearch:
         idle = [*rows.idle, *twins.values()] if self.request.is_metered else []
         return rows._replace(twins=[*rows.twins, *twins], idle=idle)
 
-    def rests_in_pauses(self, rows: SeriesRows) -> bool:
-        """Return whether an agent's energies pause for hours while the file's other sensors go on, as those
-        of a solar meter do at night. The logger was running, so its gaps are zero.
+    def _find_pauses(self, rows: SeriesRows) -> list[Pause]:
+        """Return where an agent's energies pause for hours while the file's other sensors go on, as those of
+        a solar meter do at night. The logger was running, so there was nothing to count.
         """
         if not (self.request.is_metered and rows.sensor_times):
-            return False
+            return []
         own_rows = np.concatenate([np.flatnonzero(rows.column.has_value), *rows.idle])
         times, sensor_times = _get_times(rows.timeline, own_rows), np.concatenate(rows.sensor_times)
-        return pauses_beside_sensor(times, sensor_times) and self.is_energy()
+        pauses = find_pauses_beside_sensor(times, sensor_times)
+        return pauses if pauses and self.is_energy() else []
 
     def _count_needed_signs(self, signs_of_candidates: Iterable[int]) -> float:
         """Return the signs for which rows are left out. The key ``gaps = "zero"`` outranks a likely sensor.

@@ -134,16 +134,25 @@ def find_column(name: str, header: Sequence[str], key: str) -> str:
 
 
 def parse_numeric_cells(
-    records: Records, table: TableFile, separator: str, key: str, notes: list[str]
+    records: Records,
+    table: TableFile,
+    separator: str,
+    key: str,
+    notes: list[str],
+    *,
+    may_have_remarks: bool = True,
 ) -> None:
     """Parse the text cells that hold a number or a list such as ``[10, 12]``, and replace them in place.
     Raise ``Invalid`` if a number is ambiguous or malformed.
+
+    Args:
+        may_have_remarks: whether a column with a heading such as "Comment" or "ID" holds free text.
     """
     cells = [(f"{place}, column {name!r}", row, name) for place, row in records for name in row]
     remarks = {
         n
         for n in {n for *_, n in cells}
-        if REMARK_COLUMN_PATTERN.fullmatch(n) or ID_COLUMN_PATTERN.fullmatch(n)
+        if may_have_remarks and (REMARK_COLUMN_PATTERN.fullmatch(n) or ID_COLUMN_PATTERN.fullmatch(n))
     }
     try:
         evidence = ((place, row[name]) for place, row, name in cells if name not in remarks)

@@ -117,7 +117,7 @@ def test_rare_events_do_not_lengthen_a_plan():
 def test_a_refusal_names_the_key_that_counts_a_sensors_rows_as_zero():
     rows = (f"2027-01-05 {h}:00,sun,2\n" * (h < 19) + f"2027-01-05 {h}:01,air,4\n" for h in range(15, 22))
     text = "time,sensor,kWh\n" + "".join(rows)
-    with pytest.raises(ScenarioError, match='gaps = "zero" makes it zero while only other sensors'):
+    with pytest.raises(ScenarioError, match='gaps = "zero" makes it zero in the rows'):
         read(text, where={"sensor": "sun"})
     assert read(text, where={"sensor": "sun"}, gaps="zero")[0] == pytest.approx([2, 0, 0])
 
@@ -152,6 +152,12 @@ def test_energies_that_pause_for_hours_beside_a_sensor_are_zero(layout, night):
 def test_any_other_gap_beside_a_sensor_keeps_the_previous_value(layout, unit, night, given):
     text, keys = solar_log(layout, unit, night=night)
     assert read(text, **keys, **given)[0] == [2, 2, 2]
+
+
+def test_a_pause_does_not_make_a_short_gap_zero():
+    text, keys = solar_log("rows", night=[19, *range(24, 30)])
+    plan = {"start": "2027-01-05 18:00", "periods": 7, "hours": 1}
+    assert read(text, plan, **keys)[0] == [2, 2, 2, 2, 2, 2, 0]
 
 
 def test_an_outage_of_the_whole_logger_keeps_the_previous_value():

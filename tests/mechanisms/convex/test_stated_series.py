@@ -275,10 +275,57 @@ def test_the_notice_says_where_its_keys_would_give_other_values(text, keys, time
     assert f"the following keys give other values, first at 2027-01-05 {time}+01:00" in notes
 
 
-def test_the_notice_says_if_its_keys_would_be_refused():
+@pytest.mark.parametrize(
+    ("text", "keys"),
+    [
+        ("meter,start,kWh\n17,2027-01-05 17:00,16\n\n" + PLAIN, {}),
+        (table("meter,start,kWh", "A,2027-01-05 {h}:00,{value}") + "Total,2027-01-05 22:00,16\n", {}),
+        (
+            table("time,rate,kWh", "{h}:00,{value}", {h: "D,2" if 6 <= h < 22 else "N,1" for h in range(24)}),
+            {"where": {"rate": "D"}},
+        ),
+    ],
+    ids=["summary above", "dated total", "clock times"],
+)
+def test_the_keys_of_the_notice_give_the_same_periods(text, keys):
+    power, notes = read(text, {}, **keys)
+    assert read(text, {}, **suggested_keys(notes))[0] == power
+
+
+def test_with_time_a_channel_may_be_called_total():
+    assert read(table("channel,start,kWh", "Total,2027-01-05 {h}:00,{value}"), time="start")[0] == [2, 4, 8]
+
+
+def test_rows_without_a_value_still_show_the_order_of_day_and_month():
     text = table("time,kW,Air", "05/01/2027 {h}:00,{value},\n05/01/2027 {h}:00,,4") + "13/01/2027 10:00,,4\n"
-    power, notes = read(text, column="kW")
-    assert power == [2, 4, 8]
+    assert read(text, column="kW", time="time")[0] == [2, 4, 8]
+
+
+def test_blank_rows_help_to_suggest_where_although_time_is_given():
+    day = "2027-01-05 {h}:00,In Day,1\n2027-01-05 {h}:00,Out Day,{value}"
+    night = "2027-01-05 {h}:00,In Night,{value}\n2027-01-05 {h}:00,Out Night,1"
+    hours = dict.fromkeys(range(12), "")
+    text = table("time,way,kW", night, hours | {3: 2}) + table("", day, {h + 12: "" for h in hours} | {14: 2})
+    assert 'where = { "way" = "In" } or { "way" = "Out" } selects rows;' in read(text, time="time")[1]
+
+
+def test_a_refusal_of_blank_nights_names_the_key_that_makes_them_zero():
+    text = table("start,kW", "2027-01-05 {h}:00,{value}", HOURS | {17: "NaN", 18: "NaN"})
+    with pytest.raises(ScenarioError, match='gaps = "zero" makes it zero in the rows that have no value'):
+        read(text)
+    assert read(text, gaps="zero")[0] == [0, 4, 8]
+
+
+def test_a_refusal_of_mixed_decimal_marks_names_the_column():
+    with pytest.raises(ScenarioError, match="line 3, column 'Use'"):
+        read(table("start;Use", "2027-01-05 {h}:00;{value}", {18: "1.5", 19: "2,5", 20: "3"}))
+
+
+def test_the_notice_says_if_its_keys_would_be_refused():
+    text = (
+        table("end,kW", "{h}:00,{value}", {h: 2 if h % 10 == 1 else "" for h in range(1, 24)}) + "23:30,2\n"
+    )
+    notes = read(text)[1]
     assert "the following keys are not enough" in notes
-    assert "day_first" in notes
-    assert read(text, **suggested_keys(notes), day_first=True)[0] == power
+    with pytest.raises(ScenarioError, match="span more than a day"):
+        read(text, **suggested_keys(notes))
