@@ -52,7 +52,9 @@ def read_responses(file: str, text: str, options: TableOptions, notes: list[str]
         raise table_error(f"{file}, {error}", expected) from None
     if _is_qualtrics_export(body):
         header, body = _flatten_qualtrics(drop_labelled_summaries(body, notes), notes)
-    return _apply_options(Responses(file, header, body, separator), options, notes)
+    may_be_export = not any(options.names or ()) and _split_export(file, text, []) is not None
+    table = Responses(file, header, body, separator, may_be_export=may_be_export)
+    return _apply_options(table, options, notes)
 
 
 def read_poll_responses(file: str, text: str, options: TableOptions, notes: list[str]) -> Responses:

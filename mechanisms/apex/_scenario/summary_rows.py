@@ -102,24 +102,26 @@ def _ends_with_whole_numbers(table: Responses) -> bool:
 def _ends_with_counts(table: Responses, marks: Mapping[str, float]) -> bool:
     """Return whether the last row counts the marks above it, as in a Doodle export.
 
-    If the marks are numbers too, the row must have a label such as "Total", or the right counts.
+    If the marks are numbers too, the row must have a label such as "Total", or the right counts and no
+    comment.
     """
     if not _ends_with_whole_numbers(table):
         return False
     if not _may_end_with_voter(table, marks):
         return True
-    if len(table.body) < 3:
+    if len(table.body) < 3 or _find_first_text(table.body[-1][1][1:]):
         return False
     numbers = [_parse_numbers(cells) for cells in _list_columns_filled_in_last_row(table)]
     numeric_marks = [mark for mark in marks if _is_number(mark)]
     score_of = dict(zip(_parse_numbers(numeric_marks), map(marks.get, numeric_marks), strict=True))
     scores = [[*(score_of.get(x) or 0.0 for x in above), last] for *above, last in numbers]
-    return _ends_with_tally(numbers) or (bool(score_of) and _ends_with_tally(scores))
+    if _ends_with_tally(numbers, best=max(x for *above, _ in numbers for x in above)):
+        return True
+    return bool(score_of) and _ends_with_tally(scores, best=max(marks.values()))
 
 
-def _ends_with_tally(numbers: Sequence[Sequence[float]]) -> bool:
-    """Does each column end with its sum, its count of the highest number, or its count of all but zeros?"""
-    best = max(x for *above, _ in numbers for x in above)
+def _ends_with_tally(numbers: Sequence[Sequence[float]], *, best: float) -> bool:
+    """Does each column end with its sum, its count of the number ``best``, or its count of all but zeros?"""
     counts_best = all(above.count(best) == last for *above, last in numbers)
     counts_marked = all(len(above) - above.count(0) == last for *above, last in numbers)
     return _ends_with_sums(numbers) or counts_best or counts_marked
@@ -150,9 +152,11 @@ def _check_for_column_sums(table: Responses, notes: list[str]) -> bool:
     label = _find_first_text(last_row)
     row = f"line {line} ({label})" if label else f"line {line}"
     if not any(_is_number(cell) for cells in columns for cell in cells[:-1]):
-        if _mentions_summary(label):
+        # Counts show that an export is a poll. They stay, so that the readers of other tables refuse it.
+        holds_counts = _mentions_summary(label) and not table.may_be_export
+        if holds_counts:
             notes.append(f"{row} holds counts, and is left out")
-        return _mentions_summary(label)
+        return holds_counts
     numbers = [_parse_numbers(cells) for cells in columns]
     if not _ends_with_sums(numbers):
         return False

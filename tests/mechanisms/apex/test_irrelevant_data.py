@@ -171,6 +171,8 @@ def test_the_suggested_options_give_the_same_reading(text, options, tmp_path):
         (",Mon,Tue,Guests\nAda,OK,,3\nBen,OK,OK,0\nCem,,(OK),1\nCount,2,1,\n", "--cells OK=1", "Ada Ben Cem"),
         ("Student,Name,Mon,Tue\ns1,Al,5,0\ns2,Al,0,4\n", "", "s1 s2"),
         (",Mon,Tue\nAda,OK,\nBen,,OK\nSuma,,OK\n", "", "Ada Ben Suma"),
+        (",Mon,Tue\nAda,1,1\nBen,0,1\nCount,0,0\n", "--cells 2=1,1=0.5,0=0", "Ada Ben"),
+        (",Mon,Tue,Comment\nAda,1,,\nBen,,1,\nCem,1,,only Monday\n", "--cells 1=1", "Ada Ben Cem"),
         (",Mon,Tue\nAda,OK,\nSuma,OK,OK\nTotal,2,1\nMean,1,0.5\n", "", "Ada Suma"),
     ],
 )
@@ -194,6 +196,12 @@ def test_the_numbers_of_students_who_answer_twice_are_no_categories(tmp_path):
 def test_an_empty_line_may_divide_the_header_of_an_export(tmp_path):
     scores = read(tmp_path, ",Mon,\n,,\n,9:00,10:00\nAda,OK,\nBen,,OK\n")[0]
     assert scores["Ada"] == {"Mon 9:00": 1, "Mon 10:00": 0}
+
+
+def test_an_export_with_a_labelled_row_of_counts_keeps_all_its_dates(tmp_path):
+    text = ",Mon,Tue,Wed\nAda,Yes,No,Under reserve\nBen,No,Yes,Under reserve\nTotal yes,1,1,0\n"
+    scores = read(tmp_path, text)[0]
+    assert scores == {"Ada": {"Mon": 1, "Tue": 0, "Wed": 0.5}, "Ben": {"Mon": 0, "Tue": 1, "Wed": 0.5}}
 
 
 def test_a_column_of_mostly_zeros_is_an_alternative_only_if_the_options_say_so(tmp_path):
