@@ -21,8 +21,10 @@ if TYPE_CHECKING:
 
 # The notice of a file with more series than this gives only the range of their amounts.
 _LISTED_SERIES = 5
-# The notice of a file that is read with more different keys than this gives only those that all share.
+# The notice of a file that is read with more different keys than this gives them by groups of series.
 _LISTED_KEYS = 2
+# The suggested keys that say how a column is read. Only series that agree in them share a suggestion.
+_INFERRED_KEYS = ("time", "time_end", "every", "unit", "timezone", "stamps", "gaps")
 
 
 @dataclass(frozen=True)
@@ -108,7 +110,7 @@ def describe_blanks(options: SeriesOptions, *, has_pauses: bool, has_idle_rows: 
     if options.gaps == "zero":
         return "gaps are zero"
     if has_pauses:
-        return 'zero where only other sensors have rows for hours (assumed; gaps = "previous" changes it)'
+        return 'zero where it pauses for hours beside another sensor (assumed; gaps = "previous" changes it)'
     if has_idle_rows:
         return (
             'zero while another register counts (assumed; gaps = "previous" changes it, '
@@ -153,7 +155,7 @@ def describe_file(readings: Sequence[tuple[Reading, float, Iterable[float]]], ho
         *itertools.chain.from_iterable(remarks_by_kind),
         _describe_amounts(series, [mean for _, mean, _ in readings], hours),
         next((reading.keys_warning for reading in series if reading.keys_warning), ""),
-        _describe_keys([reading.keys for reading in series if reading.keys]),
+        _describe_keys([reading for reading in series if reading.keys]),
     ]
     summary = "; ".join(dict.fromkeys(filter(None, parts)))
     return [*_describe_unread_twins(series), f"{series[0].source}: {summary}"]
@@ -194,13 +196,28 @@ def _describe_amount(reading: Reading, mean: float, hours: float) -> tuple[str, 
     return "mean ", mean, f" {reading.per[:-1]}"
 
 
-def _describe_keys(tables: Sequence[Mapping[str, object]]) -> str:
-    """Return the keys that would fix the reading of a file's series, in TOML."""
-    texts = list(dict.fromkeys(map(_format_toml, tables)))
+def _describe_keys(readings: Sequence[Reading]) -> str:
+    """Return the keys that would fix the reading of a file's series, in TOML.
+
+    Of many series, those that are read alike are described together.
+    """
+    texts = list(dict.fromkeys(_format_toml(reading.keys) for reading in readings))
     if len(texts) <= _LISTED_KEYS:
         return f"to fix this reading: {' and '.join(texts)}" if texts else ""
-    shared = {name: value for name, value in tables[0].items() if all(x.get(name) == value for x in tables)}
-    return f"to fix these readings, give each its own column or rows, and: {_format_toml(shared)}"
+    groups: dict[str, list[Reading]] = {}
+    for reading in readings:
+        groups.setdefault(repr([reading.keys.get(name) for name in _INFERRED_KEYS]), []).append(reading)
+    texts = [
+        _format_toml(_find_shared_keys(group))
+        + (f" for {_describe_columns(group)}" if len(groups) > 1 else "")
+        for group in groups.values()
+    ]
+    return f"to fix these readings, give each its own column or rows, and: {', and '.join(texts)}"
+
+
+def _find_shared_keys(readings: Sequence[Reading]) -> dict[str, object]:
+    first = readings[0].keys
+    return {name: value for name, value in first.items() if all(x.keys.get(name) == value for x in readings)}
 
 
 def _format_toml(value: object) -> str:

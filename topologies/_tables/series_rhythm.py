@@ -148,13 +148,14 @@ class ColumnRhythm:
 
 
 def find_pauses_beside_sensor(times: NDArray[np.float64], sensor_times: NDArray[np.float64]) -> list[Pause]:
-    """Return the distances between the ``times`` that are too long for a step, but in which a sensor's rows
-    go on. Those from the sensor's first row and to its last row count too.
+    """Return the distances between the ``times`` that are too long for a step, and hold a sensor's row.
+
+    Those from the sensor's first row and to its last row count too.
     """
     all_times = np.union1d(times, sensor_times)
     bounds = np.union1d(times, all_times[[0, -1]])
-    longest_silences = np.maximum.reduceat(np.diff(all_times), np.searchsorted(all_times, bounds[:-1]))
-    is_pause = (np.diff(bounds) > _LONGEST_STEP) & (longest_silences <= _LONGEST_STEP)
+    holds_row = np.histogram(np.setdiff1d(sensor_times, times), bounds)[0] > 0
+    is_pause = holds_row & (np.diff(bounds) > _LONGEST_STEP)
     return [Pause(bounds[k], bounds[k + 1]) for k in np.flatnonzero(is_pause)]
 
 

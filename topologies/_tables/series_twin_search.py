@@ -104,8 +104,8 @@ class TwinSearch:
         return rows._replace(twins=[*rows.twins, *twins], idle=idle)
 
     def _find_pauses(self, rows: SeriesRows) -> list[Pause]:
-        """Return where an agent's energies pause for hours while the file's other sensors go on, as those of
-        a solar meter do at night. The logger was running, so there was nothing to count.
+        """Return where an agent's energies pause for hours after a sensor's row, as in the log of an
+        inverter or a charger. The sensor outlasted the meter, which had nothing to count.
         """
         if not (self.request.is_metered and rows.sensor_times):
             return []

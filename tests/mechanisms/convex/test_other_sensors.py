@@ -139,7 +139,7 @@ def test_energies_that_pause_for_hours_beside_a_sensor_are_zero(layout, night):
     text, keys = solar_log(layout, night=night)
     power, notes = read(text, **keys)
     assert power == [2, 0, 0]
-    assert 'only other sensors have rows for hours (assumed; gaps = "previous" changes it)' in notes
+    assert 'pauses for hours beside another sensor (assumed; gaps = "previous" changes it)' in notes
     assert "the following keys" not in notes
     assert read(text, **suggested_keys(notes))[0] == power
 
@@ -160,10 +160,11 @@ def test_a_pause_does_not_make_a_short_gap_zero():
     assert read(text, plan, **keys)[0] == [2, 2, 2, 2, 2, 2, 0]
 
 
-def test_an_outage_of_the_whole_logger_keeps_the_previous_value():
+def test_a_logger_that_only_runs_while_it_counts_is_zero_in_between():
     text, keys = solar_log("rows")
     text = "".join(line for line in text.splitlines(keepends=True) if " 2" not in line)
-    assert read(text, **keys)[0] == [2, 2, 2]
+    assert read(text, **keys)[0] == [2, 0, 0]
+    assert read(text, **keys, time="time")[0] == [2, 2, 2]
 
 
 @pytest.mark.parametrize("names", [("T2 (kWh)", "T3 (kWh)"), ("Night (NT)", "Peak (P)")])

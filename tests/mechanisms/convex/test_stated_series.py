@@ -1,5 +1,7 @@
 """Test the keys that state how to read a series, and the notice that suggests them."""
 
+import re
+import tomllib
 import zoneinfo
 from datetime import datetime
 from pathlib import Path
@@ -12,6 +14,7 @@ from vicinal._standing.files.network import load_network
 from vicinal.interface.errors import Invalid
 from vicinal.mechanisms.convex._standing.horizon import Horizon, parse_time_series
 from vicinal.topologies import ScenarioError
+from vicinal.topologies._python_api.from_python import scenario_from_arguments
 from vicinal.topologies._tables.time_zones import read_zone
 
 
@@ -329,3 +332,23 @@ def test_the_notice_says_if_its_keys_would_be_refused():
     assert "the following keys are not enough" in notes
     with pytest.raises(ScenarioError, match="span more than a day"):
         read(text, **suggested_keys(notes))
+
+
+def test_series_of_one_file_that_are_read_differently_get_their_own_keys():
+    cells = {h: "1,,500,2" if h % 6 < 3 else ",1,500,2" for h in range(24)}
+    Path("meter.csv").write_text(
+        table("time,Day (kWh),Night (kWh),Sun (W),Car (kW)", "2027-01-05 {h}:00,{value}", cells)
+    )
+    columns = ["Day (kWh)", "Night (kWh)", "Sun (W)", "Car (kW)"]
+
+    def load_house(keys):
+        loads = [{"device": "load", "power": {"file": "meter.csv", "column": x, **keys[x]}} for x in columns]
+        utilities = {"flat": loads, "shop": {"device": "load", "power": 1}}
+        environment = {"kind": "convex", "limits": {"grid": {"upper": 1e6}}, **EVENING}
+        return scenario_from_arguments([("flat", "shop")], utilities=utilities, environment=environment)
+
+    guessed = load_house({column: {} for column in columns})
+    groups = re.findall(r"(\{.*?\}) for ([^{]*)", guessed.notes[-1])
+    keys = {x: tomllib.loads(f"k = {text}")["k"] for text, names in groups for x in columns if x in names}
+    assert len(groups) == 3
+    assert load_house(keys).spec.environment.agents == guessed.spec.environment.agents
