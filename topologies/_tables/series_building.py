@@ -11,6 +11,7 @@ import numpy as np
 
 from vicinal.interface.errors import invalid
 from vicinal.topologies._tables.series_flaws import Flaw, advise_on_times, list_flawed_rows, list_overlaps
+from vicinal.topologies._tables.series_timeline import move_into_day
 from vicinal.topologies._tables.table_times import SECONDS_PER_DAY
 from vicinal.topologies._tables.time_series import TimeSeries
 
@@ -121,14 +122,10 @@ def _begin_daily_cycle_at(
     start: float, series: TimeSeries, lengths: NDArray[np.float64]
 ) -> tuple[TimeSeries, NDArray[np.float64]]:
     """Return the same table of clock times from another ``start`` on, where a plan then begins by default."""
-    starts = np.union1d([start], _move_into_day(np.array(series.edges), start))
-    rows = np.searchsorted(series.edges, _move_into_day(starts, series.edges[0]), side="right") - 1
+    starts = np.union1d([start], move_into_day(np.array(series.edges), start))
+    rows = np.searchsorted(series.edges, move_into_day(starts, series.edges[0]), side="right") - 1
     edges = array("d", [*starts, start + SECONDS_PER_DAY])
     return replace(series, edges=edges, values=array("d", np.take(series.values, rows))), lengths[rows]
-
-
-def _move_into_day(times: NDArray[np.float64], start: float) -> NDArray[np.float64]:
-    return start + (times - start) % SECONDS_PER_DAY
 
 
 def find_first_difference(first: TimeSeries, second: TimeSeries) -> float | None:
@@ -141,7 +138,7 @@ def find_first_difference(first: TimeSeries, second: TimeSeries) -> float | None
 def _get_values(series: TimeSeries, times: NDArray[np.float64]) -> NDArray[np.float64]:
     """Return the values at these times, and NaN outside a dated series."""
     if not series.dated:
-        times = _move_into_day(times, series.edges[0])
+        times = move_into_day(times, series.edges[0])
     values = np.concatenate([[np.nan], series.values, [np.nan]])
     return values[np.searchsorted(series.edges, times, side="right")]
 

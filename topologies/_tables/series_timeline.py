@@ -132,6 +132,11 @@ class Timeline:
         return _infer_steps(self.times, lone_step, dated=self.dated, stamps_end=self.settings.stamps_end)
 
 
+def move_into_day(times: NDArray[np.float64], start: float) -> NDArray[np.float64]:
+    """Return the same clock times within the 24 hours from ``start`` on."""
+    return start + (times - start) % SECONDS_PER_DAY
+
+
 class _Steps(NamedTuple):
     """The seconds that each row lasts, and whether most rows are a usual step apart."""
 

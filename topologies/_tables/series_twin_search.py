@@ -27,8 +27,10 @@ from vicinal.topologies._tables.series_rhythm import (
     find_pauses_beside_sensor,
 )
 from vicinal.topologies._tables.series_time_columns import find_time_columns
+from vicinal.topologies._tables.series_timeline import move_into_day
 from vicinal.topologies._tables.series_unit_clues import is_unit_heading
 from vicinal.topologies._tables.table_file import find_column
+from vicinal.topologies._tables.table_times import SECONDS_PER_DAY
 from vicinal.topologies._tables.units import unit_in_text
 
 if TYPE_CHECKING:
@@ -111,6 +113,9 @@ class TwinSearch:
             return []
         own_rows = np.concatenate([np.flatnonzero(rows.column.has_value), *rows.idle])
         times, sensor_times = _get_times(rows.timeline, own_rows), np.concatenate(rows.sensor_times)
+        if not rows.timeline.dated:  # The last clock time is followed by the first.
+            times = np.append(times, times[0] + SECONDS_PER_DAY)
+            sensor_times = move_into_day(sensor_times, times[0])
         pauses = find_pauses_beside_sensor(times, sensor_times)
         return pauses if pauses and self.is_energy() else []
 

@@ -154,6 +154,13 @@ def test_any_other_gap_beside_a_sensor_keeps_the_previous_value(layout, unit, ni
     assert read(text, **keys, **given)[0] == [2, 2, 2]
 
 
+@pytest.mark.parametrize("day", [range(8, 17), range(3, 22)])
+def test_a_pause_in_a_table_of_clock_times_continues_past_midnight(day):
+    rows = (f"{h}:00,1,\n" * (h in day) + f"{h}:30,,5\n" for h in range(24))
+    text = "time,Yield (kWh),Air (°C)\n" + "".join(rows)
+    assert read(text, {"start": "2027-01-05", "hours": 1}, column="Yield")[0] == [h in day for h in range(24)]
+
+
 def test_a_pause_does_not_make_a_short_gap_zero():
     text, keys = solar_log("rows", night=[19, *range(24, 30)])
     plan = {"start": "2027-01-05 18:00", "periods": 7, "hours": 1}
