@@ -14,6 +14,7 @@ import numpy as np
 
 from vicinal.topologies._tables.series_columns import group_by_agent
 from vicinal.topologies._tables.series_registers import (
+    find_idle_rows,
     find_twin_rows,
     find_twins,
     has_regular_steps,
@@ -111,7 +112,8 @@ class TwinSearch:
         """
         if not (self.request.is_metered and rows.sensor_times):
             return []
-        own_rows = np.concatenate([np.flatnonzero(rows.column.has_value), *rows.idle])
+        zeros = find_idle_rows(rows.timeline, rows.column.numbers, rows.idle)
+        own_rows = np.append(np.flatnonzero(rows.column.has_value), zeros)
         times, sensor_times = _get_times(rows.timeline, own_rows), np.concatenate(rows.sensor_times)
         if not rows.timeline.dated:  # The last clock time is followed by the first.
             times = np.append(times, times[0] + SECONDS_PER_DAY)

@@ -65,8 +65,8 @@ def drop_summaries(table: Responses, notes: list[str], marks: Mapping[str, float
         if _may_end_with_voter(table, marks):
             notes.append(f'if line {line} is a voter, write "Name" above the names')
         return body
-    # The last voter of an export may be called Suma. Her row holds marks, and a summary holds numbers.
-    voters = _count_rows_through_last_without_number(body) if table.is_export else 0
+    # The last voter of an export may be called Suma. Her row holds marks, and a summary only numbers.
+    voters = _count_rows_above_numbers(body) if table.is_export else 0
     body[voters:] = drop_labelled_summaries(body[voters:], notes, table.names)
     if len(body) == len(table.body) and _check_for_column_sums(table, notes):
         body.pop()
@@ -84,8 +84,12 @@ def drop_labelled_summaries(rows: Rows, notes: list[str], names: Sequence[int] |
     return body
 
 
-def _count_rows_through_last_without_number(rows: Rows) -> int:
-    return max((k for k, (_, cells) in enumerate(rows, 1) if not re.search(r"\d", "".join(cells))), default=0)
+def _count_rows_above_numbers(rows: Rows) -> int:
+    """Return how many rows precede the last ones that hold only a label and numbers."""
+    count = len(rows)
+    while count and (filled := drop_blanks(rows[count - 1][1][1:])) and all(map(_is_number, filled)):
+        count -= 1
+    return count
 
 
 def _find_label(cells: Sequence[str], names: Sequence[int] | None) -> str:

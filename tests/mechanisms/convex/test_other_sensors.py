@@ -161,6 +161,12 @@ def test_a_pause_in_a_table_of_clock_times_continues_past_midnight(day):
     assert read(text, {"start": "2027-01-05", "hours": 1}, column="Yield")[0] == [h in day for h in range(24)]
 
 
+@pytest.mark.parametrize("date", ["", "2027-01-05 "])
+def test_a_register_that_pauses_once_beside_a_sensor_is_zero(date):
+    rows = (f"{date}{h}:00,{'1,' if h < 7 else ',2'},\n{date}{h}:07,,,5\n" for h in range(24))
+    assert read("time,Night (kWh),Day (kWh),Air (°C)\n" + "".join(rows), column="Night")[0] == [0, 0, 0]
+
+
 def test_a_pause_does_not_make_a_short_gap_zero():
     text, keys = solar_log("rows", night=[19, *range(24, 30)])
     plan = {"start": "2027-01-05 18:00", "periods": 7, "hours": 1}
