@@ -99,21 +99,22 @@ def _find_label(cells: Sequence[str], names: Sequence[int] | None) -> str:
 
 
 def _ends_with_whole_numbers(table: Responses) -> bool:
-    columns = _list_columns_filled_in_last_row(table)
-    return len(table.body) > 1 and bool(columns) and all(_COUNT.fullmatch(cells[-1]) for cells in columns)
+    """Does the last row hold only a label and counts? Any other text, such as a comment, shows a voter."""
+    filled = [cell for cell in table.body[-1][1][1:] if cell]
+    has_answers = bool(_list_columns_filled_in_last_row(table))
+    return len(table.body) > 1 and has_answers and all(map(_COUNT.fullmatch, filled))
 
 
 def _ends_with_counts(table: Responses, marks: Mapping[str, float]) -> bool:
     """Return whether the last row counts the marks above it, as in a Doodle export.
 
-    If the marks are numbers too, the row must have a label such as "Total", or the right counts and no
-    comment.
+    If the marks are numbers too, the row must have a label such as "Total", or the right counts.
     """
     if not _ends_with_whole_numbers(table):
         return False
     if not _may_end_with_voter(table, marks):
         return True
-    if len(table.body) < 3 or _find_first_text(table.body[-1][1][1:]):
+    if len(table.body) < 3:
         return False
     numbers = [_parse_numbers(cells) for cells in _list_columns_filled_in_last_row(table)]
     numeric_marks = [mark for mark in marks if _is_number(mark)]

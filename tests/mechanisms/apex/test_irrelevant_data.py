@@ -171,6 +171,7 @@ def test_the_suggested_options_give_the_same_reading(text, options, tmp_path):
         (",Mon,Tue,Guests\nAda,OK,,3\nBen,OK,OK,0\nCem,,(OK),1\nCount,2,1,\n", "--cells OK=1", "Ada Ben Cem"),
         ("Student,Name,Mon,Tue\ns1,Al,5,0\ns2,Al,0,4\n", "", "s1 s2"),
         (",Mon,Tue\nAda,OK,\nBen,,OK\nSuma,,OK\n", "", "Ada Ben Suma"),
+        (",Mon,Tue,Comment\nAda,maybe,0,\nBen,1,1,\nCem,0,1,late\n", "--cells 1=1,maybe=0.5", "Ada Ben Cem"),
         (",Mon,Tue,Comment\nAda,OK,,\nBen,,OK,\nSuma,,OK,after 5 pm\n", "", "Ada Ben Suma"),
         (",Mon,Tue\nAda,1,1\nBen,0,1\nCount,0,0\n", "--cells 2=1,1=0.5,0=0", "Ada Ben"),
         (",Mon,Tue,Comment\nAda,1,,\nBen,,1,\nCem,1,,only Monday\n", "--cells 1=1", "Ada Ben Cem"),
