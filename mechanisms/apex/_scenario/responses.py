@@ -51,7 +51,9 @@ def read_responses(file: str, text: str, options: TableOptions, notes: list[str]
         expected = "a header, then one row for each voter, and no other cells"
         raise table_error(f"{file}, {error}", expected) from None
     if _is_qualtrics_export(body):
+        # Summaries go first, because afterwards a row can begin with an answer such as "Average".
         header, body = _flatten_qualtrics(drop_labelled_summaries(body, notes), notes)
+        return _apply_options(Responses(file, header, body, separator), options, notes, has_only_voters=True)
     may_be_export = not any(options.names or ()) and _split_export(file, text, []) is not None
     table = Responses(file, header, body, separator, may_be_export=may_be_export)
     return _apply_options(table, options, notes)
@@ -72,7 +74,9 @@ def read_poll_responses(file: str, text: str, options: TableOptions, notes: list
     return _apply_options(export, options, notes)
 
 
-def _apply_options(table: Responses, options: TableOptions, notes: list[str]) -> Responses:
+def _apply_options(
+    table: Responses, options: TableOptions, notes: list[str], *, has_only_voters: bool = False
+) -> Responses:
     """Select the stated columns, and leave out the rows that are no voters."""
     _require_voters(table)
     if options.names is not None:
@@ -82,9 +86,10 @@ def _apply_options(table: Responses, options: TableOptions, notes: list[str]) ->
     if selected and not table.selected:
         got = f"{table.file}: --columns selects only the names"
         raise table_error(got, "the columns that hold scores, ranks or choices")
-    table = replace(table, body=drop_footnotes(table.body, notes))
-    marks = options.cells if isinstance(options.cells, Mapping) else {}
-    table = replace(table, body=drop_summaries(table, notes, marks))
+    if not has_only_voters:
+        table = replace(table, body=drop_footnotes(table.body, notes))
+        marks = options.cells if isinstance(options.cells, Mapping) else {}
+        table = replace(table, body=drop_summaries(table, notes, marks))
     _require_voters(table)
     if options.keep_last:
         table = replace(table, body=keep_last_responses(table, notes))

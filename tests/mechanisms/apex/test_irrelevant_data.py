@@ -206,6 +206,13 @@ def test_an_export_with_a_labelled_row_of_counts_keeps_all_its_dates(tmp_path):
     assert scores == {"Ada": {"Mon": 1, "Tue": 0, "Wed": 0.5}, "Ben": {"Mon": 0, "Tue": 1, "Wed": 0.5}}
 
 
+def test_the_last_answer_in_a_qualtrics_export_may_be_average(tmp_path):
+    ids = ",".join(f'"{{""ImportId"":""{name}""}}"' for name in ("startDate", "QID1_1", "QID1_2"))
+    rows = "2027-01-05,Good,Average\n2027-01-06,Average,Good\n"
+    text = f"StartDate,Q1_1,Q1_2\nStart Date,Rate - Lake,Rate - Hill\n{ids}\n{rows}"
+    assert len(read(tmp_path, text, "--cells Good=2,Average=1")[0]) == 2
+
+
 def test_a_column_of_mostly_zeros_is_an_alternative_only_if_the_options_say_so(tmp_path):
     text = "Name,Lake,Hill,Guests\nAda,2,1,0\nBen,1,2,0\nCem,0,1,1\n"
     scores, notes = read(tmp_path, text, "--cells 2=1,1=0.5")
