@@ -220,12 +220,12 @@ class TableSeries:
         column = self._selected
         timeline = self._read_timeline(column.table, options.every)
         is_own = column.has_value[timeline.positions]
-        if np.isin(timeline.times[~is_own], timeline.times[is_own]).any():
+        shares_time = ~is_own & np.isin(timeline.times, timeline.times[is_own])
+        if shares_time.any() and (shares_time & timeline.is_near_repeated_hour).any():
             # Another sensor's row in an hour that the clocks repeat would pass for the first of the two.
-            blank_rows = np.flatnonzero(~column.has_value).tolist()
+            blank_rows = timeline.positions[~is_own & timeline.is_near_repeated_hour].tolist()
             timeline = self._read_timeline(column.table, options.every, blank_rows)
-        else:
-            timeline = timeline.select(is_own)
+        timeline = timeline.select(column.has_value[timeline.positions])
         if options.gaps != "zero":
             return SeriesRows(column, timeline)
         return SeriesRows(column, timeline, self._read_timeline(self._whole.thinned, options.every))

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, NamedTuple
 import numpy as np
 
 from vicinal.topologies._tables.table_times import SECONDS_PER_DAY
+from vicinal.topologies._tables.time_series import utc_offset
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -123,6 +124,17 @@ class Timeline:
         if len(self.times) < 3 or last % SECONDS_PER_DAY != 0:
             return False
         return bool(0 < first == self._steps.lengths[0] <= 3600)
+
+    @cached_property
+    def is_near_repeated_hour(self) -> NDArray[np.bool_]:
+        """For each row, whether the clocks go back within about two hours of it."""
+        hours = self.times // 3600 * 3600
+        near = [
+            h
+            for h in set(hours.tolist())
+            if utc_offset(h - 7200, self.zone) > utc_offset(h + 7200, self.zone)
+        ]
+        return np.isin(hours, near)
 
     @cached_property
     def _steps(self) -> _Steps:

@@ -299,6 +299,14 @@ def test_with_time_a_channel_may_be_called_total():
     assert read(table("channel,start,kWh", "Total,2027-01-05 {h}:00,{value}"), time="start")[0] == [2, 4, 8]
 
 
+@pytest.mark.parametrize("rows", ["{time},{value},\n{time},,4\n", "{time},,4\n{time},{value},\n"])
+def test_another_sensors_rows_do_not_confuse_the_hour_that_the_clocks_repeat(rows):
+    hours = [0, 1, 2, *range(2, 24)]
+    text = "".join(rows.format(time=f"2027-10-31 {hour}:00", value=k) for k, hour in enumerate(hours))
+    plan = {"timezone": "Europe/Berlin", "start": "2027-10-31"}
+    assert read("time,kW,Air\n" + text, plan, column="kW", time="time")[0] == list(range(25))
+
+
 def test_rows_without_a_value_still_show_the_order_of_day_and_month():
     text = table("time,kW,Air", "05/01/2027 {h}:00,{value},\n05/01/2027 {h}:00,,4") + "13/01/2027 10:00,,4\n"
     assert read(text, column="kW", time="time")[0] == [2, 4, 8]
