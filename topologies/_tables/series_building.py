@@ -52,7 +52,7 @@ def build_series(
 
     Args:
         idle: the rows in which another register counts. They are zero, unless their time has a value.
-        pauses: the stretches in which a gap is zero, whatever the key ``gaps`` says.
+        pauses: the stretches in which a gap is zero, although the key ``gaps`` is not given.
 
     Raises:
         Invalid: if no row is sound.

@@ -61,7 +61,7 @@ if TYPE_CHECKING:
 
 
 class _BuiltSeries(NamedTuple):
-    """The first three attributes of ``TableSeries``, and the rows in which another register counts."""
+    """A series with its rows' seconds, the flaws of the other rows, and the rows that a twin makes zero."""
 
     series: TimeSeries
     lengths: NDArray[np.float64]
@@ -228,7 +228,9 @@ class TableSeries:
         timeline = timeline.select(column.has_value[timeline.positions])
         if options.gaps != "zero":
             return SeriesRows(column, timeline)
-        return SeriesRows(column, timeline, self._read_timeline(self._whole.thinned, options.every))
+        return SeriesRows(
+            column, timeline, self._read_timeline(self._whole.without_repeated_times, options.every)
+        )
 
     def _guess_rows(self) -> SeriesRows:
         """Return the rows that have a value, those of gaps, and those of twin registers."""
@@ -293,10 +295,10 @@ class TableSeries:
             twins=self._rows.twins,
             times=describe_times(timeline, list_unread_times(table, name, timeline.settings.columns)),
             keys=keys,
-            keys_warning=self._try_keys(keys) if keys and not options.time else "",
+            keys_warning=self._check_suggested_keys(keys) if keys and not options.time else "",
         )
 
-    def _try_keys(self, keys: Mapping[str, object]) -> str:
+    def _check_suggested_keys(self, keys: Mapping[str, object]) -> str:
         """Build the series with the suggested ``keys``. Return a warning if that is another series, or ""."""
         if self._rows.column.has_value.all() and not _spans_whole_table(self._options, self._rows):
             return ""  # Only rows without a value and gaps are treated differently.

@@ -165,7 +165,7 @@ def _find_header(cells: Sequence[Sequence[str]]) -> tuple[int, int] | None:
     first = _find_first_reading(cells)
     if first is None:
         return None
-    first = _skip_small_tables(cells, first)
+    first = _find_row_below_small_tables(cells, first)
     time_column = _find_time_cell(cells[first]) or 0
     while first > 0 and try_parse_time(_get_cell(cells[first - 1], time_column)):
         first -= 1  # a row without a value
@@ -207,7 +207,7 @@ def _find_first_reading(rows: Sequence[Sequence[str]]) -> int | None:
     return next((k for k in candidates if _has_time(rows[k])), None)
 
 
-def _skip_small_tables(rows: Sequence[Sequence[str]], first: int) -> int:
+def _find_row_below_small_tables(rows: Sequence[Sequence[str]], first: int) -> int:
     """Return the first row of the real table, if the row ``first`` only belongs to a small one above it.
 
     Some grid operators describe the meter and the period of an export in such a table.

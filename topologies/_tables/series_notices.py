@@ -85,12 +85,12 @@ def describe_zone(timeline: Timeline, *, stated: bool, place: str, ignored: tzin
 
 def are_stamps_doubtful(options: SeriesOptions, timeline: Timeline) -> bool:
     """Return whether the times are assumed to be starts although they resemble ends."""
-    return timeline.resembles_ends and not (options.stamps or timeline.stated)
+    return timeline.resembles_ends and not (options.stamps or timeline.says_starts_or_ends)
 
 
 def describe_stamps(options: SeriesOptions, timeline: Timeline, notes: list[str]) -> str:
     """Return the part of a notice that says whether times are starts. Add a notice if that seems wrong."""
-    if options.stamps or timeline.stated:
+    if options.stamps or timeline.says_starts_or_ends:
         return f"times are {'ends' if timeline.settings.stamps_end and not timeline.has_ends else 'starts'}"
     if are_stamps_doubtful(options, timeline) and options.file:
         notes.append(

@@ -124,8 +124,8 @@ class SeriesTable:
         return np.array([found.setdefault(time, len(found)) for time in times], np.intp)
 
     @cached_property
-    def thinned(self) -> SeriesTable:
-        """A table with the same times that is quick to parse: one row for each, if most rows repeat one."""
+    def without_repeated_times(self) -> SeriesTable:
+        """The table with one row for each time, which is quicker to parse, or itself if few times repeat."""
         firsts = np.unique(self.time_indices, return_index=True)[1]
         return self.take_rows(firsts.tolist()) if 2 * len(firsts) <= len(self.places) else self
 

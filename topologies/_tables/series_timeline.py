@@ -112,7 +112,7 @@ class Timeline:
         return self._steps.are_regular or not np.isnan(self.written_ends[-1:]).all()
 
     @property
-    def stated(self) -> bool:
+    def says_starts_or_ends(self) -> bool:
         """Whether the table says if its times are starts or ends."""
         columns = self.settings.columns
         return self.has_ends or not columns.start or columns.names_starts

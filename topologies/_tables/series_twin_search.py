@@ -86,10 +86,10 @@ class TwinSearch:
 
     def find_rows(self, whole: SeriesTable, column: SeriesColumn) -> SeriesRows:
         """Return the rows that matter to a ``column``, which was selected from a ``whole`` table."""
-        rows = self._sort_out_other_columns(self._add_twin_rows(whole, column))
+        rows = self._classify_rows_of_other_columns(self._add_twin_rows(whole, column))
         return rows._replace(pauses=self._find_pauses(rows))
 
-    def _sort_out_other_columns(self, rows: SeriesRows) -> SeriesRows:
+    def _classify_rows_of_other_columns(self, rows: SeriesRows) -> SeriesRows:
         """Leave out the rows that only sensors' columns fill, and mark those of twin registers as idle."""
         if rows.column.has_value.all():
             return rows

@@ -147,7 +147,7 @@ def _find_title_clues(titles: Sequence[Sequence[str]], parse: Callable[[str], ob
     summary_units = []
     for row, below in itertools.zip_longest(titles, titles[1:], fillvalue=()):
         for position, unit in _find_units_in_title(row):
-            if parse(unit) and _heads_summary(row, below, position):
+            if parse(unit) and _is_heading_of_summary(row, below, position):
                 summary_units.append(unit)
             elif parse(unit):
                 units[parse(unit)] = unit
@@ -169,7 +169,7 @@ def _find_units_in_title(row: Sequence[str]) -> list[tuple[int, str]]:
     ]
 
 
-def _heads_summary(row: Sequence[str], below: Sequence[str], position: int) -> bool:
+def _is_heading_of_summary(row: Sequence[str], below: Sequence[str], position: int) -> bool:
     """Is this cell a heading such as "Total (kWh)", in a small table that sums up the export?
 
     A number below it is not enough, because "Unit;kWh;kWh" may stand above "Meter;1234;5678". A row of

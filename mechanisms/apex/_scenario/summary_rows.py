@@ -68,7 +68,7 @@ def drop_summaries(table: Responses, notes: list[str], marks: Mapping[str, float
     # The last voter of an export may be called Suma. Her row holds marks, and a summary only numbers.
     voters = _count_rows_above_numbers(body) if table.is_export else 0
     body[voters:] = drop_labelled_summaries(body[voters:], notes, table.names)
-    if len(body) == len(table.body) and _check_for_column_sums(table, notes):
+    if len(body) == len(table.body) and _ends_with_labelled_totals(table, notes):
         body.pop()
     if table.is_export and len(body) == len(table.body) and _ends_with_whole_numbers(table):
         line, cells = body[-1]
@@ -144,24 +144,31 @@ def _may_end_with_voter(table: Responses, marks: Iterable[str]) -> bool:
     return bool(scale) and max(_parse_numbers(cells[-1] for cells in columns)) <= max(scale)
 
 
-def _check_for_column_sums(table: Responses, notes: list[str]) -> bool:
-    """Return whether a sheet ends with the totals of its columns, under a label such as "Total points".
-
-    A voter's scores can equal the sums by chance. So the label must mention a total, and a number must be
-    beyond all scores above it. If only one of the two holds, the row stays and gets a notice.
-    """
+def _ends_with_labelled_totals(table: Responses, notes: list[str]) -> bool:
+    """Return whether a sheet ends with sums of scores or counts of marks, labelled like "Total points"."""
     columns = [cells for cells in _list_answer_columns(table) if _is_number(cells[-1])]
     if len(table.body) < 3 or len(columns) < 2:
         return False
     line, last_row = table.body[-1]
     label = _find_first_text(last_row)
     row = f"line {line} ({label})" if label else f"line {line}"
-    if not any(_is_number(cell) for cells in columns for cell in cells[:-1]):
-        # Counts show that an export is a poll. They stay, so that the readers of other tables refuse it.
-        holds_counts = _mentions_summary(label) and not table.may_be_export
-        if holds_counts:
-            notes.append(f"{row} holds counts, and is left out")
-        return holds_counts
+    if any(_is_number(cell) for cells in columns for cell in cells[:-1]):
+        return _ends_with_sums_of_scores(columns, label, row, notes)
+    # Counts show that an export is a poll. They stay, so that the readers of other tables refuse it.
+    holds_counts = _mentions_summary(label) and not table.may_be_export
+    if holds_counts:
+        notes.append(f"{row} holds counts, and is left out")
+    return holds_counts
+
+
+def _ends_with_sums_of_scores(
+    columns: Sequence[Sequence[str]], label: str, row: str, notes: list[str]
+) -> bool:
+    """Return whether the last row, which notices call ``row``, holds the sums of the scores above it.
+
+    A voter's scores can equal the sums by chance. So the label must mention a total, and a number must be
+    beyond all scores above it. If only one of the two holds, the row stays and gets a notice.
+    """
     numbers = [_parse_numbers(cells) for cells in columns]
     if not _ends_with_sums(numbers):
         return False
