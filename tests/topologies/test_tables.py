@@ -327,3 +327,8 @@ def test_a_worksheet_with_too_many_cells_is_refused_before_it_is_parsed(tmp_path
     monkeypatch.delattr(openpyxl, "load_workbook")
     with pytest.raises(table_loading.UnreadableFile, match="more than 10 cells"):
         table_loading.load_table_text(tmp_path / "t.xlsx", [])
+
+
+def test_the_names_in_a_frame_may_stand_under_an_empty_heading():
+    rows = [{"": town, "value": k} for k, town in enumerate(TOWNS)][::-1]
+    assert values(rows) == values(pd.DataFrame(rows)) == dict(zip(IDS, [[0], [1], [2]], strict=True))

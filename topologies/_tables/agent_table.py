@@ -274,8 +274,10 @@ def _find_agent_column(
         column: [normalise_name(str(restore_node_name(row.get(column, "")))) for _, row in records]
         for column in header
     }
-    column = _find_column_of_distinct_names(cells, names, key) or _find_column_of_repeated_names(cells, names)
-    if column:
+    column = _find_column_of_distinct_names(cells, names, key)
+    if column is None:
+        column = _find_column_of_repeated_names(cells, names)
+    if column is not None:
         if not _UNNAMED.fullmatch(column):
             notes.append(f"the column {column!r} names the rows")
         return column
