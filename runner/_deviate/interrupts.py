@@ -2,20 +2,38 @@
 
 from __future__ import annotations
 
+import inspect
+import itertools
 import signal
 import traceback
+from typing import TYPE_CHECKING
 
 from vicinal.runner.errors import Interrupted
+
+if TYPE_CHECKING:
+    from types import FrameType
 
 
 def is_interrupt(error: BaseException) -> bool:
     """Return whether an exception asks the program to end.
 
-    A signal handler raises inside whatever code is running. If a program's own handler calls ``sys.exit``,
-    only the traceback shows that the mechanism did not.
+    A signal handler raises inside whatever code is running. If a program's own handler raises or calls
+    ``sys.exit``, only the traceback shows that the mechanism did not. Python passes each handler the frame
+    that it interrupts, which also reveals a callable object, and a handler that has removed itself.
     """
     if isinstance(error, Interrupted):
         return True
-    handlers = [signal.getsignal(number) for number in (signal.SIGINT, signal.SIGTERM)]
-    handler_code = [getattr(handler, "__code__", None) for handler in handlers]
-    return any(frame.f_code in handler_code for frame, _ in traceback.walk_tb(error.__traceback__))
+    frames = [frame for frame, _ in traceback.walk_tb(error.__traceback__)]
+    handlers = map(signal.getsignal, signal.valid_signals())
+    installed = [getattr(handler, "__code__", None) for handler in handlers]
+    return any(
+        frame.f_code in installed or _has_argument(frame, caller)
+        for caller, frame in itertools.pairwise(frames)
+    )
+
+
+def _has_argument(call: FrameType, value: object) -> bool:
+    names, star_name, _, variables = inspect.getargvalues(call)
+    starred = variables.get(star_name or "")
+    arguments = [*map(variables.get, names), *(starred if isinstance(starred, tuple) else ())]
+    return any(argument is value for argument in arguments)

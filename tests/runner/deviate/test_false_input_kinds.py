@@ -1,5 +1,6 @@
 """Test the false inputs beyond single floats, in the search and in the conformance kit."""
 
+import functools
 import json
 import logging
 import random
@@ -203,8 +204,22 @@ def test_sigterm_inside_a_mechanism_ends_the_search_of_a_command():
         search(unguarded.Terminated, VALUES)
 
 
-def test_a_programs_own_signal_handler_can_exit_during_the_search():
-    before = signal.signal(signal.SIGTERM, lambda number, frame: sys.exit("terminated"))
+def exit_once(number, frame):
+    signal.signal(number, signal.SIG_IGN)
+    sys.exit("terminated")
+
+
+def exit_without_arguments(number, frame):
+    del number, frame
+    sys.exit("terminated")
+
+
+@pytest.mark.parametrize(
+    "handler",
+    [exit_once, exit_without_arguments, functools.partial(lambda text, *_: sys.exit(text), "terminated")],
+)
+def test_a_programs_own_signal_handler_can_exit_during_the_search(handler):
+    before = signal.signal(signal.SIGTERM, handler)
     try:
         with pytest.raises(SystemExit, match="terminated"):
             search(unguarded.Terminated, VALUES)
