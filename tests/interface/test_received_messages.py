@@ -1,5 +1,6 @@
 """Test that an agent may edit the messages that it receives, in every mode."""
 
+import numpy as np
 import pytest
 
 import vicinal
@@ -40,6 +41,23 @@ def test_each_listener_of_a_protocol_function_edits_its_own_copy(mode, direct, t
     options = {"private": INPUTS, "rules": {"direct": direct}, mode: True}
     result = vicinal.run(STAR, protocol=take_one_as_function, out=tmp_path / "run", plot=False, **options)
     assert result.numbers["values"] == {"a": 9.0, "b": 9.0, "c": 9.0, "hub": 10.0}
+
+
+def take_one_of_each(config):
+    """Each listener takes 1 from every stock in a nested offer."""
+    offer = {"list": [10.0], "nested": [{"left": 10.0}], "tuple": ([10.0],), "array": np.array([10.0])}
+    heard = yield Say(offer if config.agent == "hub" else None)
+    offer = heard.messages.get("hub", offer)
+    stocks = [(offer["list"], 0), (offer["nested"][0], "left"), (offer["tuple"][0], 0), (offer["array"], 0)]
+    for stock, key in stocks:
+        stock[key] -= 1.0
+    return [float(stock[key]) for stock, key in stocks]
+
+
+def test_the_parts_of_a_message_are_copied_too(tmp_path):
+    options = {"private": INPUTS, "lockstep": True, "out": tmp_path / "run", "plot": False}
+    result = vicinal.run(STAR, protocol=take_one_of_each, **options)
+    assert result.numbers["values"] == {agent: [9.0] * 4 for agent in INPUTS}
 
 
 def test_each_listener_of_a_one_class_mechanism_edits_its_own_copy(tmp_path):

@@ -31,7 +31,16 @@ def copy_received(heard: Heard) -> Heard:
     """
     if _are_immutable(*heard.said.values(), *heard.told.values()):
         return heard
-    return replace(heard, said=deepcopy(dict(heard.said)), told=deepcopy(dict(heard.told)))
+    return replace(heard, said=_copy_incoming(dict(heard.said)), told=_copy_incoming(dict(heard.told)))
+
+
+def _copy_incoming(body: Any) -> Any:
+    """Return a deep copy. Every listener needs one, and ``deepcopy`` is slow for long lists of numbers."""
+    if type(body) is dict:
+        return dict(zip(body, _copy_incoming(list(body.values())), strict=True))
+    if type(body) is list:
+        return body.copy() if _are_immutable(*body) else list(map(_copy_incoming, body))
+    return body if _are_immutable(body) else deepcopy(body)
 
 
 def _copy_outgoing(body: Any) -> Any:
