@@ -216,7 +216,7 @@ def split_header_and_rows(
     notes += [f"line {line} is read as a title" for line, _ in rows[:start]]
     header = rows[start][1]
     below = rows[start + 1 :]
-    if separator in " \t" and text.startswith('"') and _lacks_heading_of_row_names(header, below, anchor):
+    if is_written_by_r(text, separator, rows[start:], anchor):
         header = ["", *header]
     data_from = rows[_find_first_numeric_row(rows) if is_guessed else start]
     return header, _select_body(header, below, data_from, notes), separator
@@ -282,11 +282,15 @@ def _is_first_row_of_pandas_series(rows: Rows, index: int) -> bool:
     return len(cells) == 2 and not cells_above[0] and bool(possible_decimal_marks(cells[1]))
 
 
-def _lacks_heading_of_row_names(header: list[str], below: Rows, anchor: str) -> bool:
-    """Is the header one cell shorter than every row, as in the files of R's ``write.table``?"""
-    if normalise_name(header[0]) == normalise_name(anchor):
+def is_written_by_r(text: str, separator: str, rows: Rows, anchor: str = "agent") -> bool:
+    """Return whether the first of these rows of a text is a header as R's ``write.table`` writes it: quoted,
+    and one cell shorter than every other row, because the names of the rows have no heading.
+    """
+    if separator not in " \t" or not text.startswith('"') or not rows:
         return False
-    return {len(cells) for _, cells in below} == {len(header) + 1}
+    (_, header), *below = rows
+    has_anchor = normalise_name(header[0]) == normalise_name(anchor)
+    return not has_anchor and {len(cells) for _, cells in below} == {len(header) + 1}
 
 
 def _select_body(

@@ -69,6 +69,7 @@ class Responses:
         names: the indices of the columns that ``--names`` selects; None if it is not given.
         selected: the indices of the columns that ``--columns`` selects.
         is_export: whether it has the layout of Doodle and Framadate, with no heading above the names.
+        is_handmade: whether it has that layout below a title of several cells, which neither of them writes.
         may_be_export: whether the file has that layout, but is read as a plain table.
     """
 
@@ -79,6 +80,7 @@ class Responses:
     names: tuple[int, ...] | None = None
     selected: list[int] = field(default_factory=list)
     is_export: bool = False
+    is_handmade: bool = False
     may_be_export: bool = False
 
     def padded(self) -> Responses:

@@ -162,18 +162,23 @@ def _normalise_mark(word: str) -> str:
 def _find_mark_columns(table: Responses, marks: _Marks) -> list[int]:
     """Return the columns that hold marks: mostly known words, or words that occur in several columns.
 
-    In a Doodle export, each column counts that has a header and does not describe the voter.
+    In a Doodle export, each column counts that has a header and does not describe the voter. A sheet that
+    only has its layout may ask other questions too, but an empty column is a date that nobody has marked.
     """
     columns = {
         k: [cell for cell in cells if cell]
         for k, cells in table.list_other_columns().items()
         if table.header[k] and form_export.can_hold_preferences(table.header[k], cells)
     }
-    if table.is_export:
+    if table.is_export and not table.is_handmade:
         return list(columns)
     spread = Counter(cell for cells in columns.values() for cell in set(cells))
     shared_words = {cell for cell, count in spread.items() if count > 1 and not holds_numbers([cell])}
-    found = [k for k, cells in columns.items() if _holds_mostly_marks(cells, marks, shared_words)]
+    found = [
+        k
+        for k, cells in columns.items()
+        if (_holds_mostly_marks(cells, marks, shared_words) if cells else table.is_export)
+    ]
     grid = [k for k in form_export.find_grid_siblings(table.header, found) if k in columns]
     return grid if len(grid) > 1 else found
 
@@ -183,7 +188,7 @@ def _holds_mostly_marks(cells: Sequence[str], marks: _Marks, shared_words: Colle
     "Nein" is in a German poll.
     """
     count = sum(marks.score(cell) is not None or cell in shared_words for cell in cells)
-    return 2 * count >= len(cells) > 0
+    return 2 * count >= len(cells)
 
 
 def _check_unnamed_marks(poll: _Poll) -> bool:

@@ -26,6 +26,7 @@ from vicinal.topologies._files.graph_data import UnreadableFile
 from vicinal.topologies._files.table_loading import (
     count_filled,
     find_header_row,
+    is_written_by_r,
     list_header_candidates,
     split_header_and_rows,
     split_table,
@@ -45,7 +46,7 @@ def read_responses(file: str, text: str, options: TableOptions, notes: list[str]
         Invalid: if the table is malformed, has no voters, or lacks a heading that the options mention.
     """
     try:
-        start = _find_known_header(split_table(text)[0], options)
+        start = _find_known_header(text, options)
         header, body, separator = split_header_and_rows(text, notes, start=start)
     except UnreadableFile as error:
         expected = "a header, then one row for each voter, and no other cells"
@@ -127,14 +128,15 @@ def _cut_to_stated_columns(table: Responses, names: Sequence[int], notes: list[s
     return Responses(table.file, header, body, table.separator, tuple(range(len(names))), answers)
 
 
-def _find_known_header(rows: Rows, options: TableOptions) -> int | None:
+def _find_known_header(text: str, options: TableOptions) -> int | None:
     """Return the index of the header if the options or the titles show it, and None to accept the guess."""
+    rows, separator = split_table(text)
     if any(options.names or ()) and (stated := _find_stated_header(rows, options.headings)) is not None:
         return stated
     guessed = find_header_row(rows)
     if guessed is None:
         return None
-    below_titles = _find_header_below_titles(rows)
+    below_titles = None if is_written_by_r(text, separator, rows) else _find_header_below_titles(rows)
     start = max(guessed, below_titles or 0)
     if not _holds_headings(rows[start][1], options.headings):
         return _find_header_of_selected_columns(rows, options.headings)
@@ -247,7 +249,7 @@ def _split_export(file: str, text: str, notes: list[str]) -> Responses | None:
     notes += [f"line {line} is read as a title" for line, _ in rows[:start]]
     if len(heads) > 1:
         notes.append(f"lines {heads[0][0]} to {heads[-1][0]} together name the alternatives")
-    return Responses(file, header, body, separator, is_export=True)
+    return Responses(file, header, body, separator, is_export=True, is_handmade=start > len(short_titles))
 
 
 def _join_header_rows(rows: Sequence[Sequence[str]]) -> list[str]:

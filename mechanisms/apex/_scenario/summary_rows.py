@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import math
 import re
 from itertools import pairwise
@@ -140,7 +141,7 @@ def _may_end_with_voter(table: Responses, marks: Iterable[str]) -> bool:
     if not all(_is_number(cell) for cells in columns for cell in drop_blanks(cells[:-1])[:1]):
         return False  # a number below words such as "OK" counts them
     others = [*marks, *(cell for cells in _list_answer_columns(table) for cell in cells[:-1])]
-    scale = _parse_numbers(filter(_is_number, others))
+    scale = _parse_numbers(filter(_is_number, set(others)))
     return bool(scale) and max(_parse_numbers(cells[-1] for cells in columns)) <= max(scale)
 
 
@@ -216,10 +217,11 @@ def _is_number(cell: str) -> bool:
 
 def _parse_numbers(cells: Iterable[str]) -> list[float]:
     """Return the number in each cell, or 0. Each cell's own decimal mark is used."""
-    numbers = []
-    for cell in cells:
-        try:
-            numbers.append(parse_number(cell, possible_decimal_marks(cell)[:1] or "."))
-        except ValueError:
-            numbers.append(0.0)
-    return numbers
+    return list(map(functools.cache(_parse_number), cells))  # few of a poll's cells differ
+
+
+def _parse_number(cell: str) -> float:
+    try:
+        return parse_number(cell, possible_decimal_marks(cell)[:1] or ".")
+    except ValueError:
+        return 0.0

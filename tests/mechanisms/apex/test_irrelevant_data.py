@@ -256,3 +256,17 @@ def test_the_options_outrank_the_words_of_a_question(header, options, tmp_path):
 def test_options_that_do_not_fit_the_header_are_refused(options, message, tmp_path):
     with pytest.raises(Invalid, match=message):
         read(tmp_path, "Name,Choice 1,Choice 2\nAda,Art,Band\nBen,Band,Art\n", options)
+
+
+def test_an_answer_like_a_heading_of_names_starts_no_new_table_in_a_file_from_r(tmp_path):
+    text = '"status"\t"lake"\t"hill"\n"Ada"\t"student"\t5\t3\n"Ben"\t"staff"\t0\t4\n'
+    assert read(tmp_path, text)[0] == {"Ada": {"lake": 5, "hill": 3}, "Ben": {"lake": 0, "hill": 4}}
+
+
+@pytest.mark.parametrize("answers", [("2", "0"), ("salad", "cake"), ("paid", "")])
+@pytest.mark.parametrize(("yes", "options"), [("OK", ""), ("Ja", "--cells Ja=1")])
+def test_a_handmade_sheet_with_doodles_layout_may_ask_another_question(yes, options, answers, tmp_path):
+    text = f"Poll,Dinner\n\n,Mon,Tue,Wed,Extra\nAda,{yes},,,{answers[0]}\nBen,{yes},{yes},,{answers[1]}\n"
+    scores, notes = read(tmp_path, text, options)
+    assert scores == {"Ada": {"Mon": 1, "Tue": 0, "Wed": 0}, "Ben": {"Mon": 1, "Tue": 1, "Wed": 0}}
+    assert 't.csv: column "Extra" is not read' in notes
