@@ -57,6 +57,7 @@ if TYPE_CHECKING:
     from vicinal.topologies._tables.series_options import SeriesOptions, SeriesRequest
     from vicinal.topologies._tables.series_sources import SeriesSources
     from vicinal.topologies._tables.series_table import Indices
+    from vicinal.topologies._tables.series_time_columns import TimeColumns
     from vicinal.topologies._tables.time_series import TimeSeries
 
 
@@ -197,10 +198,13 @@ class TableSeries:
             )
 
     def _read_timeline(
-        self, table: SeriesTable, stated_step: float | None = None, skipped_rows: Iterable[int] = ()
+        self,
+        table: SeriesTable,
+        columns: TimeColumns,
+        stated_step: float | None = None,
+        skipped_rows: Iterable[int] = (),
     ) -> Timeline:
         options = self._options
-        columns = find_time_columns(table, self._selected.name)
         settings = TimeSettings(
             columns,
             zone=self._zone or self._request.default_zone,
@@ -218,23 +222,28 @@ class TableSeries:
     def _find_stated_rows(self, options: SeriesOptions) -> SeriesRows:
         """Return only the rows that have a value."""
         column = self._selected
-        timeline = self._read_timeline(column.table, options.every)
+        times = find_time_columns(column.table, column.name)
+        timeline = self._read_timeline(column.table, times, options.every)
         is_own = column.has_value[timeline.positions]
         shares_time = ~is_own & np.isin(timeline.times, timeline.times[is_own])
         if shares_time.any() and (shares_time & timeline.is_near_repeated_hour).any():
             # Another sensor's row in an hour that the clocks repeat would pass for the first of the two.
             blank_rows = timeline.positions[~is_own & timeline.is_near_repeated_hour].tolist()
-            timeline = self._read_timeline(column.table, options.every, blank_rows)
+            timeline = self._read_timeline(column.table, times, options.every, blank_rows)
         timeline = timeline.select(column.has_value[timeline.positions])
         if options.gaps != "zero":
             return SeriesRows(column, timeline)
-        return SeriesRows(
-            column, timeline, self._read_timeline(self._whole.without_repeated_times, options.every)
-        )
+        names = (*times.start, *times.end)
+        one_row_per_time = self._sources.once((self._whole, names), lambda: self._whole.drop_repeats(names))
+        return SeriesRows(column, timeline, self._read_timeline(one_row_per_time, times, options.every))
 
     def _guess_rows(self) -> SeriesRows:
         """Return the rows that have a value, those of gaps, and those of twin registers."""
-        search = TwinSearch(self._request, self._sources, self._read_timeline, lambda: self._unit.is_energy)
+
+        def guess_timeline(table: SeriesTable) -> Timeline:
+            return self._read_timeline(table, find_time_columns(table, self._selected.name))
+
+        search = TwinSearch(self._request, self._sources, guess_timeline, lambda: self._unit.is_energy)
         return search.find_rows(self._whole, self._selected)
 
     def _build(self, options: SeriesOptions, rows: SeriesRows) -> _BuiltSeries:

@@ -49,11 +49,7 @@ class SeriesFile:
     def guess_table(self, key: str) -> SeriesTable:
         """Return the table whose header is above the first readings. Raise ``Invalid``."""
         cells = [row for _, row in self.rows]
-        found = _find_header(cells)
-        if found is None:
-            refuse_daily_rows(key, self.source, cells)
-            raise explain_missing_times(key, self.source, max(cells[:_HEADER_SEARCH_ROWS], key=_count_words))
-        top, first = found
+        top, first = _find_header(cells)
         if first == 0:
             refuse_daily_rows(key, self.source, cells)
             got = f"{self.source}: begins with {format_name_list(cells[0])}"
@@ -158,13 +154,15 @@ def refuse_daily_rows(key: str, source: str, rows: Iterable[Sequence[str]]) -> N
         )
 
 
-def _find_header(cells: Sequence[Sequence[str]]) -> tuple[int, int] | None:
+def _find_header(cells: Sequence[Sequence[str]]) -> tuple[int, int]:
     """Return the indices of the header and of the first row of data, which is 0 if there is no header.
-    Return None if no row has a time.
+
+    If none of the first rows has a time, the header is the one with most words.
     """
     first = _find_first_reading(cells)
     if first is None:
-        return None
+        top = max(range(min(len(cells) - 1, _HEADER_SEARCH_ROWS)), key=lambda k: _count_words(cells[k]))
+        return top, top + 1
     first = _find_row_below_small_tables(cells, first)
     time_column = _find_time_cell(cells[first]) or 0
     while first > 0 and try_parse_time(_get_cell(cells[first - 1], time_column)):

@@ -71,6 +71,8 @@ def find_twins(own: Sequence[str], filled: Mapping[str, Indices]) -> dict[str, I
 
 def find_twin_rows(table: SeriesTable, column: str, own: Sequence[str]) -> dict[str, list[int]]:
     """Return the cells of ``column`` that take turns with the cells ``own``, each with its rows."""
+    if not table.times:
+        return {}
     groups, times = table.group_rows(column), table.time_indices
     twins = find_twins(own, {cell: times[rows] for cell, rows in groups.items()})
     if twins and (start := find_time_columns(table).start):

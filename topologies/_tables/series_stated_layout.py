@@ -40,9 +40,10 @@ def find_possible_headers(key: str, file: SeriesFile, options: SeriesOptions) ->
     names = rows[likeliest]
     missing = wanted - set(map(normalise_name, names))
     heading = next(x for x in (*options.time_headings, *options.end_headings) if normalise_name(x) in missing)
+    searched = f" in its first {count} rows" if count == _HEADER_SEARCH_ROWS else ""
     raise invalid(
         f"{key}.{'time' if heading in options.time_headings else 'time_end'}",
-        f"{file.source} has no column {format_for_error(heading)}",
+        f"{file.source} has no column {format_for_error(heading)}{searched}",
         f"one of {format_name_list(names)}{did_you_mean(heading, names)}",
     )
 

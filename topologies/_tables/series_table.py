@@ -21,7 +21,7 @@ from vicinal.topologies._tables.table_file import Records, TableFile, parse_nume
 from vicinal.topologies._tables.table_times import TimeError, WrittenTime, parse_time
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
+    from collections.abc import Iterable, Mapping, Sequence
     from datetime import tzinfo
 
     from numpy.typing import NDArray
@@ -119,15 +119,17 @@ class SeriesTable:
     @cached_property
     def time_indices(self) -> Indices:
         """A number for each row, which is the same for rows whose times are written alike."""
-        found: dict[tuple[str, ...], int] = {}
-        times = zip(*(self.columns[name] for name in self.times), strict=True)
-        return np.array([found.setdefault(time, len(found)) for time in times], np.intp)
+        return self._number_rows_by(self.times)
 
-    @cached_property
-    def without_repeated_times(self) -> SeriesTable:
-        """The table with one row for each time, which is quicker to parse, or itself if few times repeat."""
-        firsts = np.unique(self.time_indices, return_index=True)[1]
+    def drop_repeats(self, names: Sequence[str]) -> SeriesTable:
+        """Return the rows that first have their cells in these columns, or the table itself if most do."""
+        firsts = np.unique(self._number_rows_by(names), return_index=True)[1]
         return self.take_rows(firsts.tolist()) if 2 * len(firsts) <= len(self.places) else self
+
+    def _number_rows_by(self, names: Iterable[str]) -> Indices:
+        found: dict[tuple[str, ...], int] = {}
+        rows = zip(*(self.columns[name] for name in names), strict=True)
+        return np.array([found.setdefault(cells, len(found)) for cells in rows], np.intp)
 
     def resembles_hours(self, column: str) -> bool:
         """Return whether a column that is not read as times seems to tell the time of day."""

@@ -137,15 +137,13 @@ class TwinSearch:
     def _add_twin_rows(self, whole: SeriesTable, column: SeriesColumn) -> SeriesRows:
         """Add the rows of the registers that ``where`` has left out, as rows without a value."""
         candidates = self._find_rows_at_other_times(whole, column.table)
-        if not candidates:
-            return SeriesRows(column, self.read_timeline(column.table))
+        if not (self.request.is_metered and _are_enough_for_register(candidates.values(), column)):
+            return SeriesRows(column, self.read_timeline(column.table), twins=list(candidates))
         merged = column.add_blank_rows(whole, set().union(*candidates.values()))
         merged_timeline = self.read_timeline(merged.table)
         signs = _count_signs_by_kind(merged, merged_timeline, candidates)
         needed_signs = self._count_needed_signs(signs.values())
         twins = [cell for cell in candidates if signs[cell] < needed_signs]
-        if not (self.request.is_metered and _are_enough_for_register(candidates.values(), column)):
-            return SeriesRows(column, self.read_timeline(column.table), twins=twins)
         sensor_rows = [_find_rows_at(merged.table, candidates[cell]) for cell in candidates.keys() - twins]
         idle = []
         if _are_enough_for_register((candidates[cell] for cell in twins), column):

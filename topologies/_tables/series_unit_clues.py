@@ -114,11 +114,8 @@ def _names_other_column(table: SeriesTable, name: str, column: str) -> bool:
     subject = _split_words(_UNIT_WORD.sub("", split_joined_words(name)))
     if not subject or subject <= _split_words(column):
         return False
-    header = list(table.columns)
-    before = header[header.index(name) - 1] if header.index(name) else ""
-    others = [other for other in header if other not in table.labels and other not in table.times]
-    others = [other for other in others if not _is_identifier(table.distinct[other])]
-    return any(subject == _split_words(x) or (x == before and subject <= _split_words(x)) for x in others)
+    others = (other for other in table.columns if other not in table.labels and other not in table.times)
+    return any(subject == _split_words(x) and not _is_identifier(table.distinct[x]) for x in others)
 
 
 def _is_identifier(cells: Sequence[str]) -> bool:

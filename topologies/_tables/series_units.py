@@ -14,6 +14,7 @@ from vicinal.topologies._tables.series_columns import MIN_TOTAL_RISES
 from vicinal.topologies._tables.series_registers import suggest_where
 from vicinal.topologies._tables.series_unit_clues import (
     HEADING,
+    UnitClue,
     drop_sizes,
     find_unit_clues,
     has_size,
@@ -27,6 +28,8 @@ from vicinal.topologies._tables.units import (
 )
 
 if TYPE_CHECKING:
+    from collections.abc import Iterable
+
     from numpy.typing import NDArray
 
     from vicinal.topologies._tables.series_columns import Quantity
@@ -74,13 +77,13 @@ def choose_unit(
         return ChosenUnit("")
     parse = parse_price_unit if quantity == "price" else parse_power_unit
     has_large_values = _measure_size(column.numbers, options, quantity) > _USUAL_SIZES[quantity][1]
-    clues = list(find_unit_clues(table, column.name, parse, has_large_values=has_large_values))
+    clue = _choose_clue(find_unit_clues(table, column.name, parse, has_large_values=has_large_values))
     # Prices that are too large to be per kWh have some other unit, so even a doubtful clue is the likeliest.
     needs_unit = quantity == "price" and has_large_values
-    clue = next((clue for clue in clues if clue.applies), clues[0] if clues and needs_unit else None)
     if clue is None:
-        advice = f'if {clues[0].place} gives the unit, set unit = "{clues[0].units[0]}"' if clues else ""
-        return ChosenUnit("", advice)
+        return ChosenUnit("")
+    if not (clue.applies or needs_unit):
+        return ChosenUnit("", f'if {clue.place} gives the unit, set unit = "{clue.units[0]}"')
     unit = " and ".join(clue.units)
     if options.time and clue.place != HEADING:
         advice = f'if that is their unit, add unit = "{clue.units[0]}"'
@@ -98,6 +101,16 @@ def choose_unit(
             f'that; if it does not, add unit = "{unit}"'
         )
     return ChosenUnit("", "unit changes it")
+
+
+def _choose_clue(clues: Iterable[UnitClue]) -> UnitClue | None:
+    """Return the first clue that applies, or else the first one. A wide table has many, so stop early."""
+    doubtful = None
+    for clue in clues:
+        if clue.applies:
+            return clue
+        doubtful = doubtful or clue
+    return doubtful
 
 
 def _find_unit_in_key_or_heading(

@@ -35,6 +35,8 @@ def test_evidence_about_the_column_itself_still_counts(text, power):
         table("start,use,Measure", "2027-01-05 {h}:00,{value}000,").replace(",\n", ",Wh/60 min\n", 1),
         table("Quantity,Total energy (Wh)\nMeter,4711\nstart,use", "2027-01-05 {h}:00,{value}000"),
         table("start,Channel,Channel unit,use", "2027-01-05 {h}:00,1,Wh,{value}000"),
+        table("start,use,Measurement note,Measurement unit", "2027-01-05 {h}:00,{value}000,,Wh"),
+        table("start,Reading quality,Reading unit,use", "2027-01-05 {h}:00,{h},Wh,{value}000"),
         table("Site,Total (kWh),Peak (W)\nx,4,1\nstart,use", "2027-01-05 {h}:00,{value}"),
         table("Days begin at 06:00 Europe/Helsinki\nstart,use", "2027-01-05 {next}:00,{value}"),
     ],
@@ -170,3 +172,15 @@ def test_irrelevant_columns_rows_and_titles_never_change_the_result(keys):
         for add in export.rng.choices(additions, k=4):
             add()
         assert export.read(**keys) == plain, f"seed {seed}"
+
+
+def test_a_footer_may_be_as_long_as_its_table():
+    text = table("time,kWh", "2027-01-05 {h}:00,{value}", {17: 1, 18: 2, 20: 8})
+    assert read(text + "Total,11\nAverage,3.7\nSource: site survey\n", gaps="zero")[0] == [2, 0, 8]
+
+
+@pytest.mark.parametrize("gaps", ["zero", "previous"])
+@pytest.mark.parametrize("time", ["", "January"])
+def test_many_rows_without_a_time_may_precede_the_selected_ones(time, gaps):
+    text = table("Kind,Time,kWh" + f"\nMonthly,{time},300" * 120, "Hourly,2027-01-05 {h}:00,{value}")
+    assert read(text, where={"Kind": "Hourly"}, gaps=gaps)[0] == [2, 4, 8]

@@ -278,3 +278,12 @@ def test_hourly_energies_among_quarter_hours_are_counted_once():
     quarters = "".join(f"\n2027-01-05 {{h}}:{minute},-,1" for minute in (15, 30, 45))
     text = table("start,Hour (kWh),Quarter (kWh)", "2027-01-05 {h}:00,{value},1" + quarters)
     assert read(text, column="Hour")[0] == [2, 4, 8]
+
+
+@pytest.mark.parametrize("missing", [[1], [2], [1, 2]])
+def test_a_missing_reading_after_a_change_to_quarter_hours_is_a_gap(missing):
+    hours = pd.date_range("2027-01-04 18:00", periods=24, freq="h")
+    quarters = pd.date_range("2027-01-05 18:00", periods=12, freq="15min")
+    rows = [f"{time},4,0\n" for time in hours]
+    rows += [f"{time},{'' if k in missing else 1},0\n" for k, time in enumerate(quarters)]
+    assert read("time,Import (kWh),Export (kWh)\n" + "".join(rows), column="Import")[0] == [4, 4, 4]

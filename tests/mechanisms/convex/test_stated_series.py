@@ -99,6 +99,7 @@ def test_a_unit_or_zone_that_time_cuts_away_gets_a_notice():
     [
         (PLAIN, {"time": "strat"}, 'power.time: meter.csv has no column "strat"; expected one of start, kWh'),
         (PLAIN, {"time": "start", "time_end": "stop"}, "power.time_end: meter.csv has no column"),
+        pytest.param("Site,roof\n" * 200 + PLAIN, {"time": "start"}, "in its first 200 rows", id="titles"),
         (PLAIN, {"time": []}, "power.time: got"),
         (PLAIN, {"time_format": "%H"}, "power.time: missing"),
         (PLAIN, {"time": "start", "time_format": "%H-%H"}, "each field once"),
