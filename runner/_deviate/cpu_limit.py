@@ -34,18 +34,21 @@ class CpuLimit:
 
     def call(self, function: Callable[[], T], seconds: float) -> T:
         """Return ``function()``, or raise ``CutOff`` inside it once the process has computed for so long."""
+        try:
+            self._start_watching(seconds)
+            return function()
+        finally:
+            # The watchdog raises only while it holds the lock, so a late exception arrives here.
+            with self._lock:
+                self._deadline = None
+
+    def _start_watching(self, seconds: float) -> None:
         with self._lock:
             self._caller = threading.get_ident()
             self._deadline = time.process_time() + seconds
             if not self._is_watching:
                 threading.Thread(target=self._watch, name="vicinal-cpu-limit", daemon=True).start()
                 self._is_watching = True
-        try:
-            return function()
-        finally:
-            # The watchdog raises only while it holds the lock, so a late exception arrives here.
-            with self._lock:
-                self._deadline = None
 
     def _watch(self) -> None:
         while True:

@@ -219,10 +219,8 @@ class InputTrials:
         """Return whether an error only shows that a false input is unusable. A user's code may raise anything
         for an input that it does not expect, or call ``sys.exit``.
         """
-        if is_interrupt(error):
-            return False
         expected = (UserError, ScenarioError, Invalid, RunFailed, ValueError, ArithmeticError)
-        return isinstance(error, expected) or not self._is_bundled
+        return isinstance(error, expected) or not (self._is_bundled or is_interrupt(error))
 
     def _run(self, scenario: LoadedScenario) -> Result:
         return run_unrecorded(scenario, lockstep=True, stopped=self._stopped)

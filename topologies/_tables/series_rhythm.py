@@ -140,10 +140,7 @@ class ColumnRhythm:
         if timeline.has_ends:
             starts, ends = timeline.starts[self._is_own], timeline.ends[self._is_own]
         else:
-            is_step = self._is_step
-            if self.keeps_pace:  # A shorter distance may be a missing reading at a finer resolution.
-                is_step = is_step & _are_alike(self._distances, _find_usual_step(self._distances))
-            starts, ends = self._own_times[:-1][is_step], self._own_times[1:][is_step]
+            starts, ends = self._own_times[:-1][self._is_step], self._own_times[1:][self._is_step]
         if not len(starts):
             return np.zeros_like(self._is_own)
         previous = np.maximum(np.searchsorted(starts, timeline.times, side="right") - 1, 0)
@@ -164,14 +161,12 @@ def find_pauses_beside_sensor(times: NDArray[np.float64], sensor_times: NDArray[
 
 def _find_steps(distances: NDArray[np.float64]) -> NDArray[np.bool_]:
     """Return for each distance between two readings whether it is a step, and not a pause."""
-    return distances <= min(_LONGEST_STEP, _LONGEST_STEP_RATIO * _find_usual_step(distances))
+    is_short = distances <= _LONGEST_STEP
+    if not is_short.any():
+        return is_short
+    usual: float = statistics.median_low(distances[is_short].tolist())
+    return is_short & (distances <= _LONGEST_STEP_RATIO * usual)
 
 
-def _find_usual_step(distances: NDArray[np.float64]) -> float:
-    """Return the median of the distances that are short enough to be steps, or 0 if none is."""
-    short: list[float] = distances[distances <= _LONGEST_STEP].tolist()
-    return statistics.median_low(short) if short else 0.0
-
-
-def _are_alike(first: NDArray[np.float64], second: NDArray[np.float64] | float) -> NDArray[np.bool_]:
+def _are_alike(first: NDArray[np.float64], second: NDArray[np.float64]) -> NDArray[np.bool_]:
     return np.abs(first - second) < _JITTER * np.maximum(first, second)
