@@ -37,9 +37,10 @@ def copy_received(heard: Heard) -> Heard:
 def _copy_incoming(body: Any) -> Any:
     """Return a deep copy. Every listener needs one, and ``deepcopy`` is slow for long lists of numbers."""
     if type(body) is dict:
-        return dict(zip(body, _copy_incoming(list(body.values())), strict=True))
-    if type(body) is list:
-        return body.copy() if _are_immutable(*body) else list(map(_copy_incoming, body))
+        is_flat = _are_immutable(*body.values())
+        return body.copy() if is_flat else {key: _copy_incoming(item) for key, item in body.items()}
+    if type(body) in (list, tuple):
+        return type(body)(body if _are_immutable(*body) else map(_copy_incoming, body))
     return body if _are_immutable(body) else deepcopy(body)
 
 
