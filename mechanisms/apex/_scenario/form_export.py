@@ -69,7 +69,8 @@ class Responses:
         names: the indices of the columns that ``--names`` selects; None if it is not given.
         selected: the indices of the columns that ``--columns`` selects.
         is_export: whether it has the layout of Doodle and Framadate, with no heading above the names.
-        is_handmade: whether it has that layout below a title of several cells, which neither of them writes.
+        is_handmade: whether it has that layout, but a title of several cells, which neither of them writes.
+            It is read as a plain table that may have unmarked dates, and a last row of counts.
         may_be_export: whether the file has that layout, but is read as a plain table.
     """
 
@@ -242,6 +243,9 @@ def _find_name_columns(table: Responses, answers: Sequence[int]) -> tuple[int, .
         k for k in others if k < min(answers, default=1) and can_hold_preferences(header[k], others[k])
     ]
     distinct = [k for k in sorted([*leading, *first, *last]) if _are_all_different(others[k])]
+    if table.is_handmade and 0 in distinct:
+        # As in Doodle's export, a repeated "Room no." beside the names is an answer, and no second response.
+        identifier = [k for k in identifier if _are_all_different(others[k])]
     return tuple([*agent, *name, *identifier, *distinct, *email][:1])
 
 

@@ -170,14 +170,14 @@ def _find_mark_columns(table: Responses, marks: _Marks) -> list[int]:
         for k, cells in table.list_other_columns().items()
         if table.header[k] and form_export.can_hold_preferences(table.header[k], cells)
     }
-    if table.is_export and not table.is_handmade:
+    if table.is_export:
         return list(columns)
     spread = Counter(cell for cells in columns.values() for cell in set(cells))
     shared_words = {cell for cell, count in spread.items() if count > 1 and not holds_numbers([cell])}
     found = [
         k
         for k, cells in columns.items()
-        if (_holds_mostly_marks(cells, marks, shared_words) if cells else table.is_export)
+        if (_holds_mostly_marks(cells, marks, shared_words) if cells else table.is_handmade)
     ]
     grid = [k for k in form_export.find_grid_siblings(table.header, found) if k in columns]
     return grid if len(grid) > 1 else found

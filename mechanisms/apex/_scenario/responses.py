@@ -45,6 +45,36 @@ def read_responses(file: str, text: str, options: TableOptions, notes: list[str]
     Raises:
         Invalid: if the table is malformed, has no voters, or lacks a heading that the options mention.
     """
+    may_be_export = not any(options.names or ()) and _split_export(file, text, []) is not None
+    return _read_plain_table(file, text, options, notes, may_be_export=may_be_export)
+
+
+def read_poll_responses(file: str, text: str, options: TableOptions, notes: list[str]) -> Responses:
+    """Do the same as ``read_responses``, but also accept the exports of Doodle and Framadate."""
+    export_notes: list[str] = []
+    export = _split_export(file, text, export_notes)
+    if export is None:
+        return read_responses(file, text, options, notes)
+    if export.is_handmade:
+        return _read_plain_table(file, text, options, notes, is_handmade=True)
+    if options.names is None or "" in options.names:
+        first_heading = "Name" if options.names is None else ""
+        export = replace(export, header=[first_heading, *export.header[1:]])
+    if any(options.names or ()) and not _holds_headings(export.header, options.headings):
+        return read_responses(file, text, options, notes)
+    notes += export_notes
+    return _apply_options(export, options, notes)
+
+
+def _read_plain_table(
+    file: str,
+    text: str,
+    options: TableOptions,
+    notes: list[str],
+    *,
+    may_be_export: bool = False,
+    is_handmade: bool = False,
+) -> Responses:
     try:
         start = _find_known_header(text, options)
         header, body, separator = split_header_and_rows(text, notes, start=start)
@@ -55,24 +85,8 @@ def read_responses(file: str, text: str, options: TableOptions, notes: list[str]
         # Summaries go first, because afterwards a row can begin with an answer such as "Average".
         header, body = _flatten_qualtrics(drop_labelled_summaries(body, notes), notes)
         return _apply_options(Responses(file, header, body, separator), options, notes, has_only_voters=True)
-    may_be_export = not any(options.names or ()) and _split_export(file, text, []) is not None
-    table = Responses(file, header, body, separator, may_be_export=may_be_export)
+    table = Responses(file, header, body, separator, is_handmade=is_handmade, may_be_export=may_be_export)
     return _apply_options(table, options, notes)
-
-
-def read_poll_responses(file: str, text: str, options: TableOptions, notes: list[str]) -> Responses:
-    """Do the same as ``read_responses``, but also accept the exports of Doodle and Framadate."""
-    export_notes: list[str] = []
-    export = _split_export(file, text, export_notes)
-    if export is None:
-        return read_responses(file, text, options, notes)
-    if options.names is None or "" in options.names:
-        first_heading = "Name" if options.names is None else ""
-        export = replace(export, header=[first_heading, *export.header[1:]])
-    if any(options.names or ()) and not _holds_headings(export.header, options.headings):
-        return read_responses(file, text, options, notes)
-    notes += export_notes
-    return _apply_options(export, options, notes)
 
 
 def _apply_options(
@@ -249,7 +263,10 @@ def _split_export(file: str, text: str, notes: list[str]) -> Responses | None:
     notes += [f"line {line} is read as a title" for line, _ in rows[:start]]
     if len(heads) > 1:
         notes.append(f"lines {heads[0][0]} to {heads[-1][0]} together name the alternatives")
-    return Responses(file, header, body, separator, is_export=True, is_handmade=start > len(short_titles))
+    # The reader of plain tables joins no headers, and takes a full row of marks above a total for the header.
+    has_plain_header = len(heads) == 1 and (find_header_row(rows) or 0) <= start
+    is_handmade = has_plain_header and start > len(short_titles)
+    return Responses(file, header, body, separator, is_export=not is_handmade, is_handmade=is_handmade)
 
 
 def _join_header_rows(rows: Sequence[Sequence[str]]) -> list[str]:

@@ -69,10 +69,15 @@ def drop_summaries(table: Responses, notes: list[str], marks: Mapping[str, float
     # The last voter of an export may be called Suma. Her row holds marks, and a summary only numbers.
     voters = _count_rows_above_numbers(body) if table.is_export else 0
     body[voters:] = drop_labelled_summaries(body[voters:], notes, table.names)
-    if len(body) == len(table.body) and _ends_with_labelled_totals(table, notes):
-        body.pop()
-    if table.is_export and len(body) == len(table.body) and _ends_with_whole_numbers(table):
+    if len(body) < len(table.body):
+        return body
+    if _ends_with_labelled_totals(table, notes):
+        return body[:-1]
+    if (table.is_export or table.is_handmade) and _ends_with_whole_numbers(table):
         line, cells = body[-1]
+        if not _may_end_with_voter(table, marks):
+            notes.append(f"line {line} ({cells[0]}) holds counts, and is left out")
+            return body[:-1]
         notes.append(f"line {line} ({cells[0]}) is read as a voter; if it holds counts, delete it")
     return body
 

@@ -270,3 +270,14 @@ def test_a_handmade_sheet_with_doodles_layout_may_ask_another_question(yes, opti
     scores, notes = read(tmp_path, text, options)
     assert scores == {"Ada": {"Mon": 1, "Tue": 0, "Wed": 0}, "Ben": {"Mon": 1, "Tue": 1, "Wed": 0}}
     assert 't.csv: column "Extra" is not read' in notes
+
+
+@pytest.mark.parametrize("footer", ["", ",Average,1,0.5\n,Total,2,1\n", ",Total,2,1\n,Average,100%,50%\n"])
+def test_a_handmade_sheet_may_number_its_voters_and_end_with_several_summaries(footer, tmp_path):
+    text = f"Poll,Dinner\n\n,Name,Mon,Tue\n1,Ada,OK,\n2,Ben,OK,OK\n{footer}"
+    assert read(tmp_path, text)[0] == {"Ada": {"Mon": 1, "Tue": 0}, "Ben": {"Mon": 1, "Tue": 1}}
+
+
+def test_a_repeated_number_does_not_name_the_voters_of_a_handmade_sheet(tmp_path):
+    text = "Poll,Dinner\n\n,Mon,Tue,Room no.\nAda,OK,,4\nBen,OK,OK,4\n"
+    assert list(read(tmp_path, text, "--columns Mon Tue")[0]) == ["Ada", "Ben"]
