@@ -42,6 +42,7 @@ from vicinal.topologies._tables.series_zones import (
     find_export_zone,
     find_stated_zone,
     find_varying_zone_column,
+    find_zone_of_other_market,
 )
 from vicinal.topologies._tables.table_file import find_column
 from vicinal.topologies._tables.time_series import format_time
@@ -177,6 +178,8 @@ class TableSeries:
             return zone, ""
         table, name = self._selected.table, self._selected.name
         stated = find_stated_zone(table, find_time_columns(table, name).main, name)
+        if stated is None and self._request.default_zone is None:
+            stated = find_zone_of_other_market(table)
         if self._options.time:
             self._note_unread_zone(stated)
         if stated is None or (stated.place and self._options.time):

@@ -182,10 +182,11 @@ def _follow_changes_of_resolution(
 ) -> None:
     """Set the resolution from each steady run of steps on, for meters that go from hours to quarter hours."""
     changes = (np.flatnonzero(np.diff(steps)) + 1).tolist()
-    for begin, stop in itertools.pairwise([0, *changes, len(steps)]):
-        if stop - begin >= _STEADY_STEPS:
-            first_row = begin + 1 if stamps_end and begin > 0 else begin
-            resolution[first_row:] = steps[begin]
+    runs = itertools.pairwise([0, *changes, len(steps)])
+    begins = [begin for begin, stop in runs if stop - begin >= _STEADY_STEPS]
+    first_rows = [begin + 1 if stamps_end and begin > 0 else begin for begin in begins]
+    for begin, (first, stop) in zip(begins, itertools.pairwise([*first_rows, len(resolution)]), strict=True):
+        resolution[first:stop] = steps[begin]
 
 
 def _extend_inclusive_ends(starts: NDArray[np.float64], ends: NDArray[np.float64]) -> NDArray[np.float64]:

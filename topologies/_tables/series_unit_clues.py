@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import itertools
 import re
 from typing import TYPE_CHECKING, NamedTuple
@@ -9,7 +10,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from vicinal.topologies._files.number_formats import possible_decimal_marks
 from vicinal.topologies._files.table_loading import SUMMARY_LABEL_PATTERN
 from vicinal.topologies._tables.time_zones import split_joined_words
-from vicinal.topologies._tables.units import unit_in_text
+from vicinal.topologies._tables.units import parse_price_unit, unit_in_text
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
@@ -53,11 +54,14 @@ def find_unit_clues(
             yield UnitClue([unit], HEADING, applies=True)
     if without_size != column and parse(unit := unit_in_text(column)):
         yield UnitClue([unit], "the size in the heading", applies=False)
+    unit_columns = list_unit_columns(table, column)
     for name in _list_labels_nearest_first(table, column):
         cells = table.labels[name]
         if all(parse(unit_in_text(cell)) and not _AMOUNT.search(cell) for cell in cells):
             units = {parse(unit): unit for unit in map(unit_in_text, reversed(cells))}
-            applies = _holds_units_of(table, name, column, has_large_values=has_large_values)
+            applies = name in unit_columns or _holds_unannounced_units(
+                table, name, column, has_large_values=has_large_values
+            )
             yield UnitClue(list(units.values()), f"the column {name!r}", applies, name)
     yield from _find_title_clues(table.titles, parse)
 
@@ -65,10 +69,13 @@ def find_unit_clues(
 def drop_sizes(heading: str) -> str:
     """Return a heading such as "Wallbox 11 kW (kWh)" without its sizes, if it has a unit besides them.
 
-    Without another unit, it may be like "Flat 11 kW", whose number is a name.
+    Without another unit, it may be like "Flat 11 kW", whose number is a name. The "kWh" in
+    "Rate 1 ct/kWh (per kWh)" is no other unit, since it is no price.
     """
     rest = _SIZE.sub("", heading)
-    return rest if unit_in_text(rest) else heading
+    unit = unit_in_text(rest)
+    loses_price = parse_price_unit(unit_in_text(heading)) and not parse_price_unit(unit)
+    return rest if unit and not loses_price else heading
 
 
 def has_size(heading: str) -> bool:
@@ -76,6 +83,7 @@ def has_size(heading: str) -> bool:
     return bool(_SIZE.search(heading))
 
 
+@functools.lru_cache(maxsize=4096)
 def is_unit_heading(heading: str) -> bool:
     """Return whether a heading, such as "Einheit" or "unit_of_measurement", announces units."""
     return bool(_UNIT_WORD.search(heading) or _UNIT_WORD.search(split_joined_words(heading)))
@@ -83,11 +91,24 @@ def is_unit_heading(heading: str) -> bool:
 
 def list_unit_columns(table: SeriesTable, column: str) -> list[str]:
     """Return the columns whose headings announce units, except those of another column than this one."""
-    return [
-        name
-        for name in table.labels
-        if is_unit_heading(name) and not _names_other_column(table, name, column)
-    ]
+    subjects = {name: _find_subject(name) for name in table.labels if is_unit_heading(name)}
+    if not any(subjects.values()):
+        return list(subjects)
+    own, quantities = _split_words(column), _list_quantities(table)
+    # "Usage unit" belongs to the column "Usage", and not to "Demand".
+    return [name for name, subject in subjects.items() if subject <= own or subject not in quantities]
+
+
+@functools.lru_cache(maxsize=4096)  # each series of a wide table looks at all its headings
+def _find_subject(heading: str) -> frozenset[str]:
+    """Return the words of a heading such as "Usage unit" that say what the units belong to."""
+    return _split_words(_UNIT_WORD.sub("", split_joined_words(heading)))
+
+
+def _list_quantities(table: SeriesTable) -> set[frozenset[str]]:
+    """Return the words in the heading of each column that can have a unit."""
+    names = (name for name in table.columns if name not in table.labels and name not in table.times)
+    return {_split_words(name) for name in names if not _is_identifier(table.distinct[name])}
 
 
 def _list_labels_nearest_first(table: SeriesTable, column: str) -> list[str]:
@@ -99,23 +120,12 @@ def _list_labels_nearest_first(table: SeriesTable, column: str) -> list[str]:
     return [name for name in (*header[position:], *reversed(header[:position])) if name in table.labels]
 
 
-def _holds_units_of(table: SeriesTable, name: str, column: str, *, has_large_values: bool) -> bool:
-    """Does the column ``name``, whose cells all contain a unit, give the unit of the values in ``column``?"""
-    if is_unit_heading(name):
-        return not _names_other_column(table, name, column)
-    if _is_occasional_remark(table, name, column):
+def _holds_unannounced_units(table: SeriesTable, name: str, column: str, *, has_large_values: bool) -> bool:
+    """Does the column ``name`` give the unit of ``column``, although its heading does not speak of units?"""
+    if is_unit_heading(name) or _is_occasional_remark(table, name, column):
         return False
     # A lone W is also a phase, and a flag for a true value.
     return has_large_values or table.labels[name] != ["W"]
-
-
-def _names_other_column(table: SeriesTable, name: str, column: str) -> bool:
-    """Is this a heading like "Usage unit" in an export with the columns "Usage" and "Demand"?"""
-    subject = _split_words(_UNIT_WORD.sub("", split_joined_words(name)))
-    if not subject or subject <= _split_words(column):
-        return False
-    others = (other for other in table.columns if other not in table.labels and other not in table.times)
-    return any(subject == _split_words(x) and not _is_identifier(table.distinct[x]) for x in others)
 
 
 def _is_identifier(cells: Sequence[str]) -> bool:
@@ -123,17 +133,20 @@ def _is_identifier(cells: Sequence[str]) -> bool:
     return len(cells) == 1 and cells[0].isdigit()
 
 
-def _split_words(heading: str) -> set[str]:
-    return set(re.findall(r"[^\W\d]+", split_joined_words(heading).lower()))
+@functools.lru_cache(maxsize=4096)
+def _split_words(heading: str) -> frozenset[str]:
+    return frozenset(re.findall(r"[^\W\d]+", split_joined_words(heading).lower()))
 
 
 def _is_occasional_remark(table: SeriesTable, name: str, column: str) -> bool:
     """Is the column ``name`` empty beside most values, as comments are?
 
-    A unit that is stated once is no comment. It stands beside the first value, or is a single word.
+    A unit that is stated once is no comment. It stands no lower than the first value, or is a single word.
     """
-    beside_values = list(itertools.compress(table.columns[name], table.columns[column]))
-    if any(beside_values[:1]) or any(len(cell.split()) == 1 for cell in set(beside_values)):
+    cells, values = table.columns[name], table.columns[column]
+    first_value = next(k for k, value in enumerate(values) if value)
+    beside_values = list(itertools.compress(cells, values))
+    if any(cells[: first_value + 1]) or any(len(cell.split()) == 1 for cell in set(beside_values)):
         return False
     return 2 * sum(map(bool, beside_values)) < len(beside_values)
 

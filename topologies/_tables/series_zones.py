@@ -46,6 +46,15 @@ def find_stated_zone(table: SeriesTable, times: Sequence[str], values: str) -> S
     return None
 
 
+def find_zone_of_other_market(table: SeriesTable) -> StatedZone | None:
+    """Return German time if any column holds prices from SMARD. That only shows the zone of the others if
+    nothing else does, because the prices may have been pasted into a table in another zone.
+    """
+    heading = next(filter(_SMARD_HEADING.search, table.columns), None)
+    zone = parse_zone("CET") if heading else None
+    return None if zone is None else StatedZone(zone, f"the column {heading!r}", is_loose=True)
+
+
 def find_export_zone(table: SeriesTable) -> tzinfo | None:
     """Return the zone of a single time in a title, such as that of the export. The rows ignore it."""
     return next(filter(None, map(zone_of_lone_time, map(" ".join, table.titles))), None)

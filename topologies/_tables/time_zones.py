@@ -119,14 +119,14 @@ def _split_off_zone_of_lone_time(text: str) -> tuple[str, str]:
     """Return a title such as "Created at 9:30 AM UTC" without its zone, and that zone or "".
 
     Two times may be the rows' period, so they keep theirs. A name such as Europe/Berlin stays too, because it
-    is the zone of the site and not of a server's clock.
+    is the zone of the site and not of a server's clock. So does a zone with an explanation, "CET (UTC+1)".
     """
     times = list(_CLOCK_TIME.finditer(text))
     if len(times) != 1:
         return text, ""
     rest = text[times[0].end() :].lstrip(" ([")
     zone = _ZONE_IN_TEXT.match(rest)
-    if not zone or "/" in zone[0]:
+    if not zone or "/" in zone[0] or _ZONE_IN_TEXT.match(rest[zone.end() :].lstrip(" ([")):
         return text, ""
     return f"{text[: times[0].start()]} {rest[zone.end() :]}", zone[0]
 

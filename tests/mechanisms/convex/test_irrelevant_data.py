@@ -184,3 +184,29 @@ def test_a_footer_may_be_as_long_as_its_table():
 def test_many_rows_without_a_time_may_precede_the_selected_ones(time, gaps):
     text = table("Kind,Time,kWh" + f"\nMonthly,{time},300" * 120, "Hourly,2027-01-05 {h}:00,{value}")
     assert read(text, where={"Kind": "Hourly"}, gaps=gaps)[0] == [2, 4, 8]
+
+
+def test_a_load_beside_smards_prices_shares_their_zone_if_the_scenario_has_none():
+    header = "Datum;Deutschland/Luxemburg [€/MWh];Haus (kW)"
+    text = table(header, "2027-01-05 {h}:00;80;{value}")
+    plan = {
+        "tariff": {"file": "meter.csv", "column": "Deutschland"},
+        "start": "2027-01-05T17:00Z",
+        "periods": 3,
+    }
+    assert read(text, plan, column="Haus")[0] == [2, 4, 8]
+
+
+def test_a_unit_may_stand_only_in_a_first_row_without_a_value():
+    text = table("start,use,Dimension\n2027-01-05 16:00,,Wh", "2027-01-05 {h}:00,{value}000,")
+    assert read(text)[0] == [2, 4, 8]
+
+
+def test_a_price_in_a_heading_is_no_size_beside_a_unit_of_energy():
+    text = table("start,Rate 1 ct/kWh (per kWh)", "2027-01-05 {h}:00,{value}00")
+    assert read(text, price=True)[0] == [2, 4, 8]
+
+
+def test_the_offset_that_explains_a_titles_zone_does_not_abolish_summer_time():
+    text = table("Created 2028-01-20 9:30 AM CET (UTC+1)\ntime,kW", "2027-07-05 {h}:00,{value}")
+    assert read(text, EVENING | {"start": "2027-07-05 18:00"})[0] == [2, 4, 8]
