@@ -75,7 +75,7 @@ def drop_summaries(table: Responses, notes: list[str], marks: Mapping[str, float
         return body[:-1]
     if (table.is_export or table.is_handmade) and _ends_with_whole_numbers(table):
         line, cells = body[-1]
-        if not _may_end_with_voter(table, marks):
+        if _ends_with_undoubted_counts(table, marks):
             notes.append(f"line {line} ({cells[0]}) holds counts, and is left out")
             return body[:-1]
         notes.append(f"line {line} ({cells[0]}) is read as a voter; if it holds counts, delete it")
@@ -118,8 +118,24 @@ def _ends_with_counts(table: Responses, marks: Mapping[str, float]) -> bool:
     """
     if not _ends_with_whole_numbers(table):
         return False
-    if not _may_end_with_voter(table, marks):
+    return not _may_end_with_voter(table, marks) or _ends_with_right_counts(table, marks)
+
+
+def _ends_with_undoubted_counts(table: Responses, marks: Mapping[str, float]) -> bool:
+    """Is the last row no voter's, even if the sheet also asks for a number, such as that of the guests?"""
+    if _ends_with_number_below_words(table):
         return True
+    return not _may_end_with_voter(table, marks) and _ends_with_right_counts(table, marks)
+
+
+def _ends_with_number_below_words(table: Responses) -> bool:
+    """A number below words such as "OK" counts them."""
+    columns = _list_columns_filled_in_last_row(table)
+    return not all(_is_number(cell) for cells in columns for cell in drop_blanks(cells[:-1])[:1])
+
+
+def _ends_with_right_counts(table: Responses, marks: Mapping[str, float]) -> bool:
+    """Does the last row tally the numbers above it, or their scores?"""
     if len(table.body) < 3:
         return False
     numbers = [_parse_numbers(cells) for cells in _list_columns_filled_in_last_row(table)]
@@ -143,8 +159,8 @@ def _may_end_with_voter(table: Responses, marks: Iterable[str]) -> bool:
     columns = _list_columns_filled_in_last_row(table)
     if _mentions_summary(table.body[-1][1][0]) or not all(_is_number(cells[-1]) for cells in columns):
         return False
-    if not all(_is_number(cell) for cells in columns for cell in drop_blanks(cells[:-1])[:1]):
-        return False  # a number below words such as "OK" counts them
+    if _ends_with_number_below_words(table):
+        return False
     others = [*marks, *(cell for cells in _list_answer_columns(table) for cell in cells[:-1])]
     scale = _parse_numbers(filter(_is_number, set(others)))
     return bool(scale) and max(_parse_numbers(cells[-1] for cells in columns)) <= max(scale)

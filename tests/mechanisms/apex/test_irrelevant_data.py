@@ -281,3 +281,10 @@ def test_a_handmade_sheet_may_number_its_voters_and_end_with_several_summaries(f
 def test_a_repeated_number_does_not_name_the_voters_of_a_handmade_sheet(tmp_path):
     text = "Poll,Dinner\n\n,Mon,Tue,Room no.\nAda,OK,,4\nBen,OK,OK,4\n"
     assert list(read(tmp_path, text, "--columns Mon Tue")[0]) == ["Ada", "Ben"]
+
+
+@pytest.mark.parametrize(("mark", "last", "options"), [("1", ",1", "--cells 1=1"), ("OK", ",", "")])
+def test_the_last_voter_of_a_handmade_sheet_may_bring_most_guests(mark, last, options, tmp_path):
+    rows = f"Ada,{mark},,0\nBen,{mark},{mark},2\nCem,,{mark},0\nDora,{last},3\n"
+    scores, _ = read(tmp_path, f"Poll,Trip\n\n,Mon,Tue,Guests\n{rows}", options)
+    assert list(scores) == ["Ada", "Ben", "Cem", "Dora"]
