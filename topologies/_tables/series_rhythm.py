@@ -140,10 +140,7 @@ class ColumnRhythm:
         if timeline.has_ends:
             starts, ends = timeline.starts[self._is_own], timeline.ends[self._is_own]
         else:
-            is_step = self._is_step
-            if self.keeps_pace:
-                is_step = is_step & ~_find_gaps_beside_shorter_steps(self._distances)
-            starts, ends = self._own_times[:-1][is_step], self._own_times[1:][is_step]
+            starts, ends = self._own_times[:-1][self._is_step], self._own_times[1:][self._is_step]
         if not len(starts):
             return np.zeros_like(self._is_own)
         previous = np.maximum(np.searchsorted(starts, timeline.times, side="right") - 1, 0)
@@ -169,14 +166,6 @@ def _find_steps(distances: NDArray[np.float64]) -> NDArray[np.bool_]:
         return is_short
     usual: float = statistics.median_low(distances[is_short].tolist())
     return is_short & (distances <= _LONGEST_STEP_RATIO * usual)
-
-
-def _find_gaps_beside_shorter_steps(distances: NDArray[np.float64]) -> NDArray[np.bool_]:
-    """Return for each distance whether a neighbour is much shorter, as when a meter has changed from hours
-    to quarter hours and then misses a reading.
-    """
-    padded = np.pad(distances, 1, constant_values=np.inf)
-    return distances > _LONGEST_STEP_RATIO * np.minimum(padded[:-2], padded[2:])
 
 
 def _are_alike(first: NDArray[np.float64], second: NDArray[np.float64]) -> NDArray[np.bool_]:

@@ -141,6 +141,36 @@ def test_a_register_is_slow_only_if_it_stands_still_for_over_a_minute(sample, re
     assert record.register_is_slow == is_slow
 
 
+def test_an_outage_does_not_make_a_coarse_register_slow():
+    record = ChargerRecord(ceiling=((0.0, 16),))
+    check = RegisterCheck(record, CurrentCeiling(record, WIRING, 30))
+    for second in [*range(0, 180, 10), *range(780, 900, 10)]:
+        now = START + second
+        check.add_reading(MeterReading(now, 1000 + second // 90 / 10, 4), now, 10, live=True)
+    assert not record.register_is_slow
+
+
+def test_a_prompt_register_cannot_catch_up_with_limits_that_an_earlier_outage_left_unused():
+    record = ChargerRecord(ceiling=((0.0, 16),))
+    check = RegisterCheck(record, CurrentCeiling(record, WIRING, 30))
+    # The car draws 11 kW, pauses during the first outage, and draws 18 kW during the second.
+    readings = [(0, 0.0), (10, 0.03), (20, 0.06), (620, 0.1), (920, 1.6)]
+    changes = [
+        check.add_reading(MeterReading(START + second, 1000.5 + kwh, 11), START + second, 10, live=True)
+        for second, kwh in readings
+    ]
+    assert [bool(change.excess) for change in changes] == [False, False, False, False, True]
+
+
+def test_a_register_in_whole_kwh_hides_only_one_step():
+    record = ChargerRecord(ceiling=((0.0, 16),))
+    check = RegisterCheck(record, CurrentCeiling(record, WIRING, 30))
+    for second in range(0, 310, 10):
+        check.add_reading(MeterReading(START + second, 1000.0, 11), START + second, 10, live=True)
+    # In the next three minutes, the limit allows 0.6 kWh.
+    assert check.add_reading(MeterReading(START + 480, 1002.0, 11), START + 480, 10, live=True).excess
+
+
 @pytest.mark.parametrize(("lag", "error"), [(900, 0), (0, 0), (4500, -4500), (600, -600), (-300, 300)])
 def test_the_time_of_an_aligned_value_is_compared_with_its_interval(lag, error):
     supervisor, _ = supervise(tested_periods=6)

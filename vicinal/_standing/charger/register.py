@@ -111,6 +111,8 @@ class RegisterCheck:
         self._may_restart = False
         self._comparison = _Comparison()
         self._backlog = _Backlog()
+        self._has_just_moved = False
+        self._is_prompt = False
         self._restored_at = self.arrived
         self._charging = False
         self._standstill = 0.0
@@ -152,7 +154,7 @@ class RegisterCheck:
         counted, doubt = self._advance(reading.register, reading.time, now)
         accepted = self.arrived == now
         was_faulty = bool(self._record.register_fault)
-        self._record.register_is_slow |= not doubt and self._has_caught_up(counted)
+        self._learn_pace(counted if unbroken and not doubt else 0.0)
         if doubt:
             self._comparison = _Comparison()
             self._backlog = _Backlog()
@@ -199,6 +201,12 @@ class RegisterCheck:
             return "the charger says that it is charging, but its meter stands still at 0 W"
         return self._record.register_fault if counted or by_power else None
 
+    def _learn_pace(self, counted: float) -> None:
+        """Note whether the register is slow or prompt. ``counted`` is 0 unless the agent saw it grow."""
+        self._record.register_is_slow |= self._has_caught_up(counted)
+        self._is_prompt |= self._has_just_moved and counted > 0
+        self._has_just_moved = counted > 0
+
     def _has_caught_up(self, counted: float) -> bool:
         """Return whether the register stood still for long, and has now moved by several steps at once."""
         stood_still = self._backlog.was_repeated and self._backlog.seconds > _REFRESH_SECONDS + _DELAY_SECONDS
@@ -207,13 +215,15 @@ class RegisterCheck:
     def _allow_for_gap(self, now: float) -> None:
         """Let a slow register catch up with the end of an outage, in which no power was seen.
 
-        A register that is not known to be slow gets no more than the present power would give. If it is
-        prompt, its next value ends that allowance.
+        A register that has moved at two readings in a row needs nothing. One whose pace is not known gets no
+        more than the present power would give, and only until it moves.
         """
         if self._record.register_is_slow:
             most = self._ceiling.allowed_energy(now - _SLOW_REFRESH_SECONDS, now)
+        elif self._is_prompt or self._power <= CHARGING_KILOWATTS:
+            most = 0.0
         else:
-            most = self._power * _SLOW_REFRESH_SECONDS / 3600 if self._power > CHARGING_KILOWATTS else 0.0
+            most = self._power * _SLOW_REFRESH_SECONDS / 3600
         unused = -self.surplus - self._declined_kwh
         self._backlog.kwh = max(self._backlog.kwh, min(unused, most))
 
@@ -224,7 +234,9 @@ class RegisterCheck:
         if self.surplus <= 0 and self._backlog.seconds <= _REFRESH_SECONDS:
             self._within_at = now
         in_transit = self._ceiling.allowed_energy(now - abs(now - reading.time) - 1 - sample, now)
-        unreported = in_transit + self._backlog.kwh
+        # A register in whole kWh stands still for minutes in any case, and its resolution allows for that.
+        may_be_behind = self._record.register_is_slow or self._record.resolution_kwh < _COARSEST_KWH
+        unreported = in_transit + (self._backlog.kwh if may_be_behind else 0.0)
         if not counted:
             unreported = max(unreported, self._ceiling.allowed_energy(now - _REFRESH_SECONDS, now))
         self.surplus = max(self.surplus, -unreported)
