@@ -41,6 +41,8 @@ def _copy_incoming(body: Any) -> Any:
         return body.copy() if is_flat else {key: _copy_incoming(item) for key, item in body.items()}
     if type(body) in (list, tuple):
         return type(body)(body if _are_immutable(*body) else map(_copy_incoming, body))
+    if type(body) is np.ndarray:
+        return body.copy(order="K")
     return body if _are_immutable(body) else deepcopy(body)
 
 
