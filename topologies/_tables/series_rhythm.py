@@ -83,6 +83,17 @@ class ColumnRhythm:
         follow_at_once = is_off_grid and self._follow_at_once(chosen)
         return sum([self._has_pace_of_meter, is_off_grid, follow_at_once, has_other_unit])
 
+    def are_missing_readings(self, rows: Indices) -> bool:
+        """Return whether the column itself mostly has a reading where the table is as fine as at these rows,
+        as after a meter's change from hours to quarter hours.
+        """
+        times = self._timeline.times
+        chosen = times[np.isin(self._timeline.positions, rows) & self._is_within_step]
+        if not chosen.size:
+            return False
+        spacing = np.median(chosen - times[np.searchsorted(times, chosen) - 1])
+        return bool(np.count_nonzero(_are_alike(self._distances, spacing)) >= chosen.size)
+
     @cached_property
     def _has_pace_of_meter(self) -> bool:
         return self.keeps_pace and bool(np.median(self._distances[self._is_step]) <= _LONGEST_METER_STEP)
@@ -168,5 +179,5 @@ def _find_steps(distances: NDArray[np.float64]) -> NDArray[np.bool_]:
     return is_short & (distances <= _LONGEST_STEP_RATIO * usual)
 
 
-def _are_alike(first: NDArray[np.float64], second: NDArray[np.float64]) -> NDArray[np.bool_]:
+def _are_alike(first: NDArray[np.float64], second: NDArray[np.float64] | float) -> NDArray[np.bool_]:
     return np.abs(first - second) < _JITTER * np.maximum(first, second)

@@ -19,6 +19,7 @@ from vicinal.topologies._files.table_loading import (
 )
 from vicinal.topologies._tables.table_file import Records, TableFile, parse_numeric_cells
 from vicinal.topologies._tables.table_times import TimeError, WrittenTime, parse_time
+from vicinal.topologies._tables.time_zones import parse_zone, zone_in_text
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping, Sequence
@@ -109,6 +110,11 @@ class SeriesTable:
         """The different cells of each column that holds neither times nor numbers."""
         other = {*self.times, *self.numeric}
         return {name: cells for name, cells in self.distinct.items() if cells and name not in other}
+
+    @cached_property
+    def zone_column(self) -> str | None:
+        """The column whose cells are all time zones, or None."""
+        return next((name for name, cells in self.labels.items() if all(map(_is_zone, cells))), None)
 
     @cached_property
     def filled(self) -> dict[str, Indices]:
@@ -257,6 +263,10 @@ def _classify_times(column: Sequence[str]) -> TimeKind | None:
     if all(time.day is None for time in times):
         return "clock"
     return "stamp" if any(time.seconds for time in times) else "date"
+
+
+def _is_zone(cell: str) -> bool:
+    return bool(re.fullmatch(r"[-+]\d\d:\d\d", cell) or (zone_in_text(cell) and parse_zone(cell)))
 
 
 def _are_hour_ranges(cells: Sequence[str]) -> bool:

@@ -195,7 +195,8 @@ class TwinSearch:
             signs[found] = rhythm.count_signs_of_sensor(found, has_other_unit=has_other_unit)
         rest = _find_blank_rows(column, excluded=[*rows.idle, *candidates.values()])
         # A finer column leaves gaps in this one. They repeat a price or a power, but multiply an energy.
-        is_coarser_energy = _hold_numbers(column.table, rest) and self.is_energy()
+        has_finer_column = _hold_numbers(column.table, rest) and not rhythm.are_missing_readings(rest)
+        is_coarser_energy = has_finer_column and self.is_energy()
         signs[rest] = rhythm.count_signs_of_sensor(rest, has_other_unit=is_coarser_energy)
         return signs
 
@@ -265,7 +266,9 @@ def _find_blank_rows(column: SeriesColumn, *, excluded: Iterable[Indices]) -> In
 
 def _hold_numbers(table: SeriesTable, rows: Indices) -> bool:
     """Does some column have a number in most of these rows?"""
-    return any(2 * np.isin(rows, filled).sum() > len(rows) for filled in table.filled.values())
+    is_chosen = np.zeros(len(table.places), bool)
+    is_chosen[rows] = True
+    return any(2 * np.count_nonzero(is_chosen[filled]) > len(rows) for filled in table.filled.values())
 
 
 def _get_times(timeline: Timeline, rows: Indices) -> NDArray[np.float64]:

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from vicinal.topologies._files.number_formats import possible_decimal_marks
 from vicinal.topologies._files.table_loading import SUMMARY_LABEL_PATTERN
 from vicinal.topologies._tables.time_zones import split_joined_words
-from vicinal.topologies._tables.units import parse_price_unit, unit_in_text
+from vicinal.topologies._tables.units import parse_price_unit, unit_in_heading, unit_in_text
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
@@ -73,8 +73,8 @@ def drop_sizes(heading: str) -> str:
     "Rate 1 ct/kWh (per kWh)" is no other unit, since it is no price.
     """
     rest = _SIZE.sub("", heading)
-    unit = unit_in_text(rest)
-    loses_price = parse_price_unit(unit_in_text(heading)) and not parse_price_unit(unit)
+    unit = unit_in_heading(rest)
+    loses_price = parse_price_unit(unit_in_heading(heading)) and not parse_price_unit(unit)
     return rest if unit and not loses_price else heading
 
 

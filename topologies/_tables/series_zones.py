@@ -38,7 +38,7 @@ def find_stated_zone(table: SeriesTable, times: Sequence[str], values: str) -> S
         return StatedZone(zone, "" if heading == values else f"the column {heading!r}")
     if zone := _find_only_zone(f"{name} {table.subheadings.get(name, '')}" for name in times):
         return StatedZone(zone, is_loose=True)
-    column = find_zone_column(table)
+    column = table.zone_column
     if column and len(zones := set(map(parse_zone, table.labels[column]))) == 1 and (zone := zones.pop()):
         return StatedZone(zone, f"the column {column!r}", is_loose=True)
     if zone := _find_only_zone(map(" ".join, table.titles)):
@@ -76,16 +76,7 @@ def _find_only_zone(texts: Iterable[str]) -> tzinfo | None:
     return zones.pop() if len(zones) == 1 else None
 
 
-def find_zone_column(table: SeriesTable) -> str | None:
-    """Return the column whose cells are all time zones, or None."""
-    return next((name for name, cells in table.labels.items() if all(map(_is_zone, cells))), None)
-
-
 def find_varying_zone_column(table: SeriesTable) -> str | None:
     """Return the column of zones if it holds several, such as the offsets of summer and winter."""
-    column = find_zone_column(table)
+    column = table.zone_column
     return column if column and len(table.labels[column]) > 1 else None
-
-
-def _is_zone(cell: str) -> bool:
-    return bool(re.fullmatch(r"[-+]\d\d:\d\d", cell) or (zone_in_text(cell) and parse_zone(cell)))

@@ -15,6 +15,7 @@ from tests.mechanisms.convex.series_files import EVENING, read, table
         (table("time,state,unit_of_measurement", "2027-01-05 {h}:00,{value},W"), [0.002, 0.004, 0.008]),
         (table("time,Value,Value unit", "2027-01-05 {h}:00,{value}000,Wh"), [2, 4, 8]),
         (table("Unit,Wh\nCustomer,1000\ntime,Value", "2027-01-05 {h}:00,{value}000"), [2, 4, 8]),
+        (table("time,Watts Road 12 kWh", "2027-01-05 {h}:00,{value}"), [2, 4, 8]),
         (table("time,Meter 1 Wh", "2027-01-05 {h}:00,{value}000"), [2, 4, 8]),
         (table("time,Meter1Wh (Wh)", "2027-01-05 {h}:00,{value}000"), [2, 4, 8]),
         (table("From 5:00 PM to 10:00 PM UTC\ntime,kW", "2027-01-05 {h}:00,{value}"), [1, 2, 4]),
