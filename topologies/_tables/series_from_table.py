@@ -179,7 +179,7 @@ class TableSeries:
         table, name = self._selected.table, self._selected.name
         stated = find_stated_zone(table, find_time_columns(table, name).main, name)
         if stated is None and self._request.default_zone is None:
-            stated = find_zone_of_other_market(table)
+            stated = self._sources.once((self._whole, "market"), lambda: find_zone_of_other_market(table))
         if self._options.time:
             self._note_unread_zone(stated)
         if stated is None or (stated.place and self._options.time):

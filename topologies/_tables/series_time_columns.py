@@ -94,7 +94,7 @@ def _list_times_beside(table: SeriesTable, values: str) -> list[str]:
                 end = later
                 break
             begin = later
-    return [name for name in header[begin:end] if name in table.times]
+    return [header[k] for k in sorted(map(header.index, table.times)) if begin <= k < end]
 
 
 def _begin_alike(heading: str, other: str) -> bool:
