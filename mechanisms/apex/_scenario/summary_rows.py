@@ -122,16 +122,16 @@ def _ends_with_counts(table: Responses, marks: Mapping[str, float]) -> bool:
 
 
 def _ends_with_undoubted_counts(table: Responses, marks: Mapping[str, float]) -> bool:
-    """Is the last row no voter's, even if the sheet also asks for a number, such as that of the guests?"""
-    if _ends_with_number_below_words(table):
+    """Is the last row no voter's, even if the sheet also asks for a number, such as that of the guests?
+
+    It must count in two columns of words, or rightly tally several columns beyond the range of the marks.
+    """
+    columns = [drop_blanks(cells[:-1]) for cells in _list_columns_filled_in_last_row(table)]
+    if sum(bool(cells) and not any(map(_is_number, cells)) for cells in columns) > 1:
         return True
-    return not _may_end_with_voter(table, marks) and _ends_with_right_counts(table, marks)
-
-
-def _ends_with_number_below_words(table: Responses) -> bool:
-    """A number below words such as "OK" counts them."""
-    columns = _list_columns_filled_in_last_row(table)
-    return not all(_is_number(cell) for cells in columns for cell in drop_blanks(cells[:-1])[:1])
+    return (
+        len(columns) > 1 and not _may_end_with_voter(table, marks) and _ends_with_right_counts(table, marks)
+    )
 
 
 def _ends_with_right_counts(table: Responses, marks: Mapping[str, float]) -> bool:
@@ -159,8 +159,8 @@ def _may_end_with_voter(table: Responses, marks: Iterable[str]) -> bool:
     columns = _list_columns_filled_in_last_row(table)
     if _mentions_summary(table.body[-1][1][0]) or not all(_is_number(cells[-1]) for cells in columns):
         return False
-    if _ends_with_number_below_words(table):
-        return False
+    if not all(_is_number(cell) for cells in columns for cell in drop_blanks(cells[:-1])[:1]):
+        return False  # a number below words such as "OK" counts them
     others = [*marks, *(cell for cells in _list_answer_columns(table) for cell in cells[:-1])]
     scale = _parse_numbers(filter(_is_number, set(others)))
     return bool(scale) and max(_parse_numbers(cells[-1] for cells in columns)) <= max(scale)

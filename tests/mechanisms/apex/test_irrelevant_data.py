@@ -288,3 +288,18 @@ def test_the_last_voter_of_a_handmade_sheet_may_bring_most_guests(mark, last, op
     rows = f"Ada,{mark},,0\nBen,{mark},{mark},2\nCem,,{mark},0\nDora,{last},3\n"
     scores, _ = read(tmp_path, f"Poll,Trip\n\n,Mon,Tue,Guests\n{rows}", options)
     assert list(scores) == ["Ada", "Ben", "Cem", "Dora"]
+
+
+@pytest.mark.parametrize(
+    ("rows", "options"),
+    [
+        ("Ada,1,0,2a\nBen,1,1,3\nCem,0,1,7\nDora,0,1,4\n", "--cells 1=1,0=0"),
+        ("Ada,maybe,0,\nBen,1,1,\nCem,0,1,\nDora,0,1,\n", "--cells 1=1,0=0,maybe=0.5"),
+        ("Ada,OK,,1\nBen,OK,OK,1\nCem,,OK,0\nDora,,,2\n", ""),
+        ("Ada,OK,,\nBen,OK,OK,\nCem,,OK,\nDora,,OK,\nCount,2,3,\n", ""),
+        ("Ada,1,0,\nBen,1,1,\nCem,0,1,\nDora,0,1,\nCount,2,3,\n", "--cells 1=1,0=0"),
+    ],
+)
+def test_the_counts_of_a_handmade_sheet_are_told_from_its_last_voter(rows, options, tmp_path):
+    scores, _ = read(tmp_path, f"Poll,Trip\n\n,Mon,Tue,Flat\n{rows}", options)
+    assert list(scores) == ["Ada", "Ben", "Cem", "Dora"]
