@@ -11,6 +11,7 @@ from ocpp.v16 import call
 from tests.standing.charger import test_link
 from tests.standing.charger.test_link import START
 from tests.standing.charger.test_supervision import findings, restart
+from vicinal._standing.charger.aligned import AlignedInterval
 from vicinal._standing.charger.ceiling import CurrentCeiling
 from vicinal._standing.charger.profiles import Wiring
 from vicinal._standing.charger.readings import CURRENT, POWER, MeterReading, parse_meter_values
@@ -169,6 +170,26 @@ def test_a_register_in_whole_kwh_hides_only_one_step():
         check.add_reading(MeterReading(START + second, 1000.0, 11), START + second, 10, live=True)
     # In the next three minutes, the limit allows 0.6 kWh.
     assert check.add_reading(MeterReading(START + 480, 1002.0, 11), START + 480, 10, live=True).excess
+
+
+@pytest.mark.parametrize(("step", "sample"), [(0.001, 30), (0.1, 10), (1, 10)])
+def test_a_standstill_does_not_make_one_wrong_value_plausible(step, sample):
+    record = ChargerRecord(ceiling=((0.0, 16),))
+    check = RegisterCheck(record, CurrentCeiling(record, WIRING, 30))
+    changes = []
+    for second in range(0, 1500, sample):
+        register = 1000 + 4 * second / 3600 // step * step + 2 * (second == 870)
+        changes.append(
+            check.add_reading(MeterReading(START + second, register, 4), START + second, sample, live=True)
+        )
+    assert not any(change.excess or change.doubt for change in changes)
+
+
+def test_stored_aligned_values_show_their_interval_by_their_times():
+    interval = AlignedInterval()
+    for time in (START, START + 10):
+        interval.add(time, START + 700)
+    assert interval.find_end(START + 10, START + 700) == START + 20
 
 
 @pytest.mark.parametrize(("lag", "error"), [(900, 0), (0, 0), (4500, -4500), (600, -600), (-300, 300)])

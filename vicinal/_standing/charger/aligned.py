@@ -26,6 +26,8 @@ class AlignedInterval:
         self.dated_at_end = False
         self._time = -math.inf
         self._arrival = -math.inf
+        # The span between the last two times. Stored values show it too, although they arrive in a burst.
+        self._spacing = math.inf
         # Keep two, because a value that is lost makes one span a multiple of the interval.
         self._spans: deque[float] = deque(maxlen=2)
 
@@ -37,13 +39,15 @@ class AlignedInterval:
     def add(self, time: float, arrival: float) -> None:
         """Take note of a value's Unix time by the charger's clock, and of its arrival by the agent's."""
         span = time - self._time
-        if _JITTER_SECONDS < span < math.inf and abs(arrival - self._arrival - span) <= _JITTER_SECONDS:
-            self._spans.append(span)
-            self.dated_at_end = abs(arrival - time) <= _JITTER_SECONDS
+        if _JITTER_SECONDS < span < math.inf:
+            self._spacing = span
+            if abs(arrival - self._arrival - span) <= _JITTER_SECONDS:
+                self._spans.append(span)
+                self.dated_at_end = abs(arrival - time) <= _JITTER_SECONDS
         if span:  # a charger may send each connector's or each measurand's value on its own
             self._time = time
             self._arrival = arrival
 
     def find_end(self, time: float, now: float) -> float:
         """Return the latest Unix time that a value with this time may describe."""
-        return min(now, time + (self.seconds or math.inf))
+        return min(now, time + (self.seconds or self._spacing))

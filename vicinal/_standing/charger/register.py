@@ -234,17 +234,24 @@ class RegisterCheck:
         if self.surplus <= 0 and self._backlog.seconds <= _REFRESH_SECONDS:
             self._within_at = now
         in_transit = self._ceiling.allowed_energy(now - abs(now - reading.time) - 1 - sample, now)
-        # A register in whole kWh stands still for minutes in any case, and its resolution allows for that.
-        may_be_behind = self._record.register_is_slow or self._record.resolution_kwh < _COARSEST_KWH
-        unreported = in_transit + (self._backlog.kwh if may_be_behind else 0.0)
+        unreported = in_transit + self._owed_kwh
         if not counted:
             unreported = max(unreported, self._ceiling.allowed_energy(now - _REFRESH_SECONDS, now))
         self.surplus = max(self.surplus, -unreported)
 
-    def _find_longest_span(self, now: float) -> float:
-        """Return the most seconds of charging that the register's next increase can cover."""
+    @property
+    def _owed_kwh(self) -> float:
+        """The energy that the register may catch up with. One in whole kWh stands still for minutes in any
+        case, and its resolution allows for that.
+        """
+        may_be_behind = self._record.register_is_slow or self._record.resolution_kwh < _COARSEST_KWH
+        return self._backlog.kwh if may_be_behind else 0.0
+
+    def _can_have_grown(self, increase: float, now: float) -> bool:
+        """Return whether charging explains this increase since the last accepted value."""
         behind = _SLOW_REFRESH_SECONDS if self._record.register_is_slow else 0.0
-        return abs(now - self.arrived) + max(behind, self._backlog.seconds)
+        owed = self._owed_kwh if self._backlog.was_repeated else 0.0
+        return _is_plausible(increase, abs(now - self.arrived) + behind, owed)
 
     def add_transaction_value(
         self, reading: MeterReading, now: float, sample: float, *, starts: bool
@@ -255,7 +262,7 @@ class RegisterCheck:
         self._may_restart |= starts
         if reading.register is None:
             return RegisterChange()
-        if self.value is None or _is_plausible(reading.register - self.value, self._find_longest_span(now)):
+        if self.value is None or self._can_have_grown(reading.register - self.value, now):
             return self.add_reading(reading, now, sample, live=False)
         rounded = -self._record.resolution_kwh <= reading.register - self.value < 0
         paused = self._power <= CHARGING_KILOWATTS and now - self._power_at <= longest_silence(sample)
@@ -272,7 +279,7 @@ class RegisterCheck:
         doubt = None
         if value < last and taken <= self._taken:  # an old reading that was delivered late
             return 0.0, None
-        if not _is_plausible(value - last, self._find_longest_span(now)):
+        if not self._can_have_grown(value - last, now):
             outlier = self._outlier
             self._outlier = (value, now)
             if outlier is None or not _is_plausible(value - outlier[0], now - outlier[1]):
@@ -353,5 +360,5 @@ class RegisterCheck:
         )
 
 
-def _is_plausible(increase: float, seconds: float) -> bool:
-    return 0 <= increase <= _COARSEST_KWH + _IMPLAUSIBLE_KILOWATTS * abs(seconds) / 3600
+def _is_plausible(increase: float, seconds: float, owed_kwh: float = 0.0) -> bool:
+    return 0 <= increase <= owed_kwh + _COARSEST_KWH + _IMPLAUSIBLE_KILOWATTS * abs(seconds) / 3600
