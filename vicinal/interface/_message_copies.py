@@ -4,7 +4,7 @@ changing a dict or an array would otherwise change what they received, unlike on
 
 from __future__ import annotations
 
-from copy import deepcopy
+from copy import copy, deepcopy
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
@@ -36,9 +36,12 @@ def copy_received(heard: Heard) -> Heard:
 
 def _copy_incoming(body: Any) -> Any:
     """Return a deep copy. Every listener needs one, and ``deepcopy`` is slow for long lists of numbers."""
-    if type(body) is dict:
-        is_flat = _are_immutable(*body.values())
-        return body.copy() if is_flat else {key: _copy_incoming(item) for key, item in body.items()}
+    if isinstance(body, dict):
+        copied = copy(body)  # keeps the class of a Counter or a defaultdict
+        if not _are_immutable(*body.values()):
+            for key, item in body.items():
+                copied[key] = _copy_incoming(item)
+        return copied
     if type(body) in (list, tuple):
         return type(body)(body if _are_immutable(*body) else map(_copy_incoming, body))
     if type(body) is np.ndarray:
