@@ -102,7 +102,7 @@ def pad_with_zeros(
 
     A day register has no rows in the first and the last night of its file.
     """
-    if series.dated != whole.dated:
+    if series.dated != whole.dated or not whole.times.size:
         return series, lengths
     if not series.dated:
         return _begin_daily_cycle_at(float(whole.starts[0]), series, lengths)

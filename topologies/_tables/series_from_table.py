@@ -281,7 +281,7 @@ class TableSeries:
                 timeline,
                 stated=self._zone is not None,
                 place=self._zone_place,
-                ignored=find_export_zone(table),
+                ignored=self._sources.once((self._whole, "export zone"), lambda: find_export_zone(table)),
             ),
             describe_stamps(options, timeline, self._sources.notes),
             describe_blanks(

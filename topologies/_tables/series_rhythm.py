@@ -30,7 +30,7 @@ _LONGEST_STEP_RATIO = 1.5
 _LONGEST_METER_STEP = 1.1 * 3600
 # A logger writes the rows of its sensors within this many seconds, which is too short for a register's turn.
 _MOMENT = 60
-# The last four numbers are plain choices, and not critical.
+# The last five numbers are plain choices, and not critical.
 # Two steps are alike if they differ by less than this share, because loggers stamp their rows late.
 _JITTER = 0.2
 # A column keeps its pace if more than this share of its steps are like the step before.
@@ -39,6 +39,8 @@ _STEADY_SHARE = 0.75
 _STRAY_SHARE = 0.1
 # A grid needs rows at this share of its points. One row halfway is enough, and one after a third is not.
 _OCCUPIED_SHARE = 0.45
+# Blank rows are missing readings if the column has this share of their number in steps as short as theirs.
+_FINE_STEP_SHARE = 0.1
 
 
 class Pause(NamedTuple):
@@ -84,7 +86,7 @@ class ColumnRhythm:
         return sum([self._has_pace_of_meter, is_off_grid, follow_at_once, has_other_unit])
 
     def are_missing_readings(self, rows: Indices) -> bool:
-        """Return whether the column itself mostly has a reading where the table is as fine as at these rows,
+        """Return whether the column itself often has steps as short as those of the table at these rows,
         as after a meter's change from hours to quarter hours.
         """
         times = self._timeline.times
@@ -92,7 +94,7 @@ class ColumnRhythm:
         if not chosen.size:
             return False
         spacing = np.median(chosen - times[np.searchsorted(times, chosen) - 1])
-        return bool(np.count_nonzero(_are_alike(self._distances, spacing)) >= chosen.size)
+        return bool(np.count_nonzero(_are_alike(self._distances, spacing)) > _FINE_STEP_SHARE * chosen.size)
 
     @cached_property
     def _has_pace_of_meter(self) -> bool:

@@ -103,6 +103,11 @@ def _begin_alike(heading: str, other: str) -> bool:
     return word == other_word and _names_ends(heading) == _names_ends(other)
 
 
+def names_start_or_end(label: str) -> bool:
+    """Return whether a label, such as "From" or "End date", announces the start or the end of a period."""
+    return bool(_START_HEADING.search(label)) or _names_ends(label)
+
+
 def _names_ends(heading: str) -> bool:
     words = split_joined_words(heading)
     return bool(_END_HEADING.search(words)) and not _START_HEADING.search(words)

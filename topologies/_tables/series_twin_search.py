@@ -220,11 +220,13 @@ class TwinSearch:
         if column.name not in table.numeric:
             return {}
         times = find_time_columns(table, column.name)
+        agents = self.sources.once(
+            (table, "agents of columns"), lambda: {x: set(group_by_agent([x], names)) for x in table.numeric}
+        )
         return {
             name: rows
             for name, rows in find_twins([column.name], table.filled).items()
-            if find_time_columns(table, name) == times
-            and group_by_agent([name], names).keys() <= group_by_agent([column.name], names).keys()
+            if agents[name] <= agents[column.name] and find_time_columns(table, name) == times
         }
 
 

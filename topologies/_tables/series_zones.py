@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING, NamedTuple
 
+from vicinal.topologies._tables.series_time_columns import names_start_or_end
 from vicinal.topologies._tables.time_zones import parse_zone, zone_in_heading, zone_in_text, zone_of_lone_time
 
 if TYPE_CHECKING:
@@ -41,7 +42,9 @@ def find_stated_zone(table: SeriesTable, times: Sequence[str], values: str) -> S
     column = table.zone_column
     if column and len(zones := set(map(parse_zone, table.labels[column]))) == 1 and (zone := zones.pop()):
         return StatedZone(zone, f"the column {column!r}", is_loose=True)
-    if zone := _find_only_zone(map(" ".join, table.titles)):
+    # The rows "From" and "To" are one statement about the period, and not two single times.
+    period = " ".join(" ".join(row) for row in table.titles if names_start_or_end(row[0]))
+    if zone := _find_only_zone([*map(" ".join, table.titles), period]):
         return StatedZone(zone, "the title", is_loose=True)
     return None
 

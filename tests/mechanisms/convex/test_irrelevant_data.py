@@ -19,6 +19,7 @@ from tests.mechanisms.convex.series_files import EVENING, read, table
         (table("time,Meter 1 Wh", "2027-01-05 {h}:00,{value}000"), [2, 4, 8]),
         (table("time,Meter1Wh (Wh)", "2027-01-05 {h}:00,{value}000"), [2, 4, 8]),
         (table("From 5:00 PM to 10:00 PM UTC\ntime,kW", "2027-01-05 {h}:00,{value}"), [1, 2, 4]),
+        (table("From,5:00 PM UTC\nTo,10:00 PM UTC\n\ntime,kW", "2027-01-05 {h}:00,{value}"), [1, 2, 4]),
         (table("Made 9:30 AM; times in UTC\ntime,kW", "2027-01-05 {h}:00,{value}"), [1, 2, 4]),
     ],
 )
@@ -211,3 +212,8 @@ def test_a_price_in_a_heading_is_no_size_beside_a_unit_of_energy():
 def test_the_offset_that_explains_a_titles_zone_does_not_abolish_summer_time():
     text = table("Created 2028-01-20 9:30 AM CET (UTC+1)\ntime,kW", "2027-07-05 {h}:00,{value}")
     assert read(text, EVENING | {"start": "2027-07-05 18:00"})[0] == [2, 4, 8]
+
+
+def test_an_offset_in_an_unselected_row_of_clock_times_changes_nothing():
+    text = table("time,kind,kW", "{h}:00,A,{value}\n{h}:00,B,1").replace("17:00,B", "17:00+0100,B")
+    assert read(text, where={"kind": "A"}, gaps="zero")[0] == [2, 4, 8]

@@ -280,7 +280,7 @@ def test_hourly_energies_among_quarter_hours_are_counted_once():
     assert read(text, column="Hour")[0] == [2, 4, 8]
 
 
-@pytest.mark.parametrize("missing", [[1], [2], [1, 2], [1, 2, 3], [2, 3, 4], [1, 3, 4]])
+@pytest.mark.parametrize("missing", [[1], [2], [1, 2], [1, 2, 3], [2, 3, 4], [1, 3, 4], [1, 3, 4, 6, 8]])
 def test_a_missing_reading_after_a_change_to_quarter_hours_is_a_gap(missing):
     hours = pd.date_range("2027-01-04 18:00", periods=24, freq="h")
     quarters = pd.date_range("2027-01-05 18:00", periods=12, freq="15min")
