@@ -220,13 +220,15 @@ class TwinSearch:
         if column.name not in table.numeric:
             return {}
         times = find_time_columns(table, column.name)
-        agents = self.sources.once(
-            (table, "agents of columns"), lambda: {x: set(group_by_agent([x], names)) for x in table.numeric}
-        )
+        twins = find_twins([column.name], table.filled)
+        if not twins:
+            return {}
+        by_agent = group_by_agent([column.name, *twins], names).values()
+        of_other_agents = {name for group in by_agent if column.name not in group for name in group}
         return {
             name: rows
-            for name, rows in find_twins([column.name], table.filled).items()
-            if agents[name] <= agents[column.name] and find_time_columns(table, name) == times
+            for name, rows in twins.items()
+            if name not in of_other_agents and find_time_columns(table, name) == times
         }
 
 

@@ -42,9 +42,7 @@ def find_stated_zone(table: SeriesTable, times: Sequence[str], values: str) -> S
     column = table.zone_column
     if column and len(zones := set(map(parse_zone, table.labels[column]))) == 1 and (zone := zones.pop()):
         return StatedZone(zone, f"the column {column!r}", is_loose=True)
-    # The rows "From" and "To" are one statement about the period, and not two single times.
-    period = " ".join(" ".join(row) for row in table.titles if names_start_or_end(row[0]))
-    if zone := _find_only_zone([*map(" ".join, table.titles), period]):
+    if zone := _find_only_zone([*map(" ".join, table.titles), _join_period(table.titles)]):
         return StatedZone(zone, "the title", is_loose=True)
     return None
 
@@ -72,6 +70,14 @@ def _find_smard_heading(table: SeriesTable, values: str) -> str | None:
         return values
     alike = (name for name in table.columns if _SMARD_UNIT in name and _SMARD_UNIT in values)
     return next(filter(_SMARD_HEADING.search, alike), None)
+
+
+def _join_period(titles: Sequence[Sequence[str]]) -> str:
+    """Return the rows "From" and "To" as one text, since they are no single times. Return "" if their zones
+    differ, as the offsets of summer and winter do.
+    """
+    rows = [" ".join(row) for row in titles if names_start_or_end(row[0])]
+    return " ".join(rows) if len(set(map(zone_of_lone_time, rows))) == 1 else ""
 
 
 def _find_only_zone(texts: Iterable[str]) -> tzinfo | None:

@@ -217,3 +217,8 @@ def test_the_offset_that_explains_a_titles_zone_does_not_abolish_summer_time():
 def test_an_offset_in_an_unselected_row_of_clock_times_changes_nothing():
     text = table("time,kind,kW", "{h}:00,A,{value}\n{h}:00,B,1").replace("17:00,B", "17:00+0100,B")
     assert read(text, where={"kind": "A"}, gaps="zero")[0] == [2, 4, 8]
+
+
+def test_a_period_across_a_change_of_the_clocks_states_no_zone():
+    titles = "From,10/01/2026 12:00 AM GMT+2\nTo,02/01/2027 12:00 AM GMT+1\n\n"
+    assert read(titles + table("time,kW", "2027-01-05 {h}:00,{value}"))[0] == [2, 4, 8]
