@@ -172,9 +172,11 @@ def test_a_register_in_whole_kwh_hides_only_one_step():
     assert check.add_reading(MeterReading(START + 480, 1002.0, 11), START + 480, 10, live=True).excess
 
 
-@pytest.mark.parametrize(("step", "sample"), [(0.001, 30), (0.1, 10), (1, 10)])
-def test_a_standstill_does_not_make_one_wrong_value_plausible(step, sample):
-    record = ChargerRecord(ceiling=((0.0, 16),))
+@pytest.mark.parametrize(
+    ("step", "sample", "is_slow"), [(0.001, 30, False), (0.1, 10, False), (1, 10, False), (0.001, 10, True)]
+)
+def test_a_standstill_does_not_make_one_wrong_value_plausible(step, sample, is_slow):
+    record = ChargerRecord(ceiling=((0.0, 16),), register_is_slow=is_slow)
     check = RegisterCheck(record, CurrentCeiling(record, WIRING, 30))
     changes = []
     for second in range(0, 1500, sample):

@@ -249,8 +249,10 @@ class RegisterCheck:
 
     def _can_have_grown(self, increase: float, now: float) -> bool:
         """Return whether charging explains this increase since the last accepted value."""
-        behind = _SLOW_REFRESH_SECONDS if self._record.register_is_slow else 0.0
-        owed = self._owed_kwh if self._backlog.was_repeated else 0.0
+        is_slow = self._record.register_is_slow
+        # The backlog is not stored, so it is unknown at the first value after the agent's start.
+        behind = _SLOW_REFRESH_SECONDS if is_slow and self.arrived == self._restored_at else 0.0
+        owed = self._owed_kwh if is_slow or self._backlog.was_repeated else 0.0
         return _is_plausible(increase, abs(now - self.arrived) + behind, owed)
 
     def add_transaction_value(
