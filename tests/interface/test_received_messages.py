@@ -60,6 +60,24 @@ def test_the_parts_of_a_message_are_copied_too(tmp_path):
     assert result.numbers["values"] == {agent: [9.0] * 4 for agent in INPUTS}
 
 
+class ReadOnlyDict(dict):
+    def __setitem__(self, key, value):
+        raise TypeError("read-only")
+
+    def __reduce__(self):
+        return ReadOnlyDict, (dict(self),)
+
+
+def read_bids(config):
+    heard = yield Say(ReadOnlyDict(bids=[1.0, 2.0]))
+    return sum(sum(message["bids"]) for message in heard.messages.values())
+
+
+def test_a_message_may_be_a_dict_that_cannot_be_changed(tmp_path):
+    options = {"private": INPUTS, "lockstep": True, "out": tmp_path / "run", "plot": False}
+    assert vicinal.run(STAR, protocol=read_bids, **options).numbers["values"]["hub"] == 9.0
+
+
 def test_each_listener_of_a_one_class_mechanism_edits_its_own_copy(tmp_path):
     options = {"private": INPUTS, "lockstep": True, "out": tmp_path / "run", "plot": False}
     result = vicinal.run(STAR, mechanism=TakeOne, **options)

@@ -4,7 +4,8 @@ changing a dict or an array would otherwise change what they received, unlike on
 
 from __future__ import annotations
 
-from copy import copy, deepcopy
+from collections import Counter, OrderedDict, defaultdict
+from copy import deepcopy
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
@@ -36,8 +37,8 @@ def copy_received(heard: Heard) -> Heard:
 
 def _copy_incoming(body: Any) -> Any:
     """Return a deep copy. Every listener needs one, and ``deepcopy`` is slow for long lists of numbers."""
-    if isinstance(body, dict):
-        copied = copy(body)  # keeps the class of a Counter or a defaultdict
+    if type(body) in (dict, Counter, defaultdict, OrderedDict):
+        copied = body.copy()
         if not _are_immutable(*body.values()):
             for key, item in body.items():
                 copied[key] = _copy_incoming(item)
