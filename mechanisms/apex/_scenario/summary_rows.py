@@ -124,14 +124,15 @@ def _ends_with_counts(table: Responses, marks: Mapping[str, float]) -> bool:
 def _ends_with_undoubted_counts(table: Responses, marks: Mapping[str, float]) -> bool:
     """Is the last row no voter's, even if the sheet also asks for a number, such as that of the guests?
 
-    It must count in two columns of words, or rightly tally several columns beyond the range of the marks.
+    It must hold a number that is no possible answer, and count in several columns: of words, or rightly.
     """
-    columns = [drop_blanks(cells[:-1]) for cells in _list_columns_filled_in_last_row(table)]
-    if sum(bool(cells) and not any(map(_is_number, cells)) for cells in columns) > 1:
-        return True
-    return (
-        len(columns) > 1 and not _may_end_with_voter(table, marks) and _ends_with_right_counts(table, marks)
-    )
+    columns = _list_columns_filled_in_last_row(table)
+    answers = {"0", *marks, *(cell for cells in columns for cell in cells[:-1])}
+    if len(columns) < 2 or all(cells[-1] in answers for cells in columns):
+        return False
+    above = (drop_blanks(cells[:-1]) for cells in columns)
+    columns_of_words = sum(bool(cells) and not any(map(_is_number, cells)) for cells in above)
+    return columns_of_words > 1 or _ends_with_right_counts(table, marks)
 
 
 def _ends_with_right_counts(table: Responses, marks: Mapping[str, float]) -> bool:

@@ -295,6 +295,8 @@ def test_the_last_voter_of_a_handmade_sheet_may_bring_most_guests(mark, last, op
     [
         ("Ada,1,0,2a\nBen,1,1,3\nCem,0,1,7\nDora,0,1,4\n", "--cells 1=1,0=0"),
         ("Ada,maybe,0,\nBen,1,1,\nCem,0,1,\nDora,0,1,\n", "--cells 1=1,0=0,maybe=0.5"),
+        ("Ada,x,0,\nBen,x,x,\nCem,0,x,\nDora,0,0,\n", "--cells x=1"),
+        ("Ada,x,,\nBen,x,x,\nCem,,x,\nDora,1,1,\n", "--cells x=1,1=1"),
         ("Ada,OK,,1\nBen,OK,OK,1\nCem,,OK,0\nDora,,,2\n", ""),
         ("Ada,OK,,\nBen,OK,OK,\nCem,,OK,\nDora,,OK,\nCount,2,3,\n", ""),
         ("Ada,1,0,\nBen,1,1,\nCem,0,1,\nDora,0,1,\nCount,2,3,\n", "--cells 1=1,0=0"),
