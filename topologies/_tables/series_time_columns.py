@@ -105,7 +105,7 @@ def _begin_alike(heading: str, other: str) -> bool:
 
 def names_start_or_end(label: str) -> bool:
     """Return whether a label, such as "From" or "End date", announces the start or the end of a period."""
-    return bool(_START_HEADING.search(label)) or _names_ends(label)
+    return bool(_START_HEADING.search(split_joined_words(label))) or _names_ends(label)
 
 
 def _names_ends(heading: str) -> bool:

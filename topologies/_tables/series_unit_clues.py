@@ -183,9 +183,10 @@ def _is_heading_of_summary(row: Sequence[str], below: Sequence[str], position: i
     """Is this cell a heading such as "Total (kWh)", in a small table that sums up the export?
 
     A number below it is not enough, because "Unit;kWh;kWh" may stand above "Meter;1234;5678". A row of
-    two cells is a label and its value, as in "Quantity;Total energy (kWh)".
+    two cells is a label and its value, as in "Quantity;Total energy (kWh)". A row that is labelled "Unit"
+    belongs to the header.
     """
-    if sum(map(bool, row)) <= 2:
+    if sum(map(bool, row)) <= 2 or is_unit_heading(row[0]):
         return False
     if position >= len(below) or not possible_decimal_marks(below[position]):
         return False

@@ -31,6 +31,7 @@ def test_evidence_about_the_column_itself_still_counts(text, power):
     "text",
     [
         table("Unit,Wh,Wh\nMeter,1234,5678\nstart,use,other", "2027-01-05 {h}:00,{value}000,1"),
+        table("Unit,Total Wh,Total Wh\nMeter,1234,5678\nstart,use,other", "2027-01-05 {h}:00,{value}000,1"),
         table("start,use,Measure", "2027-01-05 {h}:00,{value}000,").replace(",\n", ",Wh\n", 1),
         table("start,use,Measure", "2027-01-05 {h}:00,{value}000,").replace(",\n", ",[Wh]\n", 1),
         table("start,use,Measure", "2027-01-05 {h}:00,{value}000,").replace(",\n", ",Watt\n", 1),
