@@ -187,6 +187,15 @@ def test_a_standstill_does_not_make_one_wrong_value_plausible(step, sample, is_s
     assert not any(change.excess or change.doubt for change in changes)
 
 
+@pytest.mark.parametrize(("age", "is_excess"), [(7000, False), (900, True)])
+def test_a_stored_aligned_value_is_not_compared_with_forgotten_limits(age, is_excess):
+    supervisor, _ = supervise(tested_periods=6, ceiling=((START - 5000, 8.0),))
+    supervisor.check_stored_reading(
+        MeterReading(START - age, 5.0, 11, aligned=True), START, START, is_new=False
+    )
+    assert bool(supervisor.excess) == is_excess
+
+
 def test_stored_aligned_values_show_their_interval_by_their_times():
     interval = AlignedInterval()
     for time in (START, START + 10):

@@ -65,6 +65,10 @@ class CurrentCeiling:
         future = [(now, limits_between(periods, now, now)[0]), *(step for step in periods if step[0] > now)]
         record.ceiling = tuple(next(run) for _, run in itertools.groupby(past + future, lambda step: step[1]))
 
+    def remembers(self, time: float) -> bool:
+        """Return whether the limits that may have been used from this Unix time on are still kept."""
+        return self._record.ceiling[0][0] <= time - self.guard
+
     def list_amperes(self, start: float, end: float) -> list[float]:
         """Return the limits between two Unix times."""
         return limits_between(self._record.ceiling, start, end)

@@ -253,7 +253,8 @@ class ChargerSupervisor:
         Args:
             is_new: whether its register shows that it was taken in the gap, whatever its time says.
         """
-        if reading.aligned and reading.time <= now and not self._aligned.dated_at_end:
+        may_cover_interval = reading.aligned and not self._aligned.dated_at_end
+        if may_cover_interval and reading.time <= now and self._ceiling.remembers(reading.time):
             # Its power may be the mean of its interval, or a sample from either end.
             end = self._aligned.find_end(reading.time, now)
             limit = max(self._ceiling.highest_power(reading.time, end), self._ceiling.highest_power(now, now))
