@@ -61,6 +61,9 @@ if TYPE_CHECKING:
     from vicinal.topologies._tables.series_time_columns import TimeColumns
     from vicinal.topologies._tables.time_series import TimeSeries
 
+# A column with values in less than this share of the rows is sparse. The number only affects the speed.
+_SPARSE_SHARE = 0.25
+
 
 class _BuiltSeries(NamedTuple):
     """A series with its rows' seconds, the flaws of the other rows, and the rows that a twin makes zero."""
@@ -231,7 +234,9 @@ class TableSeries:
         shares_time = ~is_own & np.isin(timeline.times, timeline.times[is_own])
         if shares_time.any() and (shares_time & timeline.is_near_repeated_hour).any():
             # Another sensor's row in an hour that the clocks repeat would pass for the first of the two.
-            blank_rows = timeline.positions[~is_own & timeline.is_near_repeated_hour].tolist()
+            # Full columns skip only such rows, to share the result. A sparse one parses only its own rows.
+            is_sparse = is_own.mean() < _SPARSE_SHARE
+            blank_rows = timeline.positions[~is_own & (timeline.is_near_repeated_hour | is_sparse)].tolist()
             timeline = self._read_timeline(column.table, times, options.every, blank_rows)
         timeline = timeline.select(column.has_value[timeline.positions])
         if options.gaps != "zero":

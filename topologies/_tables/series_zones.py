@@ -77,7 +77,7 @@ def _join_period(titles: Sequence[Sequence[str]]) -> str:
     differ, as the offsets of summer and winter do.
     """
     rows = [" ".join(row) for row in titles if names_start_or_end(row[0])]
-    return " ".join(rows) if len(set(map(zone_of_lone_time, rows))) == 1 else ""
+    return " ".join(rows) if len(set(map(zone_of_lone_time, rows)) - {None}) == 1 else ""
 
 
 def _find_only_zone(texts: Iterable[str]) -> tzinfo | None:

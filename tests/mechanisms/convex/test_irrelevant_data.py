@@ -19,7 +19,12 @@ from tests.mechanisms.convex.series_files import EVENING, read, table
         (table("time,Meter 1 Wh", "2027-01-05 {h}:00,{value}000"), [2, 4, 8]),
         (table("time,Meter1Wh (Wh)", "2027-01-05 {h}:00,{value}000"), [2, 4, 8]),
         (table("From 5:00 PM to 10:00 PM UTC\ntime,kW", "2027-01-05 {h}:00,{value}"), [1, 2, 4]),
-        (table("From,5:00 PM UTC\nTo,10:00 PM UTC\n\ntime,kW", "2027-01-05 {h}:00,{value}"), [1, 2, 4]),
+        (
+            table(
+                "Sent from here\nFrom,5:00 PM UTC\nTo,10:00 PM UTC\n\ntime,kW", "2027-01-05 {h}:00,{value}"
+            ),
+            [1, 2, 4],
+        ),
         (table("Made 9:30 AM; times in UTC\ntime,kW", "2027-01-05 {h}:00,{value}"), [1, 2, 4]),
     ],
 )
