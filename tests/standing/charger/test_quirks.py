@@ -66,6 +66,13 @@ async def test_a_charger_that_calls_its_own_meter_the_inlet_passes_the_first_tes
     assert (bench.problems["charger"], charger.amperes()) == (None, 15.9)
 
 
+async def test_a_charger_that_meters_at_its_inlet_is_asked_for_one_reading_after_an_outage(bench):
+    charger = await bench.commission(location="Inlet")
+    charger.requests.clear()
+    await restart(bench, away=1200)
+    assert charger.requests.count("TriggerMessage") == 1
+
+
 async def test_the_test_offers_the_minimum_power_of_the_input(bench):
     await restart(
         bench, test_link.NETWORK.replace("periods = 4", "periods = 4, price_cap = 1"), min_power=5.6

@@ -182,8 +182,8 @@ class ChargerLink:
         """Send the requests that are due. A handler cannot, because the answer would wait behind it."""
         if not session.set_up:
             await self._set_up(session)
-        if self.monitor.lacks_outlet_values:
-            await session.trigger_outlet_values()
+        if self.monitor.lacks_outlet_values:  # some chargers send none by themselves in a pause
+            await session.trigger_meter_values_once()
         self.monitor.follow_status(session)
         can_test = session.set_up and session.cleared and session.plugged_in
         await self._update_profile(session, can_test=can_test)
@@ -214,9 +214,7 @@ class ChargerLink:
         )
         self.monitor.supervisor.connectors = await session.read_count("NumberOfConnectors")
         if self.monitor.supervisor.commissioned:  # see what it draws before a new profile corrects it
-            await session.connection.request(
-                "TriggerMessage", requested_message="MeterValues", connector_id=1
-            )
+            await session.trigger_meter_values()
         await self._update_profile(session, can_test=False)
         # A transaction's own profile, left by another central system, would override ours.
         await session.connection.request("ClearChargingProfile", charging_profile_purpose="TxProfile")

@@ -69,7 +69,7 @@ class ChargerSession:
     stop_result: str = ""
     _status_sent: float = -math.inf
     _start_requested: bool = False
-    _outlet_requested: bool = False
+    _meter_values_requested: bool = False
 
     @property
     def plugged_in(self) -> bool:
@@ -134,11 +134,17 @@ class ChargerSession:
         if self.status is None:
             await trigger(requested_message="StatusNotification", connector_id=1)
 
-    async def trigger_outlet_values(self) -> None:
-        """Ask once for the connector's meter values. Some chargers send none by themselves in a pause."""
-        if not self._outlet_requested:
-            self._outlet_requested = True
-            await self.connection.request("TriggerMessage", requested_message="MeterValues", connector_id=1)
+    async def trigger_meter_values(self) -> None:
+        """Ask for the connector's present meter values."""
+        self._meter_values_requested = True
+        await self.connection.request("TriggerMessage", requested_message="MeterValues", connector_id=1)
+
+    async def trigger_meter_values_once(self) -> None:
+        """Do the same, unless this session has already asked. After an outage, two answers in a row would
+        confirm the register's jump before the stored values can explain it.
+        """
+        if not self._meter_values_requested:
+            await self.trigger_meter_values()
 
     async def check_alive(self, now: float) -> None:
         """Drop the connection if the charger has been quiet for long, and does not answer a request."""
