@@ -257,7 +257,7 @@ def _split_export(file: str, text: str, notes: list[str]) -> Responses | None:
     start = _find_header_below_titles(rows) or len(short_titles)
     heads = list(takewhile(lambda row: not row[1][0] or is_name_header(row[1][0]), rows[start:]))
     body = rows[start + len(heads) :]
-    if not heads or heads[0][1][0] or not body:
+    if not heads or heads[0][1][0] or not body or _has_names_below_heading(heads):
         return None
     header = _join_header_rows([cells for _, cells in pad_rows([""] * width, heads)])
     notes += [f"line {line} is read as a title" for line, _ in rows[:start]]
@@ -267,6 +267,16 @@ def _split_export(file: str, text: str, notes: list[str]) -> Responses | None:
     has_plain_header = len(heads) == 1 and (find_header_row(rows) or 0) <= start
     is_handmade = has_plain_header and start > len(short_titles)
     return Responses(file, header, body, separator, is_export=not is_handmade, is_handmade=is_handmade)
+
+
+def _has_names_below_heading(rows: Rows) -> bool:
+    """Return whether these rows are a header and voters, in a sheet whose first column is a margin."""
+    (_, header), *below = rows
+    return any(
+        is_name_header(heading) and cell and not is_name_header(cell)
+        for _, cells in below
+        for heading, cell in zip(header, cells, strict=False)
+    )
 
 
 def _join_header_rows(rows: Sequence[Sequence[str]]) -> list[str]:

@@ -278,6 +278,14 @@ def test_a_handmade_sheet_may_number_its_voters_and_end_with_several_summaries(f
     assert read(tmp_path, text)[0] == {"Ada": {"Mon": 1, "Tue": 0}, "Ben": {"Mon": 1, "Tue": 1}}
 
 
+@pytest.mark.parametrize("title", ["", "Dinner\n", "Poll,Dinner\n\n"])
+@pytest.mark.parametrize("options", ["--cells 1=1", "--names Name --columns Mon Tue --cells 1=1"])
+@pytest.mark.parametrize(("margin", "footer"), [("new", ""), ("", "Total,,2,1\n")])
+def test_text_in_the_margin_does_not_join_voters_to_the_header(title, options, margin, footer, tmp_path):
+    text = f"{title},Name,Mon,Tue\n,Ada,1,\n{margin},Ben,1,1\n{footer}"
+    assert read(tmp_path, text, options)[0] == {"Ada": {"Mon": 1, "Tue": 0}, "Ben": {"Mon": 1, "Tue": 1}}
+
+
 def test_a_repeated_number_does_not_name_the_voters_of_a_handmade_sheet(tmp_path):
     text = "Poll,Dinner\n\n,Mon,Tue,Room no.\nAda,OK,,4\nBen,OK,OK,4\n"
     assert list(read(tmp_path, text, "--columns Mon Tue")[0]) == ["Ada", "Ben"]
