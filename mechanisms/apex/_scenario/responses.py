@@ -33,7 +33,7 @@ from vicinal.topologies._files.table_loading import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Iterable, Sequence
 
     from vicinal.mechanisms.apex._scenario.table_options import TableOptions
     from vicinal.topologies._files.cells import Rows
@@ -52,7 +52,7 @@ def read_responses(file: str, text: str, options: TableOptions, notes: list[str]
 def read_poll_responses(file: str, text: str, options: TableOptions, notes: list[str]) -> Responses:
     """Do the same as ``read_responses``, but also accept the exports of Doodle and Framadate."""
     export_notes: list[str] = []
-    export = _split_export(file, text, export_notes)
+    export = _split_export(file, text, export_notes, options.names or ())
     if export is None:
         return read_responses(file, text, options, notes)
     if export.is_handmade:
@@ -244,7 +244,9 @@ def _flatten_qualtrics(body: Rows, notes: list[str]) -> tuple[list[str], Rows]:
     return header, [(at, [cells[k] if k < len(cells) else "" for k in kept]) for at, cells in rows]
 
 
-def _split_export(file: str, text: str, notes: list[str]) -> Responses | None:
+def _split_export(
+    file: str, text: str, notes: list[str], stated_names: Sequence[str] = ()
+) -> Responses | None:
     """Return the header and the voters of a Doodle or Framadate export, which has no heading above the names.
     Return None for other tables.
     """
@@ -257,7 +259,12 @@ def _split_export(file: str, text: str, notes: list[str]) -> Responses | None:
     start = _find_header_below_titles(rows) or len(short_titles)
     heads = list(takewhile(lambda row: not row[1][0] or is_name_header(row[1][0]), rows[start:]))
     body = rows[start + len(heads) :]
-    if not heads or heads[0][1][0] or not body or _has_names_below_heading(heads):
+    if not heads or heads[0][1][0] or not body:
+        return None
+    # The first column may be a margin, beside which the names begin. No export has a title of several cells.
+    has_wide_title = start > len(short_titles)
+    guessed_names = filter(is_name_header, heads[0][1]) if has_wide_title else ()
+    if _has_text_below(heads, stated_names or guessed_names):
         return None
     header = _join_header_rows([cells for _, cells in pad_rows([""] * width, heads)])
     notes += [f"line {line} is read as a title" for line, _ in rows[:start]]
@@ -265,15 +272,16 @@ def _split_export(file: str, text: str, notes: list[str]) -> Responses | None:
         notes.append(f"lines {heads[0][0]} to {heads[-1][0]} together name the alternatives")
     # The reader of plain tables joins no headers, and takes a full row of marks above a total for the header.
     has_plain_header = len(heads) == 1 and (find_header_row(rows) or 0) <= start
-    is_handmade = has_plain_header and start > len(short_titles)
+    is_handmade = has_plain_header and has_wide_title
     return Responses(file, header, body, separator, is_export=not is_handmade, is_handmade=is_handmade)
 
 
-def _has_names_below_heading(rows: Rows) -> bool:
-    """Return whether these rows are a header and voters, in a sheet whose first column is a margin."""
+def _has_text_below(rows: Rows, headings: Iterable[str]) -> bool:
+    """Return whether another row has other text below one of these headings of the first row."""
     (_, header), *below = rows
+    wanted = set(filter(None, headings))
     return any(
-        is_name_header(heading) and cell and not is_name_header(cell)
+        heading in wanted and cell not in ("", heading)
         for _, cells in below
         for heading, cell in zip(header, cells, strict=False)
     )

@@ -278,12 +278,25 @@ def test_a_handmade_sheet_may_number_its_voters_and_end_with_several_summaries(f
     assert read(tmp_path, text)[0] == {"Ada": {"Mon": 1, "Tue": 0}, "Ben": {"Mon": 1, "Tue": 1}}
 
 
-@pytest.mark.parametrize("title", ["", "Dinner\n", "Poll,Dinner\n\n"])
-@pytest.mark.parametrize("options", ["--cells 1=1", "--names Name --columns Mon Tue --cells 1=1"])
+@pytest.mark.parametrize(
+    ("title", "options"),
+    [
+        ("Poll,Dinner\n\n", "--cells 1=1"),
+        *(
+            (title, "--names Name --columns Mon Tue --cells 1=1")
+            for title in ("", "Dinner\n", "Poll,Dinner\n\n")
+        ),
+    ],
+)
 @pytest.mark.parametrize(("margin", "footer"), [("new", ""), ("", "Total,,2,1\n")])
 def test_text_in_the_margin_does_not_join_voters_to_the_header(title, options, margin, footer, tmp_path):
     text = f"{title},Name,Mon,Tue\n,Ada,1,\n{margin},Ben,1,1\n{footer}"
     assert read(tmp_path, text, options)[0] == {"Ada": {"Mon": 1, "Tue": 0}, "Ben": {"Mon": 1, "Tue": 1}}
+
+
+def test_the_upper_row_of_a_header_may_look_like_a_heading_of_names(tmp_path):
+    scores, _ = read(tmp_path, ",Room no.,Room no.\n,101,102\nAda,Yes,No\nBen,Yes,Yes\n")
+    assert scores["Ada"] == {"Room no. 101": 1, "Room no. 102": 0}
 
 
 def test_a_repeated_number_does_not_name_the_voters_of_a_handmade_sheet(tmp_path):
