@@ -122,10 +122,9 @@ def _list_labels_nearest_first(table: SeriesTable, column: str) -> list[str]:
 
 def _holds_unannounced_units(table: SeriesTable, name: str, column: str, *, has_large_values: bool) -> bool:
     """Does the column ``name`` give the unit of ``column``, although its heading does not speak of units?"""
-    if is_unit_heading(name) or _is_occasional_remark(table, name, column):
-        return False
     # A lone W is also a phase, and a flag for a true value.
-    return has_large_values or table.labels[name] != ["W"]
+    may_be_flag = not has_large_values and table.labels[name] == ["W"]
+    return not (may_be_flag or is_unit_heading(name) or _is_occasional_remark(table, name, column))
 
 
 def _is_identifier(cells: Sequence[str]) -> bool:

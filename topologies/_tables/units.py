@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import re
 import unicodedata
 from typing import TYPE_CHECKING, Any
@@ -85,6 +86,7 @@ def respell_units(text: str) -> str:
     return text
 
 
+@functools.lru_cache(maxsize=4096)  # each series of a wide table looks at all its labels
 def unit_in_text(text: str) -> str:
     """Like ``unit_in_heading``, but also find a unit that is joined to a word, as in ``ImportKWh`` or
     ``PriceEurPerMWh``, watts without brackets, and spellings such as ``MWhe`` or ``kilowatt hours``.
