@@ -122,10 +122,15 @@ def _begin_daily_cycle_at(
     start: float, series: TimeSeries, lengths: NDArray[np.float64]
 ) -> tuple[TimeSeries, NDArray[np.float64]]:
     """Return the same table of clock times from another ``start`` on, where a plan then begins by default."""
-    starts = np.union1d([start], move_into_day(np.array(series.edges), start))
-    rows = np.searchsorted(series.edges, move_into_day(starts, series.edges[0]), side="right") - 1
-    edges = array("d", [*starts, start + SECONDS_PER_DAY])
-    return replace(series, edges=edges, values=array("d", np.take(series.values, rows))), lengths[rows]
+    starts = move_into_day(np.array(series.edges[:-1]), start)
+    order = np.argsort(starts, kind="stable")
+    # The last row lasts beyond the end of the day, so it is also the first.
+    rows = np.append(order[-1], order)
+    edges = np.concatenate([[start], starts[order], [start + SECONDS_PER_DAY]])
+    has_length = np.diff(edges) > 0
+    rows, edges = rows[has_length], edges[np.append(has_length, True)]
+    moved = replace(series, edges=array("d", edges), values=array("d", np.take(series.values, rows)))
+    return moved, lengths[rows]
 
 
 def find_first_difference(first: TimeSeries, second: TimeSeries) -> float | None:

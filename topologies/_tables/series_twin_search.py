@@ -7,7 +7,7 @@ the others are gaps. Rows stay unless there is evidence for another sensor.
 from __future__ import annotations
 
 import math
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, NamedTuple
 
 import numpy as np
@@ -87,7 +87,17 @@ class TwinSearch:
     def find_rows(self, whole: SeriesTable, column: SeriesColumn) -> SeriesRows:
         """Return the rows that matter to a ``column``, which was selected from a ``whole`` table."""
         rows = self._classify_rows_of_other_columns(self._add_twin_rows(whole, column))
-        return rows._replace(pauses=self._find_pauses(rows))
+        rows = rows._replace(pauses=self._find_pauses(rows))
+        if self._are_clock_readings_with_zeros(rows):
+            return rows._replace(timeline=replace(rows.timeline, are_readings=True))
+        return rows
+
+    def _are_clock_readings_with_zeros(self, rows: SeriesRows) -> bool:
+        """Are these a meter's readings without dates, which are zero while only a sensor has rows?"""
+        if rows.timeline.dated or not rows.sensor_times:
+            return False
+        has_zeros = bool(rows.pauses) or self.request.options.gaps == "zero"
+        return has_zeros and ColumnRhythm(rows.column, rows.timeline).keeps_pace
 
     def _classify_rows_of_other_columns(self, rows: SeriesRows) -> SeriesRows:
         """Leave out the rows that only sensors' columns fill, and mark those of twin registers as idle."""

@@ -161,6 +161,23 @@ def test_a_pause_in_a_table_of_clock_times_continues_past_midnight(day):
     assert read(text, {"start": "2027-01-05", "hours": 1}, column="Yield")[0] == [h in day for h in range(24)]
 
 
+@pytest.mark.parametrize("keys", [{}, {"gaps": "zero"}])
+@pytest.mark.parametrize("jitter", [0, 0.9])
+def test_clock_times_with_milliseconds_keep_their_pause(keys, jitter):
+    day = range(6, 20)
+    for seed in range(20):
+        rng = random.Random(seed)
+        delay = rng.random()
+        rows = (
+            f"{h}:00:{delay + jitter * rng.random():06.3f},{h},\n" * (h in day)
+            + f"{h}:00:{20 + delay:.3f},,5\n"
+            for h in range(24)
+        )
+        text = "time,Yield (kWh),Air (°C)\n" + "".join(rows)
+        values = read(text, {"start": "2027-01-05", "hours": 1}, column="Yield", **keys)[0]
+        assert values == pytest.approx([h * (h in day) for h in range(24)], abs=20 * 3 / 3600)
+
+
 @pytest.mark.parametrize("date", ["", "2027-01-05 "])
 def test_a_register_that_pauses_once_beside_a_sensor_is_zero(date):
     rows = (f"{date}{h}:00,{'1,' if h < 7 else ',2'},\n{date}{h}:07,,,5\n" for h in range(24))
