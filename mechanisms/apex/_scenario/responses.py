@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 from dataclasses import replace
-from itertools import takewhile
+from itertools import pairwise, takewhile
 from typing import TYPE_CHECKING
 
 from vicinal.interface.errors import format_for_error
@@ -261,10 +261,12 @@ def _split_export(
     body = rows[start + len(heads) :]
     if not heads or heads[0][1][0] or not body:
         return None
-    # The first column may be a margin, beside which the names begin. No export has a title of several cells.
+    if _has_text_below(heads, stated_names):  # the first column is a margin
+        return None
+    # No export has a title of several cells. Below one, rows with an empty first cell may also be a legend,
+    # or voters beside a margin.
     has_wide_title = start > len(short_titles)
-    guessed_names = filter(is_name_header, heads[0][1]) if has_wide_title else ()
-    if _has_text_below(heads, stated_names or guessed_names):
+    if has_wide_title and not stated_names and not _continues_with_times(heads):
         return None
     header = _join_header_rows([cells for _, cells in pad_rows([""] * width, heads)])
     notes += [f"line {line} is read as a title" for line, _ in rows[:start]]
@@ -274,6 +276,14 @@ def _split_export(
     has_plain_header = len(heads) == 1 and (find_header_row(rows) or 0) <= start
     is_handmade = has_plain_header and has_wide_title
     return Responses(file, header, body, separator, is_export=not is_handmade, is_handmade=is_handmade)
+
+
+def _continues_with_times(rows: Rows) -> bool:
+    """Return whether each further row follows directly and has digits in its cells, as days and times do."""
+    return all(
+        line == line_above + 1 and all(re.search(r"\d", cell) for cell in cells[1:] if cell)
+        for (line_above, _), (line, cells) in pairwise(rows)
+    )
 
 
 def _has_text_below(rows: Rows, headings: Iterable[str]) -> bool:

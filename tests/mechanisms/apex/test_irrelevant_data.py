@@ -294,6 +294,18 @@ def test_text_in_the_margin_does_not_join_voters_to_the_header(title, options, m
     assert read(tmp_path, text, options)[0] == {"Ada": {"Mon": 1, "Tue": 0}, "Ben": {"Mon": 1, "Tue": 1}}
 
 
+@pytest.mark.parametrize(
+    "table",
+    [
+        ",Who,Mon,Tue\n,Ada,1,0\n*,Ben,1,1\n",
+        ",Key:,1 = yes\n\n,Mon,Tue,Comments\nAda,1,0,\nBen,1,1,\n",
+    ],
+)
+def test_below_a_wide_title_only_rows_of_times_continue_the_header(table, tmp_path):
+    scores, _ = read(tmp_path, f"Poll,Dinner\n\n{table}", "--columns Mon Tue")
+    assert list(scores.values()) == [{"Mon": 1, "Tue": 0}, {"Mon": 1, "Tue": 1}]
+
+
 def test_the_upper_row_of_a_header_may_look_like_a_heading_of_names(tmp_path):
     scores, _ = read(tmp_path, ",Room no.,Room no.\n,101,102\nAda,Yes,No\nBen,Yes,Yes\n")
     assert scores["Ada"] == {"Room no. 101": 1, "Room no. 102": 0}
