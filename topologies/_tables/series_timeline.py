@@ -68,8 +68,8 @@ class Timeline:
         has_ends, has_offsets: whether rows state both their start and their end, and their zone.
         outer_clocks: the clock times of the first and the last row, in seconds.
         ignored_text: the first text that followed the match of ``time_format``.
-        are_readings: whether rows without dates are a meter's, which last one step even if their times
-            jitter. Other irregular clock times last until the next, as rates do.
+        shortest_pause: the seconds from which a distance between irregular clock times is a meter's pause.
+            Without one, each row lasts until the next, as rates do.
     """
 
     settings: TimeSettings
@@ -85,7 +85,7 @@ class Timeline:
     outer_clocks: tuple[float, float]
     offset_change: str
     ignored_text: str
-    are_readings: bool = False
+    shortest_pause: float | None = None
 
     def select(self, mask: NDArray[np.bool_]) -> Timeline:
         """Return the timeline of some rows, which last as long as if the others did not exist."""
@@ -112,7 +112,8 @@ class Timeline:
     @property
     def bounded(self) -> bool:
         """Whether the last of some clock times ends with its step, and does not last until the first."""
-        return self._steps.are_regular or not np.isnan(self.written_ends[-1:]).all()
+        has_step = self._steps.are_regular or self.shortest_pause is not None
+        return has_step or not np.isnan(self.written_ends[-1:]).all()
 
     @property
     def says_starts_or_ends(self) -> bool:
@@ -144,8 +145,13 @@ class Timeline:
         if self.settings.stated_step is not None:
             return _Steps(np.full(len(self.times), self.settings.stated_step), are_regular=True)
         lone_step = self.settings.lone_step if self.dated else SECONDS_PER_DAY
-        has_step = self.dated or self.are_readings
-        return _infer_steps(self.times, lone_step, has_step=has_step, stamps_end=self.settings.stamps_end)
+        steps = _infer_steps(self.times, lone_step, dated=self.dated, stamps_end=self.settings.stamps_end)
+        if steps.are_regular or self.shortest_pause is None:
+            return steps
+        # The row at a pause lasts as long as a typical one. So does the outer row, which has no neighbour.
+        outer_time = self.times[0 if self.settings.stamps_end else -1]
+        is_open = (steps.lengths >= self.shortest_pause) | (self.times == outer_time)
+        return steps._replace(lengths=np.where(is_open, np.median(steps.lengths), steps.lengths))
 
 
 def move_into_day(times: NDArray[np.float64], start: float) -> NDArray[np.float64]:
@@ -160,11 +166,10 @@ class _Steps(NamedTuple):
     are_regular: bool
 
 
-def _infer_steps(times: NDArray[np.float64], lone_step: float, *, has_step: bool, stamps_end: bool) -> _Steps:
+def _infer_steps(times: NDArray[np.float64], lone_step: float, *, dated: bool, stamps_end: bool) -> _Steps:
     """Return how long the rows at these sorted times last.
 
-    The usual step is the most frequent one. A longer step is a gap if the rows are known to have a step, or
-    if most steps are the usual one.
+    The usual step is the most frequent one. A longer step is a gap, unless the steps have no pattern.
     """
     distinct, inverse = np.unique(times, return_inverse=True)
     steps = np.diff(distinct)
@@ -172,7 +177,7 @@ def _infer_steps(times: NDArray[np.float64], lone_step: float, *, has_step: bool
         return _Steps(np.full(len(times), lone_step, float), are_regular=False)
     sizes, counts = np.unique(steps, return_counts=True)
     usual = sizes[counts.argmax()]
-    are_regular = bool((has_step or 2 * counts.max() > len(steps) > 2) and usual < SECONDS_PER_DAY)
+    are_regular = bool((dated or 2 * counts.max() > len(steps) > 2) and usual < SECONDS_PER_DAY)
     resolution = np.full(len(distinct), usual)
     if are_regular:
         _follow_changes_of_resolution(resolution, steps, stamps_end=stamps_end)

@@ -87,17 +87,10 @@ class TwinSearch:
     def find_rows(self, whole: SeriesTable, column: SeriesColumn) -> SeriesRows:
         """Return the rows that matter to a ``column``, which was selected from a ``whole`` table."""
         rows = self._classify_rows_of_other_columns(self._add_twin_rows(whole, column))
-        rows = rows._replace(pauses=self._find_pauses(rows))
-        if self._are_clock_readings_with_zeros(rows):
-            return rows._replace(timeline=replace(rows.timeline, are_readings=True))
-        return rows
-
-    def _are_clock_readings_with_zeros(self, rows: SeriesRows) -> bool:
-        """Are these a meter's readings without dates, which are zero while only a sensor has rows?"""
-        if rows.timeline.dated or not rows.sensor_times:
-            return False
-        has_zeros = bool(rows.pauses) or self.request.options.gaps == "zero"
-        return has_zeros and ColumnRhythm(rows.column, rows.timeline).keeps_pace
+        pauses, timeline = self._find_pauses(rows), rows.timeline
+        if pauses and not timeline.bounded and ColumnRhythm(rows.column, timeline).keeps_pace:
+            timeline = replace(timeline, shortest_pause=min(end - start for start, end in pauses))
+        return rows._replace(timeline=timeline, pauses=pauses)
 
     def _classify_rows_of_other_columns(self, rows: SeriesRows) -> SeriesRows:
         """Leave out the rows that only sensors' columns fill, and mark those of twin registers as idle."""
@@ -151,10 +144,11 @@ class TwinSearch:
             return SeriesRows(column, self.read_timeline(column.table), twins=list(candidates))
         merged = column.add_blank_rows(whole, set().union(*candidates.values()))
         merged_timeline = self.read_timeline(merged.table)
-        signs = _count_signs_by_kind(merged, merged_timeline, candidates)
+        rows_by_kind = _find_rows_by_kind(merged.table, candidates)
+        signs = _count_signs_by_kind(merged, merged_timeline, rows_by_kind)
         needed_signs = self._count_needed_signs(signs.values())
         twins = [cell for cell in candidates if signs[cell] < needed_signs]
-        sensor_rows = [_find_rows_at(merged.table, candidates[cell]) for cell in candidates.keys() - twins]
+        sensor_rows = [rows_by_kind[cell] for cell in candidates.keys() - twins]
         idle = []
         if _are_enough_for_register((candidates[cell] for cell in twins), column):
             places = set().union(*(candidates[cell] for cell in twins))
@@ -248,13 +242,12 @@ def _are_enough_for_register(kinds: Iterable[set[str]], column: SeriesColumn) ->
 
 
 def _count_signs_by_kind(
-    column: SeriesColumn, timeline: Timeline, kinds: Mapping[str, set[str]]
+    column: SeriesColumn, timeline: Timeline, kinds: Mapping[str, Indices]
 ) -> dict[str, int]:
-    """Return for each kind of rows, given by their places, the number of signs that it is another sensor."""
+    """Return for each kind of rows the number of signs that it is another sensor."""
     rhythm = ColumnRhythm(column, timeline)
     signs = {}
-    for cell, places in kinds.items():
-        rows = _find_rows_at(column.table, places)
+    for cell, rows in kinds.items():
         has_other_unit = _rows_state_other_unit(column, cell, rows)
         signs[cell] = rhythm.count_signs_of_sensor(rows, has_other_unit=has_other_unit)
     return signs
@@ -287,6 +280,16 @@ def _hold_numbers(table: SeriesTable, rows: Indices) -> bool:
 
 def _get_times(timeline: Timeline, rows: Indices) -> NDArray[np.float64]:
     return timeline.times[np.isin(timeline.positions, rows)]
+
+
+def _find_rows_by_kind(table: SeriesTable, kinds: Mapping[str, set[str]]) -> dict[str, Indices]:
+    """Return the rows at the places of each kind, in one pass, since a log can have thousands of kinds."""
+    kind_at = {place: cell for cell, places in kinds.items() for place in places}
+    rows: dict[str, list[int]] = {cell: [] for cell in kinds}
+    for k, place in enumerate(table.places):
+        if place in kind_at:
+            rows[kind_at[place]].append(k)
+    return {cell: np.array(found, np.intp) for cell, found in rows.items()}
 
 
 def _find_rows_at(table: SeriesTable, places: set[str]) -> Indices:

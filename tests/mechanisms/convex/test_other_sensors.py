@@ -178,6 +178,15 @@ def test_clock_times_with_milliseconds_keep_their_pause(keys, jitter):
         assert values == pytest.approx([h * (h in day) for h in range(24)], abs=20 * 3 / 3600)
 
 
+def test_an_extra_reading_does_not_shorten_the_other_jittered_clock_times():
+    rng = random.Random(0)
+    rows = [f"{h:02}:00:{2 * rng.random():06.3f},Meter,2,kWh\n" for h in range(6, 20)]
+    rows += ["19:01:00,Meter,0,kWh\n", *(f"{h:02}:20:00,Air,5,°C\n" for h in range(24))]
+    text = "Time,Sensor,Value,Unit\n" + "".join(sorted(rows))
+    plan = {"start": "2027-01-05 08:00", "periods": 3, "hours": 1}
+    assert read(text, plan, where={"Sensor": "Meter"})[0] == pytest.approx([2, 2, 2], abs=2 * 4 / 3600)
+
+
 @pytest.mark.parametrize("date", ["", "2027-01-05 "])
 def test_a_register_that_pauses_once_beside_a_sensor_is_zero(date):
     rows = (f"{date}{h}:00,{'1,' if h < 7 else ',2'},\n{date}{h}:07,,,5\n" for h in range(24))
