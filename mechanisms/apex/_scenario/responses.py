@@ -263,10 +263,8 @@ def _split_export(
         return None
     if _has_text_below(heads, stated_names):  # the first column is a margin
         return None
-    # No export has a title of several cells. Below one, rows with an empty first cell may also be a legend,
-    # or voters beside a margin.
-    has_wide_title = start > len(short_titles)
-    if has_wide_title and not stated_names and not _continues_with_times(heads):
+    has_wide_title = start > len(short_titles)  # which no export has
+    if has_wide_title and not stated_names and _has_false_header_rows(rows, start, heads):
         return None
     header = _join_header_rows([cells for _, cells in pad_rows([""] * width, heads)])
     notes += [f"line {line} is read as a title" for line, _ in rows[:start]]
@@ -278,12 +276,21 @@ def _split_export(
     return Responses(file, header, body, separator, is_export=not is_handmade, is_handmade=is_handmade)
 
 
-def _continues_with_times(rows: Rows) -> bool:
-    """Return whether each further row follows directly and has digits in its cells, as days and times do."""
-    return all(
+def _has_false_header_rows(rows: Rows, start: int, heads: Rows) -> bool:
+    """Return whether the ``heads``, which begin at ``start``, include rows that are no part of the header.
+
+    They may be a legend, or voters beside a margin. Days and times follow directly, and have digits. Even
+    those are not needed if the reader of plain tables finds the first row, and its headings all differ.
+    """
+    if len(heads) < 2:
+        return False
+    continue_with_times = all(
         line == line_above + 1 and all(re.search(r"\d", cell) for cell in cells[1:] if cell)
-        for (line_above, _), (line, cells) in pairwise(rows)
+        for (line_above, _), (line, cells) in pairwise(heads)
     )
+    headings = heads[0][1]
+    names_all_columns = len(set(headings)) == max(len(cells) for _, cells in heads)
+    return not continue_with_times or (names_all_columns and find_header_row(rows) == start)
 
 
 def _has_text_below(rows: Rows, headings: Iterable[str]) -> bool:

@@ -298,12 +298,19 @@ def test_text_in_the_margin_does_not_join_voters_to_the_header(title, options, m
     "table",
     [
         ",Who,Mon,Tue\n,Ada,1,0\n*,Ben,1,1\n",
+        ",Flat,Mon,Tue\n,1A,1,0\n*,1B,1,1\n",
+        ",Mon,Tue,Guests\n,18:00,19:00,\nAda,1,0,2\nBen,1,1,0\n",
         ",Key:,1 = yes\n\n,Mon,Tue,Comments\nAda,1,0,\nBen,1,1,\n",
     ],
 )
-def test_below_a_wide_title_only_rows_of_times_continue_the_header(table, tmp_path):
+def test_below_a_wide_title_only_needed_times_continue_the_header(table, tmp_path):
     scores, _ = read(tmp_path, f"Poll,Dinner\n\n{table}", "--columns Mon Tue")
     assert list(scores.values()) == [{"Mon": 1, "Tue": 0}, {"Mon": 1, "Tue": 1}]
+
+
+def test_times_continue_the_header_below_a_title_that_is_as_full(tmp_path):
+    scores, _ = read(tmp_path, "Poll,Dinner\n\n,Mon,Tue\n,18:00,19:00\nAda,1,0\nBen,1,1\n", "--cells 1=1,0=0")
+    assert scores["Ada"] == {"Mon 18:00": 1, "Tue 19:00": 0}
 
 
 def test_the_upper_row_of_a_header_may_look_like_a_heading_of_names(tmp_path):
