@@ -69,6 +69,8 @@ def build_series(
     gaps = _find_gaps(table, spans)
     end = float(spans.ends[-1])
     if not timeline.dated:
+        if (spans.ends - spans.starts).min() > 3600:  # rates that last for hours have no regular step
+            _, gaps = _split_off_pauses(gaps, pauses)
         gaps, end = _close_daily_cycle(key, table, timeline, spans, gaps)
     edges = np.append(spans.starts, end)
     values = numbers[spans.rows]
@@ -209,8 +211,6 @@ def _close_daily_cycle(
         raise invalid(
             key, got, f"clock times in order, or times with dates{advise_on_times(key, table, timeline)}"
         )
-    if (spans.ends - spans.starts).min() > 3600:
-        gaps = []  # rates that last for hours have no regular step
     if spans.ends[-1] < end and timeline.bounded:
         gaps = [*gaps, (float(spans.ends[-1]), end, last_place)]
     return gaps, end

@@ -111,7 +111,8 @@ class TwinSearch:
 
     def _find_pauses(self, rows: SeriesRows) -> list[Pause]:
         """Return where an agent's energies pause for hours after a sensor's row, as in the log of an
-        inverter or a charger. The sensor outlasted the meter, which had nothing to count.
+        inverter or a charger. The sensor outlasted the meter, which had nothing to count. With
+        ``gaps = "zero"``, a power pauses too.
         """
         if not (self.request.is_metered and rows.sensor_times):
             return []
@@ -122,7 +123,7 @@ class TwinSearch:
             times = np.append(times, times[0] + SECONDS_PER_DAY)
             sensor_times = move_into_day(sensor_times, times[0])
         pauses = find_pauses_beside_sensor(times, sensor_times)
-        return pauses if pauses and self.is_energy() else []
+        return pauses if pauses and (self.request.options.gaps == "zero" or self.is_energy()) else []
 
     def _count_needed_signs(self, signs_of_candidates: Iterable[int]) -> float:
         """Return the signs for which rows are left out. The key ``gaps = "zero"`` outranks a likely sensor.

@@ -178,6 +178,23 @@ def test_clock_times_with_milliseconds_keep_their_pause(keys, jitter):
         assert values == pytest.approx([h * (h in day) for h in range(24)], abs=20 * 3 / 3600)
 
 
+def test_a_power_with_jittered_clock_times_is_zero_in_its_pause_on_request():
+    rng = random.Random(0)
+    rows = [f"{h:02}:00:{rng.random():06.3f},2,\n" for h in range(6, 20)]
+    rows += [f"{h:02}:00:20,,5\n" for h in range(24)]
+    text = "time,Load (kW),Air (°C)\n" + "".join(sorted(rows))
+    plan = {"start": "2027-01-05 21:00", "periods": 3, "hours": 1}
+    assert read(text, plan, column="Load", gaps="zero")[0] == [0, 0, 0]
+
+
+def test_a_pause_between_clock_times_two_hours_apart_is_zero():
+    hours = (2, 4, 6, 16, 18, 20)
+    rows = (f"{h}:00,2,\n" * (h in hours) + f"{h}:00:20,,5\n" for h in range(0, 24, 2))
+    text = "time,Yield (kWh),Air (°C)\n" + "".join(rows)
+    plan = {"start": "2027-01-05", "hours": 2}
+    assert read(text, plan, column="Yield")[0] == [h in hours for h in range(0, 24, 2)]
+
+
 def test_an_extra_reading_does_not_shorten_the_other_jittered_clock_times():
     rng = random.Random(0)
     rows = [f"{h:02}:00:{2 * rng.random():06.3f},Meter,2,kWh\n" for h in range(6, 20)]
