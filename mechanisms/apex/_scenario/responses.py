@@ -288,9 +288,8 @@ def _has_false_header_rows(rows: Rows, start: int, heads: Rows) -> bool:
         line == line_above + 1 and all(re.search(r"\d", cell) for cell in cells[1:] if cell)
         for (line_above, _), (line, cells) in pairwise(heads)
     )
-    headings = heads[0][1]
-    names_all_columns = len(set(headings)) == max(len(cells) for _, cells in heads)
-    return not continue_with_times or (names_all_columns and find_header_row(rows) == start)
+    headings = [cell for cell in heads[0][1] if cell]
+    return not continue_with_times or (find_header_row(rows) == start and len(set(headings)) == len(headings))
 
 
 def _has_text_below(rows: Rows, headings: Iterable[str]) -> bool:

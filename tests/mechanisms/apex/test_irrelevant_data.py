@@ -298,6 +298,7 @@ def test_text_in_the_margin_does_not_join_voters_to_the_header(title, options, m
     "table",
     [
         ",Who,Mon,Tue\n,Ada,1,0\n*,Ben,1,1\n",
+        ",Mon,Tue,Guests,\n,18:00,19:00,,\nAda,1,0,2,\nBen,1,1,0,\n",
         ",Flat,Mon,Tue\n,1A,1,0\n*,1B,1,1\n",
         ",Mon,Tue,Guests\n,18:00,19:00,\nAda,1,0,2\nBen,1,1,0\n",
         ",Key:,1 = yes\n\n,Mon,Tue,Comments\nAda,1,0,\nBen,1,1,\n",
