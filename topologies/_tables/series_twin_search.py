@@ -102,6 +102,8 @@ class TwinSearch:
         needed_signs = self._count_needed_signs(signs_by_name.values())
         twins = {name: found for name, found in candidates.items() if signs_by_name[name] < needed_signs}
         sensor_times = [_get_times(rows.timeline, candidates[name]) for name in candidates.keys() - twins]
+        if self.request.options.gaps == "zero":  # any row that is left out shows a pause
+            sensor_times.append(_get_times(rows.timeline, np.flatnonzero(signs >= needed_signs)))
         rows = rows._replace(sensor_times=[*rows.sensor_times, *sensor_times])
         rows = self._drop_rows_of_sensors(rows, signs, needed_signs)
         if not has_regular_steps(rows.timeline):

@@ -178,10 +178,11 @@ def test_clock_times_with_milliseconds_keep_their_pause(keys, jitter):
         assert values == pytest.approx([h * (h in day) for h in range(24)], abs=20 * 3 / 3600)
 
 
-def test_a_power_with_jittered_clock_times_is_zero_in_its_pause_on_request():
+@pytest.mark.parametrize(("beside_meter", "alone"), [("", "5"), ("5", "5"), ("", "cold")])
+def test_jittered_clock_times_are_zero_in_their_pause_on_request(beside_meter, alone):
     rng = random.Random(0)
-    rows = [f"{h:02}:00:{rng.random():06.3f},2,\n" for h in range(6, 20)]
-    rows += [f"{h:02}:00:20,,5\n" for h in range(24)]
+    rows = [f"{h:02}:00:{rng.random():06.3f},2,{beside_meter}\n" for h in range(6, 20)]
+    rows += [f"{h:02}:00:20,,{alone}\n" for h in range(24)]
     text = "time,Load (kW),Air (°C)\n" + "".join(sorted(rows))
     plan = {"start": "2027-01-05 21:00", "periods": 3, "hours": 1}
     assert read(text, plan, column="Load", gaps="zero")[0] == [0, 0, 0]
