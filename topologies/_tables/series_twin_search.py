@@ -121,6 +121,8 @@ class TwinSearch:
         zeros = find_idle_rows(rows.timeline, rows.column.numbers, rows.idle)
         own_rows = np.append(np.flatnonzero(rows.column.has_value), zeros)
         times, sensor_times = _get_times(rows.timeline, own_rows), np.concatenate(rows.sensor_times)
+        if not (times.size and sensor_times.size):
+            return []
         if not rows.timeline.dated:  # The last clock time is followed by the first.
             times = np.append(times, times[0] + SECONDS_PER_DAY)
             sensor_times = move_into_day(sensor_times, times[0])

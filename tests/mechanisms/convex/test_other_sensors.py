@@ -196,6 +196,12 @@ def test_a_pause_between_clock_times_two_hours_apart_is_zero():
     assert read(text, plan, column="Yield")[0] == [h in hours for h in range(0, 24, 2)]
 
 
+def test_ambiguous_dates_are_refused_although_blanks_are_zero():
+    text = "time,Solar (kW)\n1/5/2027 06:00,\n1/5/2027 07:00,1\n1/5/2027 08:00,2\n"
+    with pytest.raises(ScenarioError, match="day_first"):
+        read(text, column="Solar", gaps="zero")
+
+
 def test_an_extra_reading_does_not_shorten_the_other_jittered_clock_times():
     rng = random.Random(0)
     rows = [f"{h:02}:00:{2 * rng.random():06.3f},Meter,2,kWh\n" for h in range(6, 20)]
