@@ -55,11 +55,12 @@ def read_poll_responses(file: str, text: str, options: TableOptions, notes: list
     export = _split_export(file, text, export_notes, options.names or ())
     if export is None:
         return read_responses(file, text, options, notes)
-    if export.is_handmade:
+    if export.is_handmade and not export.has_joined_header:
         return _read_plain_table(file, text, options, notes, is_handmade=True)
-    if options.names is None or "" in options.names:
-        first_heading = "Name" if options.names is None else ""
-        export = replace(export, header=[first_heading, *export.header[1:]])
+    if "" in (options.names or ()):
+        export = replace(export, header=["", *export.header[1:]])
+    elif options.names is None and export.is_export:
+        export = replace(export, header=["Name", *export.header[1:]])
     if any(options.names or ()) and not _holds_headings(export.header, options.headings):
         return read_responses(file, text, options, notes)
     notes += export_notes
@@ -270,17 +271,17 @@ def _split_export(
     notes += [f"line {line} is read as a title" for line, _ in rows[:start]]
     if len(heads) > 1:
         notes.append(f"lines {heads[0][0]} to {heads[-1][0]} together name the alternatives")
-    # The reader of plain tables joins no headers, and takes a full row of marks above a total for the header.
-    has_plain_header = len(heads) == 1 and (find_header_row(rows) or 0) <= start
-    is_handmade = has_plain_header and has_wide_title
-    return Responses(file, header, body, separator, is_export=not is_handmade, is_handmade=is_handmade)
+    # The reader of plain tables takes a full row of marks above a total for the header.
+    is_handmade = has_wide_title and (len(heads) > 1 or (find_header_row(rows) or 0) <= start)
+    table = Responses(file, header, body, separator, has_joined_header=len(heads) > 1)
+    return replace(table, is_export=not is_handmade, is_handmade=is_handmade)
 
 
 def _has_false_header_rows(rows: Rows, start: int, heads: Rows) -> bool:
     """Return whether the ``heads``, which begin at ``start``, include rows that are no part of the header.
 
     They may be a legend, or voters beside a margin. Days and times follow directly, and have digits. Even
-    those are not needed if the reader of plain tables finds the first row, and its headings all differ.
+    those are not needed if the reader of plain tables finds the first row, and it tells the columns apart.
     """
     if len(heads) < 2:
         return False
@@ -288,8 +289,9 @@ def _has_false_header_rows(rows: Rows, start: int, heads: Rows) -> bool:
         line == line_above + 1 and all(re.search(r"\d", cell) for cell in cells[1:] if cell)
         for (line_above, _), (line, cells) in pairwise(heads)
     )
-    headings = [cell for cell in heads[0][1] if cell]
-    return not continue_with_times or (find_header_row(rows) == start and len(set(headings)) == len(headings))
+    headed_columns = {k for _, cells in heads for k, cell in enumerate(cells) if k and cell}
+    names_all_columns = len(set(heads[0][1]) - {""}) == len(headed_columns)
+    return not continue_with_times or (names_all_columns and find_header_row(rows) == start)
 
 
 def _has_text_below(rows: Rows, headings: Iterable[str]) -> bool:

@@ -314,6 +314,16 @@ def test_times_continue_the_header_below_a_title_that_is_as_full(tmp_path):
     assert scores["Ada"] == {"Mon 18:00": 1, "Tue 19:00": 0}
 
 
+@pytest.mark.parametrize(("yes", "options"), [("OK", ""), ("1", "--cells 1=1")])
+def test_a_handmade_sheet_with_a_row_of_months_keeps_its_last_voter_and_other_questions(
+    yes, options, tmp_path
+):
+    rows = f"Ada,{yes},,,2\nBen,,{yes},{yes},0\nCem,,{yes},,3\nDora,{yes},,,\n"
+    text = f"Poll,Dinner\n\n,May,,June,Guests\n,Mon 3,Tue 4,Wed 2,\n{rows}"
+    scores, _ = read(tmp_path, text, options)
+    assert scores["Dora"] == {"May Mon 3": 1, "May Tue 4": 0, "June Wed 2": 0}
+
+
 def test_the_upper_row_of_a_header_may_look_like_a_heading_of_names(tmp_path):
     scores, _ = read(tmp_path, ",Room no.,Room no.\n,101,102\nAda,Yes,No\nBen,Yes,Yes\n")
     assert scores["Ada"] == {"Room no. 101": 1, "Room no. 102": 0}
