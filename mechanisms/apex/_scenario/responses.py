@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 from dataclasses import replace
-from itertools import pairwise, takewhile
+from itertools import pairwise, takewhile, zip_longest
 from typing import TYPE_CHECKING
 
 from vicinal.interface.errors import format_for_error
@@ -265,7 +265,7 @@ def _split_export(
     if _has_text_below(heads, stated_names):  # the first column is a margin
         return None
     has_wide_title = start > len(short_titles)  # which no export has
-    if has_wide_title and not stated_names and _has_false_header_rows(rows, start, heads):
+    if has_wide_title and not stated_names and len(heads) > 1 and not _needs_joined_header(rows, heads):
         return None
     header = _join_header_rows([cells for _, cells in pad_rows([""] * width, heads)])
     notes += [f"line {line} is read as a title" for line, _ in rows[:start]]
@@ -277,21 +277,19 @@ def _split_export(
     return replace(table, is_export=not is_handmade, is_handmade=is_handmade)
 
 
-def _has_false_header_rows(rows: Rows, start: int, heads: Rows) -> bool:
-    """Return whether the ``heads``, which begin at ``start``, include rows that are no part of the header.
-
-    They may be a legend, or voters beside a margin. Days and times follow directly, and have digits. Even
-    those are not needed if the reader of plain tables finds the first row, and it tells the columns apart.
+def _needs_joined_header(rows: Rows, heads: Rows) -> bool:
+    """Return whether the ``heads`` are days and times, of which the reader of plain tables finds no row that
+    tells the columns apart. They could also be a legend, or voters beside a margin.
     """
-    if len(heads) < 2:
-        return False
     continue_with_times = all(
         line == line_above + 1 and all(re.search(r"\d", cell) for cell in cells[1:] if cell)
         for (line_above, _), (line, cells) in pairwise(heads)
     )
-    headed_columns = {k for _, cells in heads for k, cell in enumerate(cells) if k and cell}
-    names_all_columns = len(set(heads[0][1]) - {""}) == len(headed_columns)
-    return not continue_with_times or (names_all_columns and find_header_row(rows) == start)
+    guessed = rows[find_header_row(rows) or 0]
+    headings = [cell for cell in guessed[1] if cell]
+    is_full = all(heading or not lowest for heading, lowest in zip_longest(guessed[1], heads[-1][1]))
+    suffices = guessed in heads and is_full and len(set(headings)) == len(headings)
+    return continue_with_times and not suffices
 
 
 def _has_text_below(rows: Rows, headings: Iterable[str]) -> bool:

@@ -299,6 +299,7 @@ def test_text_in_the_margin_does_not_join_voters_to_the_header(title, options, m
     [
         ",Who,Mon,Tue\n,Ada,1,0\n*,Ben,1,1\n",
         ",Mon,Tue,Guests,\n,18:00,19:00,,\nAda,1,0,2,\nBen,1,1,0,\n",
+        ",May,,\n,Mon 3,Tue 4,Wed 5\nAda,1,0,0\n,Mon 3,Tue 4,Wed 5\nBen,1,1,0\n",
         ",Flat,Mon,Tue\n,1A,1,0\n*,1B,1,1\n",
         ",Mon,Tue,Guests\n,18:00,19:00,\nAda,1,0,2\nBen,1,1,0\n",
         ",Key:,1 = yes\n\n,Mon,Tue,Comments\nAda,1,0,\nBen,1,1,\n",
@@ -306,7 +307,7 @@ def test_text_in_the_margin_does_not_join_voters_to_the_header(title, options, m
 )
 def test_below_a_wide_title_only_needed_times_continue_the_header(table, tmp_path):
     scores, _ = read(tmp_path, f"Poll,Dinner\n\n{table}", "--columns Mon Tue")
-    assert list(scores.values()) == [{"Mon": 1, "Tue": 0}, {"Mon": 1, "Tue": 1}]
+    assert [list(row.values()) for row in scores.values()] == [[1, 0], [1, 1]]
 
 
 def test_times_continue_the_header_below_a_title_that_is_as_full(tmp_path):
