@@ -55,6 +55,7 @@ class ColumnRhythm:
 
     def __init__(self, column: SeriesColumn, timeline: Timeline) -> None:
         self._timeline = timeline
+        self._row_count = len(column.has_value)
         self._is_own = column.has_value[timeline.positions]
         self._own_times = np.unique(timeline.times[self._is_own])
         self._distances = np.diff(self._own_times)
@@ -76,7 +77,7 @@ class ColumnRhythm:
 
     def count_signs_of_sensor(self, rows: Indices, *, has_other_unit: bool) -> int:
         """Return the number of signs that these rows of the table belong to another sensor."""
-        chosen = np.isin(self._timeline.positions, rows)
+        chosen = self._mark(rows)
         if not self._fall_within_steps(chosen):
             return 0
         if self._timeline.has_ends:
@@ -90,11 +91,17 @@ class ColumnRhythm:
         as after a meter's change from hours to quarter hours.
         """
         times = self._timeline.times
-        chosen = times[np.isin(self._timeline.positions, rows) & self._is_within_step]
+        chosen = times[self._mark(rows) & self._is_within_step]
         if not chosen.size:
             return False
         spacing = np.median(chosen - times[np.searchsorted(times, chosen) - 1])
         return bool(np.count_nonzero(_are_alike(self._distances, spacing)) > _FINE_STEP_SHARE * chosen.size)
+
+    def _mark(self, rows: Indices) -> NDArray[np.bool_]:
+        """Return for each row of the timeline whether it is one of these rows of the table."""
+        is_chosen = np.zeros(self._row_count, bool)
+        is_chosen[rows] = True
+        return is_chosen[self._timeline.positions]
 
     @cached_property
     def _has_pace_of_meter(self) -> bool:
@@ -134,14 +141,22 @@ class ColumnRhythm:
 
     def _count_occupied_points(self, spacings: NDArray[np.float64]) -> NDArray[np.intp]:
         """Return for each distance between readings how many inner multiples of its spacing have a row."""
-        times = self._timeline.times[self._is_within_step]
-        steps = self._find_preceding_readings(times)
-        multiples = (times - self._own_times[steps]) / spacings[steps]
+        steps, delays = self._rows_within_steps
+        multiples = delays / spacings[steps]
         points = np.round(multiples)
         is_inner = (points > 0) & (points < self._distances[steps] / spacings[steps] - 0.5)
         is_occupied = is_inner & (np.abs(multiples - points) < _JITTER / 2)
-        distinct_points = np.unique([steps[is_occupied], points[is_occupied].astype(np.intp)], axis=1)
-        return np.bincount(distinct_points[0], minlength=len(spacings))
+        steps, points = steps[is_occupied], points[is_occupied]
+        # The times are sorted, so the rows of one point are neighbours.
+        is_first = (np.diff(steps, prepend=-1) != 0) | (np.diff(points, prepend=0) != 0)
+        return np.bincount(steps[is_first], minlength=len(spacings))
+
+    @cached_property
+    def _rows_within_steps(self) -> tuple[Indices, NDArray[np.float64]]:
+        """For each row within a step, the preceding reading and the seconds since then."""
+        times = self._timeline.times[self._is_within_step]
+        steps = self._find_preceding_readings(times)
+        return steps, times - self._own_times[steps]
 
     def _find_preceding_readings(self, times: NDArray[np.float64]) -> Indices:
         return np.searchsorted(self._own_times, times) - 1
