@@ -123,12 +123,15 @@ def test_a_charger_that_only_switches_on_and_off_fails_a_test_at_its_full_power(
         (8, 11, 11, True),  # as much as the power showed, but beyond the limit
     ],
 )
-def test_a_slow_register_catches_up_only_with_the_power_and_within_the_limit(limit, drawn, reported, excess):
+@pytest.mark.parametrize("first", [0.0, 1500.0, 1000.5])
+def test_a_slow_register_catches_up_only_with_the_power_and_within_the_limit(
+    limit, drawn, reported, excess, first
+):
     record = ChargerRecord(ceiling=((0.0, limit),))
     check = RegisterCheck(record, CurrentCeiling(record, WIRING, 30))
     changes = []
     for second in range(0, 730, 10):
-        register = 1000.5 + drawn * (second // 240 * 240) / 3600
+        register = first + drawn * (second // 240 * 240) / 3600
         now = START + second
         changes.append(check.add_reading(MeterReading(now, register, reported), now, 10, live=True))
     assert any(change.excess for change in changes[25:]) == excess

@@ -79,11 +79,14 @@ class _Backlog:
         kwh: the energy that it may still catch up with.
         seconds: the time for which the live power has shown a car charging.
         was_repeated: whether the register has meanwhile been reported with the same value.
+        withheld_kwh: the part of ``kwh`` that the limits allowed, but that was not granted because the
+            register seemed to count in whole kWh. One that begins at a round value seems so until it moves.
     """
 
     kwh: float = 0.0
     seconds: float = 0.0
     was_repeated: bool = False
+    withheld_kwh: float = 0.0
 
 
 class RegisterCheck:
@@ -166,6 +169,8 @@ class RegisterCheck:
             self._standstill = 0.0
         elif unbroken:
             self._extend_standstill(since, now)
+        if counted and self._record.resolution_kwh < _COARSEST_KWH:
+            self.surplus -= self._backlog.withheld_kwh
         excess = self._compare_with_limits(counted, since, sample)
         if counted:
             self._backlog = _Backlog()
@@ -237,6 +242,9 @@ class RegisterCheck:
         unreported = in_transit + self._owed_kwh
         if not counted:
             unreported = max(unreported, self._ceiling.allowed_energy(now - _REFRESH_SECONDS, now))
+        forgotten = max(0.0, -unreported - self.surplus)
+        backlog = self._backlog
+        backlog.withheld_kwh = min(backlog.withheld_kwh + forgotten, backlog.kwh - self._owed_kwh)
         self.surplus = max(self.surplus, -unreported)
 
     @property
