@@ -173,6 +173,19 @@ def test_a_prompt_register_cannot_catch_up_with_limits_that_an_earlier_outage_le
     assert [bool(change.excess) for change in changes] == [False, False, False, False, True]
 
 
+@pytest.mark.parametrize("first", [0.0, 1000.5])
+@pytest.mark.parametrize(("counted", "excess"), [(0.3, False), (0.5, True)])
+def test_a_round_first_value_does_not_hide_an_excess_in_an_outage(first, counted, excess):
+    record = ChargerRecord(ceiling=((0.0, 8),))
+    check = RegisterCheck(record, CurrentCeiling(record, WIRING, 30))
+    for second in range(0, 110, 10):
+        power = 5.5 if second >= 40 else 0
+        check.add_reading(MeterReading(START + second, first, power), START + second, 10, live=True)
+    # Since the car began, the limit has allowed 0.29 kWh. The register counts in 0.1 kWh.
+    change = check.add_reading(MeterReading(START + 230, first + counted, 5.5), START + 230, 10, live=True)
+    assert bool(change.excess) == excess
+
+
 def test_a_register_in_whole_kwh_hides_only_one_step():
     record = ChargerRecord(ceiling=((0.0, 16),))
     check = RegisterCheck(record, CurrentCeiling(record, WIRING, 30))

@@ -1,0 +1,47 @@
+"""What a charger's meter has shown between two readings."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+# The coarsest resolution of a register in kWh.
+COARSEST_KWH = 1.0
+# Some registers are refreshed less often than they are reported. They may be this many seconds behind.
+REFRESH_SECONDS = 60.0
+# A register that has proved slower may be this many seconds behind before it is doubted, or after an outage.
+SLOW_REFRESH_SECONDS = 300.0
+
+
+@dataclass(frozen=True, slots=True)
+class PowerStep:
+    """The lower and the higher of two consecutive live powers in kW, and the seconds between them."""
+
+    low: float
+    high: float
+    seconds: float
+
+    @property
+    def kwh(self) -> float:
+        """The energy at the mean of the two powers."""
+        return (self.low + self.high) / 2 * self.seconds / 3600
+
+
+@dataclass(frozen=True, slots=True)
+class RegisterStep:
+    """The change of a register from one reading to the next.
+
+    Attributes:
+        kwh: its increase.
+        start, end: the Unix times at which the latest accepted value had arrived, before and after this
+            reading.
+        is_accepted: whether the value is believed. An old value and an unconfirmed jump are not.
+        is_unbroken: whether the reading is live, and closely follows both a live power and an accepted value.
+        jump: describes a jump of the register, which makes ``kwh`` uncertain.
+    """
+
+    kwh: float
+    start: float
+    end: float
+    is_accepted: bool
+    is_unbroken: bool
+    jump: str | None
