@@ -72,7 +72,6 @@ class Responses:
         is_handmade: whether it has that layout, but a title of several cells, which neither of them writes.
             It is read as a plain table that may have unmarked dates, and a last row of counts.
         may_be_export: whether the file has that layout, but is read as a plain table.
-        has_joined_header: whether several rows, such as days and times, make up its header.
     """
 
     file: str
@@ -84,7 +83,6 @@ class Responses:
     is_export: bool = False
     is_handmade: bool = False
     may_be_export: bool = False
-    has_joined_header: bool = False
 
     def padded(self) -> Responses:
         """Return the table with a cell in each row for each heading."""
