@@ -221,8 +221,9 @@ class TableSeries:
             lone_step=self._request.lone_step or 3600,
             skipped_rows=frozenset(skipped_rows),
         )
+        cache = self._sources.once("parsed times", series_rows.TimeCache)
         return self._sources.once(
-            (table, settings), lambda: series_rows.read_timeline(self._key, table, settings)
+            (table, settings), lambda: series_rows.read_timeline(self._key, table, settings, cache)
         )
 
     def _find_stated_rows(self, options: SeriesOptions) -> SeriesRows:

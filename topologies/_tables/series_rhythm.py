@@ -77,7 +77,7 @@ class ColumnRhythm:
 
     def count_signs_of_sensor(self, rows: Indices, *, has_other_unit: bool) -> int:
         """Return the number of signs that these rows of the table belong to another sensor."""
-        chosen = self._mark(rows)
+        chosen = self._mask_rows(rows)
         if not self._fall_within_steps(chosen):
             return 0
         if self._timeline.has_ends:
@@ -91,13 +91,13 @@ class ColumnRhythm:
         as after a meter's change from hours to quarter hours.
         """
         times = self._timeline.times
-        chosen = times[self._mark(rows) & self._is_within_step]
+        chosen = times[self._mask_rows(rows) & self._is_within_step]
         if not chosen.size:
             return False
         spacing = np.median(chosen - times[np.searchsorted(times, chosen) - 1])
         return bool(np.count_nonzero(_are_alike(self._distances, spacing)) > _FINE_STEP_SHARE * chosen.size)
 
-    def _mark(self, rows: Indices) -> NDArray[np.bool_]:
+    def _mask_rows(self, rows: Indices) -> NDArray[np.bool_]:
         """Return for each row of the timeline whether it is one of these rows of the table."""
         is_chosen = np.zeros(self._row_count, bool)
         is_chosen[rows] = True

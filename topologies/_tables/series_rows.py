@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-import functools
 import itertools
 import re
+from collections import defaultdict
 from dataclasses import replace
 from datetime import UTC
 from typing import TYPE_CHECKING
@@ -41,13 +41,33 @@ if TYPE_CHECKING:
 _DATE_AND_CLOCK = re.compile(r"(\d+[-./]\d+[-./]\d+)[ T](\d\d?:\d\d[-+:.\dZ]*)")
 
 
-def read_timeline(key: str, table: SeriesTable, settings: TimeSettings) -> Timeline:
+class TimeCache:
+    """The times that have been parsed. A scenario's tables, and the selections from them, share most."""
+
+    def __init__(self) -> None:
+        self._times: defaultdict[bool | None, dict[str, WrittenTime]] = defaultdict(dict)
+
+    def parse(self, text: str, day_first: bool | None) -> WrittenTime:
+        """Return the result of ``parse_time``. Raise ``TimeError``."""
+        times = self._times[day_first]
+        if text not in times:
+            times[text] = self._parse_new_text(text, day_first)
+        return times[text]
+
+    def _parse_new_text(self, text: str, day_first: bool | None) -> WrittenTime:
+        if found := _DATE_AND_CLOCK.fullmatch(text):  # few of the dates and of the clock times are new
+            clock = self.parse(found[2], day_first)
+            return WrittenTime(self.parse(found[1], day_first).day, clock.seconds, clock.zone)
+        return parse_time(text, day_first=day_first)
+
+
+def read_timeline(key: str, table: SeriesTable, settings: TimeSettings, cache: TimeCache) -> Timeline:
     """Parse and locate the times of a table's rows. Raise ``Invalid`` if a heading names an unknown zone."""
     zone = settings.zone
     if zone is None and names_unknown_zone(heading := settings.columns.main[-1]):
         got = f"{table.source}: unknown zone in the column {format_for_error(heading)}"
         raise invalid(key, got, f"its name as {key}.timezone, such as America/Chicago")
-    parser = _RowParser(table, settings)
+    parser = _RowParser(table, settings, cache)
     faults: dict[int, TimeFault] = {}
     rows = _sort_earliest_first(parser.parse_rows(faults))
     spans = _locate_rows(key, rows, settings, faults)
@@ -73,7 +93,7 @@ def read_timeline(key: str, table: SeriesTable, settings: TimeSettings) -> Timel
 class _RowParser:
     """Parses the cells of a table's times, with the user's pattern or in any of the known formats."""
 
-    def __init__(self, table: SeriesTable, settings: TimeSettings) -> None:
+    def __init__(self, table: SeriesTable, settings: TimeSettings, cache: TimeCache) -> None:
         columns = settings.columns
         self.pattern = TimePattern(settings.pattern) if settings.pattern else None
         self._table = table
@@ -90,7 +110,7 @@ class _RowParser:
             # ENTSO-E calls its periods "market time units", and always writes the day first.
             day_first = normalise_column_name(columns.main[-1]) == "mtu" or detect_day_first(self._starts)
         self._day_first = day_first
-        self._parse_part = functools.cache(functools.partial(parse_time, day_first=day_first))
+        self._cache = cache
 
     def parse_rows(self, faults: dict[int, TimeFault]) -> list[TimedRow]:
         """Return the rows whose times can be read, and add the others to ``faults``."""
@@ -122,7 +142,7 @@ class _RowParser:
         text, *range_end = RANGE_SEPARATOR.split(self._starts[k], maxsplit=1)
         start = self._parse_known_format(text)
         if self._zones and not start.zone:
-            start = replace(start, zone=self._parse_part(f"00:00 {self._zones[k]}").zone)
+            start = replace(start, zone=self._parse_known_format(f"00:00 {self._zones[k]}").zone)
         return start, "".join(range_end)
 
     def _parse_end(self, k: int, range_end: str) -> WrittenTime | None:
@@ -142,10 +162,7 @@ class _RowParser:
         return end and replace(end, day=None)
 
     def _parse_known_format(self, text: str) -> WrittenTime:
-        if found := _DATE_AND_CLOCK.fullmatch(text):  # few of the dates and of the clock times are new
-            clock = self._parse_part(found[2])
-            return WrittenTime(self._parse_part(found[1]).day, clock.seconds, clock.zone)
-        return parse_time(text, day_first=self._day_first)
+        return self._cache.parse(text, self._day_first)
 
 
 def _get_varying_zones(table: SeriesTable) -> Sequence[str]:

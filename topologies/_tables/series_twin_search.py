@@ -157,7 +157,7 @@ class TwinSearch:
         idle = []
         if _are_enough_for_register((candidates[cell] for cell in twins), column):
             places = set().union(*(candidates[cell] for cell in twins))
-            column = column.add_blank_rows(whole, places)
+            column = column.add_blank_rows(whole, places) if sensor_rows else merged
             idle = [_find_rows_at(column.table, places)]
         return SeriesRows(
             column,
