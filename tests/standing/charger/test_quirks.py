@@ -186,6 +186,21 @@ def test_a_round_first_value_does_not_hide_an_excess_in_an_outage(first, counted
     assert bool(change.excess) == excess
 
 
+@pytest.mark.parametrize("first", [0.0, 1000.5])
+def test_a_round_first_value_does_not_accuse_a_register_that_catches_up_with_a_short_charge(first):
+    record = ChargerRecord(ceiling=((0.0, 16),))
+    check = RegisterCheck(record, CurrentCeiling(record, WIRING, 30))
+    # The car charges from 62 s to 238 s, and the register is first refreshed at 300 s.
+    changes = []
+    for second in range(0, 310, 60):
+        register = first + 0.538 * (second >= 300)
+        reading = MeterReading(START + second, register, 11 if 62 <= second < 238 else 0)
+        changes.append(check.add_reading(reading, START + second, 60, live=True))
+    assert not record.register_is_slow
+    assert [change.counted for change in changes] == pytest.approx([0] * 5 + [0.538])
+    assert not any(change.excess for change in changes)
+
+
 def test_a_register_in_whole_kwh_hides_only_one_step():
     record = ChargerRecord(ceiling=((0.0, 16),))
     check = RegisterCheck(record, CurrentCeiling(record, WIRING, 30))

@@ -45,3 +45,8 @@ class RegisterStep:
     is_accepted: bool
     is_unbroken: bool
     jump: str | None
+
+    @property
+    def is_seen_growing(self) -> bool:
+        """Whether the register has grown plausibly while the agent was watching."""
+        return self.kwh > 0 and self.is_unbroken and not self.jump

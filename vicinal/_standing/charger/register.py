@@ -96,7 +96,8 @@ class RegisterCheck:
         start = self.arrived
         counted, jump = self._advance(reading.register, reading.time, now)
         step = RegisterStep(counted, start, self.arrived, self.arrived == now, is_unbroken, jump)
-        self._limits.surplus -= self._backlog.learn_pace(step)
+        self._backlog.learn_pace(step)
+        self._limits.surplus -= self._backlog.find_withheld_kwh(step)
         self._comparison.add_register(step, self._backlog.seconds, sample)
         self._standstill.add_reading(step, reading.power, now)
         excess = self._limits.find_excess(step, sample)

@@ -41,11 +41,13 @@ class Backlog:
 
     @property
     def owed_kwh(self) -> float:
-        """The energy that the register may catch up with. One in whole kWh stands still for minutes in any
-        case, and its resolution allows for that.
-        """
-        may_be_behind = self._record.register_is_slow or self._record.resolution_kwh < COARSEST_KWH
-        return self._kwh if may_be_behind else 0.0
+        """The energy that the register may catch up with."""
+        return self._kwh if self._may_be_behind else 0.0
+
+    @property
+    def _may_be_behind(self) -> bool:
+        """A register in whole kWh stands still for minutes anyway, and its resolution allows for that."""
+        return self._record.register_is_slow or self._record.resolution_kwh < COARSEST_KWH
 
     def add_power(self, step: PowerStep) -> None:
         """Add the energy that the live power has shown."""
@@ -55,21 +57,24 @@ class Backlog:
             self.seconds += step.seconds
 
     def withhold(self, kwh: float) -> None:
-        """Keep unused limits for the part of the backlog that is not owed, in case the register is slow.
+        """Keep unused limits for the part of the backlog that is not owed, in case that changes.
 
-        One that begins at a round value seems to count in whole kWh until it moves.
+        A register that begins at a round value seems to count in whole kWh until it moves.
         """
         self._withheld_kwh = min(self._withheld_kwh + kwh, self._kwh - self.owed_kwh)
 
-    def learn_pace(self, step: RegisterStep) -> float:
-        """Note whether the register is slow or prompt. Return the withheld kWh if it proves to be slow."""
-        has_moved = step.kwh > 0 and step.is_unbroken and not step.jump
-        self._is_prompt |= self._has_just_moved and has_moved
-        self._has_just_moved = has_moved
-        if not (has_moved and self._has_caught_up(step.kwh)):
-            return 0.0
-        self._record.register_is_slow = True
-        return self._withheld_kwh
+    def find_withheld_kwh(self, step: RegisterStep) -> float:
+        """Return the withheld energy if this step shows that it was owed. The power must have been seen up
+        to the step, or it would hide an excess in an outage.
+        """
+        is_owed = step.is_seen_growing and self._may_be_behind
+        return self._withheld_kwh if is_owed else 0.0
+
+    def learn_pace(self, step: RegisterStep) -> None:
+        """Note whether the register is slow or prompt."""
+        self._record.register_is_slow |= step.is_seen_growing and self._has_caught_up(step.kwh)
+        self._is_prompt |= step.is_seen_growing and self._has_just_moved
+        self._has_just_moved = step.is_seen_growing
 
     def _has_caught_up(self, kwh: float) -> bool:
         """Return whether the register stood still for long, and has now moved by several steps at once."""
