@@ -46,7 +46,10 @@ class Backlog:
 
     @property
     def _may_be_behind(self) -> bool:
-        """A register in whole kWh stands still for minutes anyway, and its resolution allows for that."""
+        """Whether the register may catch up with its backlog.
+
+        One in whole kWh may not, unless it has proved slow: its resolution already allows for minutes.
+        """
         return self._record.register_is_slow or self._record.resolution_kwh < COARSEST_KWH
 
     def add_power(self, step: PowerStep) -> None:
@@ -57,15 +60,16 @@ class Backlog:
             self.seconds += step.seconds
 
     def withhold(self, kwh: float) -> None:
-        """Keep unused limits for the part of the backlog that is not owed, in case that changes.
+        """Set aside unused allowed energy for a register that may not catch up yet, up to its backlog.
 
-        A register that begins at a round value seems to count in whole kWh until it moves.
+        A register that begins at a round value seems to count in whole kWh until it first moves.
         """
         self._withheld_kwh = min(self._withheld_kwh + kwh, self._kwh - self.owed_kwh)
 
     def find_withheld_kwh(self, step: RegisterStep) -> float:
-        """Return the withheld energy if this step shows that it was owed. The power must have been seen up
-        to the step, or it would hide an excess in an outage.
+        """Return the energy that ``withhold`` has set aside if the register may now catch up, or else 0.
+
+        A step after an outage gets nothing, because the energy could hide an excess in that outage.
         """
         is_owed = step.is_seen_growing and self._may_be_behind
         return self._withheld_kwh if is_owed else 0.0
