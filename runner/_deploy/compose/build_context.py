@@ -8,12 +8,13 @@ from __future__ import annotations
 import hashlib
 import shutil
 from dataclasses import dataclass
+from fnmatch import fnmatchcase
 from importlib.metadata import version
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from vicinal.runner._deploy.compose.installed_wheel import pack_installed_vicinal
-from vicinal.runner.errors import UserError
+from vicinal.runner._deploy.project_writer import foreign_file_error, is_generated_file, list_files
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -21,7 +22,7 @@ if TYPE_CHECKING:
 CONTEXT_FOLDER = "build-context"  # play.sh knows this name too
 DOCKERFILE = "Dockerfile"
 _SHIPPED_FILES = (DOCKERFILE, "constraints.txt", "requirements-agent.txt")
-_GENERATED_MARK = b"# Written by `vicinal compose`"
+_GENERATED_FILES = (*_SHIPPED_FILES, "requirements.txt", "vicinal-version.txt", "vicinal-*.whl")
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,11 +51,15 @@ class BuildContext:
         return hashlib.sha256(b"".join(digests)).hexdigest()[:12]
 
 
-def refuse_foreign_context(project: Path) -> None:
-    """Raise ``UserError`` if something that vicinal did not generate is in the place of the context."""
+def refuse_foreign_context(project: Path, context: BuildContext | None) -> None:
+    """Raise ``UserError`` if ``replace_context`` would delete a file that vicinal did not generate."""
     folder = project / CONTEXT_FOLDER
-    if folder.exists() and not _is_generated(folder):
-        raise UserError(f"{folder}: was not written by vicinal compose; choose another --out")
+    if _is_generated(folder):
+        for name in sorted(list_files(folder)):
+            if not any(fnmatchcase(name, pattern) for pattern in _GENERATED_FILES):
+                raise foreign_file_error(folder / name, "compose")
+    elif context is not None and folder.exists():
+        raise foreign_file_error(folder, "compose")
 
 
 def replace_context(project: Path, context: BuildContext | None) -> None:
@@ -69,5 +74,4 @@ def replace_context(project: Path, context: BuildContext | None) -> None:
 
 
 def _is_generated(folder: Path) -> bool:
-    dockerfile = folder / DOCKERFILE
-    return dockerfile.is_file() and dockerfile.read_bytes().startswith(_GENERATED_MARK)
+    return is_generated_file(folder / DOCKERFILE)

@@ -18,13 +18,14 @@ from typing import TYPE_CHECKING
 from vicinal.runner._deploy.compose import self_contained as layout
 from vicinal.runner._deploy.compose.memory_limits import OOM_KILL_TEST
 from vicinal.runner._deploy.compose.plan import BROKER, RECORDER
-from vicinal.runner._deploy.compose.project import NON_ROOT_UID, generate_all_secrets, write_private_files
+from vicinal.runner._deploy.compose.project import NON_ROOT_UID, generate_all_secrets
 from vicinal.runner._deploy.compose.services import (
     broker_secret_names,
     recorder_secret_names,
     store_volume_name,
 )
 from vicinal.runner._deploy.compose.setup_settings import SetupSettings
+from vicinal.runner._deploy.secrets_folder import write_private_files
 from vicinal.runner._judge import precheck
 from vicinal.runner._record import directory
 from vicinal.runner.errors import UserError

@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import os
-import shutil
-import tempfile
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from importlib.metadata import version
@@ -31,6 +29,8 @@ from vicinal.runner._deploy.compose.plan import (
 from vicinal.runner._deploy.compose.requirements import read_requirements
 from vicinal.runner._deploy.compose.services import build_compose_document
 from vicinal.runner._deploy.compose.yaml_writer import dump_yaml
+from vicinal.runner._deploy.project_writer import ProjectFiles, foreign_file_error
+from vicinal.runner._deploy.secrets_folder import refuse_foreign_secrets, replace_secrets_directory
 from vicinal.runner._judge import precheck
 from vicinal.runner._masked_runs import refuse_masked_sums
 from vicinal.runner._record import directory
@@ -120,7 +120,8 @@ def write_project(
         wishes: the project options.
         warn: called with each warning.
     Raises:
-        UserError: if the project cannot be written. Another tool's project is left untouched.
+        UserError: if the project cannot be written. If it would replace a file of the user's, nothing is
+            written.
     """
     out = wishes.out
     plan = _validate_and_plan(loaded, wishes, warn)
@@ -130,7 +131,12 @@ def write_project(
     files = generate_all_secrets(loaded, plan, run, wishes.days)
     text = dump_yaml(_build_document(plan, wishes, context), _COMMENT.format(name=loaded.spec.name))
     owner = (os.getuid(), os.getgid()) if os.getuid() else (NON_ROOT_UID, NON_ROOT_UID)
+    public_files = _collect_public_files(wishes, plan, text, f"{owner[0]}:{owner[1]}")
     try:
+        public_files.refuse_foreign_files(out)
+        refuse_foreign_secrets(out, "compose")
+        _refuse_foreign_folders(out)
+        build_context.refuse_foreign_context(out, context)
         out.mkdir(parents=True, exist_ok=True)
         replace_secrets_directory(out, files, owner)
         runs = out / "runs"
@@ -138,7 +144,7 @@ def write_project(
         os.chown(runs, *owner)
         if _is_self_contained(out):
             (out / setup_settings.SETUP_FILE).unlink(missing_ok=True)
-        _write_public_files(wishes, plan, text, f"VICINAL_USER={owner[0]}:{owner[1]}\n")
+        public_files.write(out)
         build_context.replace_context(out, context)
     except OSError as error:
         raise UserError(f"{error.filename or out}: {error.strerror}") from None
@@ -163,18 +169,19 @@ def write_self_contained_project(
     if not loaded.path.resolve().is_relative_to(out.resolve()):
         raise UserError(f"--self-contained: {loaded.path} is outside {out}; copy it and its files there")
     if (out / setup_settings.SETUP_FILE).exists() and not _is_self_contained(out):
-        raise UserError(
-            f"{out / setup_settings.SETUP_FILE}: was not written by vicinal compose; choose another --out"
-        )
+        raise foreign_file_error(out / setup_settings.SETUP_FILE, "compose")
     scenario = loaded.path.resolve().relative_to(out.resolve()).as_posix()
     settings = setup_settings.SetupSettings(
         scenario, overrides, seed, wishes.hosts, wishes.days, setup_settings.compose_file_settings(plan)
     )
     converted = self_contained.make_self_contained(_build_document(plan, wishes, context), plan, NON_ROOT_UID)
+    text = dump_yaml(converted, _SELF_CONTAINED_COMMENT.format(name=loaded.spec.name))
+    public_files = _collect_public_files(wishes, plan, text, None)
     try:
-        _write_public_files(
-            wishes, plan, dump_yaml(converted, _SELF_CONTAINED_COMMENT.format(name=loaded.spec.name)), ""
-        )
+        public_files.refuse_foreign_files(out)
+        _refuse_foreign_folders(out)
+        build_context.refuse_foreign_context(out, context)
+        public_files.write(out)
         (out / setup_settings.SETUP_FILE).write_text(settings.to_json(), "utf-8")
         build_context.replace_context(out, context)
     except OSError as error:
@@ -190,12 +197,11 @@ def _is_self_contained(out: Path) -> bool:
 
 
 def _validate_and_plan(loaded: LoadedScenario, wishes: ComposeOptions, warn: Warn) -> DeploymentPlan:
-    """Validate the options and the project directory, and plan the deployment."""
+    """Validate the options, and plan the deployment."""
     adds_packages = wishes.requirements is not None
     validate_for_containers(
         loaded, wishes.hosts, wishes.days, wishes.images, warn, adds_packages=adds_packages
     )
-    _refuse_foreign_files(wishes.out)
     plan = plan_deployment(
         loaded,
         wishes.hosts,
@@ -219,7 +225,6 @@ def _collect_build_context(wishes: ComposeOptions, warn: Warn) -> BuildContext |
     if wishes.checkout is not None:
         option = "--with-dockerfile" if wishes.with_dockerfile else "--requirements"
         raise UserError(f"--build {wishes.checkout}: {option} builds from the installed vicinal; omit one")
-    build_context.refuse_foreign_context(wishes.out)
     requirements = "" if wishes.requirements is None else read_requirements(wishes.requirements, warn)
     return BuildContext.collect(requirements)
 
@@ -257,19 +262,20 @@ def generate_all_secrets(
     return files | generate_certificates(plan, run, days)
 
 
-def _write_public_files(wishes: ComposeOptions, plan: DeploymentPlan, compose: str, environment: str) -> None:
-    """Write the project files that hold no secrets. ``environment`` holds the first lines of the file
-    ``.env``.
-    """
-    out = wishes.out
-    if wishes.broker_image is not None:
-        environment += f"VICINAL_BROKER_IMAGE={wishes.broker_image}\n"
-    (out / ".gitignore").write_text("/.env\n/runs/\n/secrets/\n", "utf-8")
-    (out / ".env").write_text(environment, "utf-8")
-    (out / "mosquitto.conf").write_text(f"# {_GENERATED_MARK}.\n{mosquitto_conf(plan)}", "utf-8")
-    (out / "compose.yaml").write_text(compose, "utf-8")
-    (out / "play.sh").write_bytes(_PLAY_SCRIPT.read_bytes())
-    (out / "play.sh").chmod(0o755)
+def _collect_public_files(
+    options: ComposeOptions, plan: DeploymentPlan, compose_text: str, user: str | None
+) -> ProjectFiles:
+    """Return the files that hold no secrets. ``user`` is the containers' ``uid:gid``, if ``.env`` sets it."""
+    return ProjectFiles(
+        "compose",
+        texts={
+            "compose.yaml": compose_text,
+            "mosquitto.conf": f"# {_GENERATED_MARK}.\n{mosquitto_conf(plan)}",
+            "play.sh": _PLAY_SCRIPT.read_text("utf-8"),
+        },
+        ignored=("/.env", "/runs/", "/secrets/"),
+        variables={"VICINAL_USER": user, "VICINAL_BROKER_IMAGE": options.broker_image},
+    )
 
 
 def validate_for_containers(
@@ -305,15 +311,10 @@ def validate_for_containers(
         )
 
 
-def _refuse_foreign_files(out: Path) -> None:
-    """Raise ``UserError`` if writing to ``out`` would overwrite files that vicinal did not generate."""
-    if out.exists() and not out.is_dir():
-        raise UserError(f"{out}: is not a directory; choose another --out")
-    compose = out / "compose.yaml"
-    if compose.exists() and _GENERATED_MARK not in compose.read_text("utf-8", "replace").partition("\n")[0]:
-        raise UserError(f"{compose}: was not written by vicinal compose; choose another --out")
+def _refuse_foreign_folders(out: Path) -> None:
+    """Raise ``UserError`` if ``secrets`` or ``runs`` precedes the project, which may change their owner."""
     for name in ("secrets", "runs"):
-        if (out / name).exists() and not compose.exists():
+        if (out / name).exists() and not (out / "compose.yaml").exists():
             raise UserError(
                 f"{out / name}: exists but does not belong to a compose project; choose another --out"
             )
@@ -338,31 +339,3 @@ def generate_certificates(plan: DeploymentPlan, run: str, days: int) -> dict[str
         guest = authority.issue_client_certificate(GUEST)
         files |= {"guest.pem": guest.certificate, "guest-key.pem": guest.key}
     return files
-
-
-def replace_secrets_directory(out: Path, files: dict[str, bytes], owner: tuple[int, int]) -> None:
-    """Replace the whole ``secrets`` directory at once, because a mix of old and new password files would keep
-    clients from connecting to the broker.
-    """
-    made = Path(tempfile.mkdtemp(prefix=".secrets-", dir=out))  # only the owner has access (mode 0700)
-    try:
-        write_private_files(made, files, owner)
-        place = out / "secrets"
-        shutil.rmtree(place, ignore_errors=True)
-        made.rename(place)
-    finally:
-        shutil.rmtree(made, ignore_errors=True)
-
-
-def write_private_files(folder: Path, files: dict[str, bytes], owner: tuple[int, int]) -> None:
-    """Write files that only ``owner`` can read into an empty directory."""
-    for name, content in files.items():
-        for parent in reversed(Path(name).parents[:-1]):
-            (folder / parent).mkdir(exist_ok=True)
-            os.chown(folder / parent, *owner)
-        # Restrict the file's mode before writing the secret.
-        handle = os.open(folder / name, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o400)
-        with os.fdopen(handle, "wb") as file:
-            os.fchown(handle, *owner)
-            file.write(content)
-    os.chown(folder, *owner)

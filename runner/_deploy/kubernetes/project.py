@@ -20,12 +20,13 @@ from vicinal.runner._deploy.compose.project import (
     DEFAULT_IMAGE_PREFIX,
     agent_and_recorder_images,
     generate_all_secrets,
-    replace_secrets_directory,
     validate_for_containers,
 )
 from vicinal.runner._deploy.compose.yaml_writer import dump_yaml
 from vicinal.runner._deploy.kubernetes import manifests, nats_chart
 from vicinal.runner._deploy.kubernetes.manifests import MAX_APPLY_BYTES, MAX_SECRET_BYTES, RECORDER
+from vicinal.runner._deploy.project_writer import ProjectFiles
+from vicinal.runner._deploy.secrets_folder import refuse_foreign_secrets, replace_secrets_directory
 from vicinal.runner._record import directory
 from vicinal.runner.errors import UserError
 
@@ -93,7 +94,8 @@ def write_deployment(
     """Write a new deployment, or regenerate an existing one with new secrets.
 
     Raises:
-        UserError: if the deployment cannot be written. Another tool's deployment is left untouched.
+        UserError: if the deployment cannot be written. If it would replace a file of the user's, nothing is
+            written.
     """
     out = wishes.out
     _validate_options(loaded, wishes, warn)
@@ -109,10 +111,13 @@ def write_deployment(
     namespace = wishes.namespace or plan.name
     documents = _build_yaml_documents(plan, wishes, namespace, secrets)
     comment = f"{_GENERATED_MARKER} from the scenario {loaded.spec.name}. Edit the scenario, not this file."
+    public_files = _collect_public_files(plan, documents, comment)
     try:
+        public_files.refuse_foreign_files(out)
+        refuse_foreign_secrets(out, "deploy")
         out.mkdir(parents=True, exist_ok=True)
         replace_secrets_directory(out, files, (os.getuid(), os.getgid()))
-        _write_public_files(out, plan, documents, comment)
+        public_files.write(out)
     except OSError as error:
         raise UserError(f"{error.filename or out}: {error.strerror}") from None
     return KubernetesDeployment(out, plan, run, namespace)
@@ -127,7 +132,6 @@ def _validate_options(loaded: LoadedScenario, wishes: DeployOptions, warn: Calla
         raise UserError(f"--namespace {wishes.namespace}: expected {expected}")
     if wishes.nats and any(option.lower().startswith(BROKER) for option in wishes.memory):
         raise UserError("--memory broker=SIZE applies to Mosquitto; the servers of --nats have no limit")
-    _refuse_foreign_files(wishes.out)
 
 
 def _build_yaml_documents(
@@ -149,21 +153,18 @@ def _build_yaml_documents(
     return documents
 
 
-def _write_public_files(
-    out: Path, plan: DeploymentPlan, documents: Mapping[str, list[dict[str, Any]]], comment: str
-) -> None:
-    """Write the files that hold no secrets, and remove those that only an earlier deployment needed."""
-    (out / ".gitignore").write_text("/runs/\n/secrets/\n", "utf-8")
-    (out / "play.sh").write_bytes(_PLAY_SCRIPT.read_bytes())
-    (out / "play.sh").chmod(0o755)
-    for name in _OPTIONAL_FILES:
-        if (out / name).is_file() and _is_generated_file(out / name):
-            (out / name).unlink()
+def _collect_public_files(
+    plan: DeploymentPlan, documents: Mapping[str, list[dict[str, Any]]], comment: str
+) -> ProjectFiles:
+    """Return the files that hold no secrets."""
+    texts = {
+        name: "---\n".join(dump_yaml(one, comment if k == 0 else "") for k, one in enumerate(objects))
+        for name, objects in documents.items()
+    }
+    texts["play.sh"] = _PLAY_SCRIPT.read_text("utf-8")
     if not plan.nats:
-        (out / "mosquitto.conf").write_text(f"# {_GENERATED_MARKER}.\n{mosquitto_conf(plan)}", "utf-8")
-    for name, objects in documents.items():
-        text = "---\n".join(dump_yaml(one, comment if k == 0 else "") for k, one in enumerate(objects))
-        (out / name).write_text(text, "utf-8")
+        texts["mosquitto.conf"] = f"# {_GENERATED_MARKER}.\n{mosquitto_conf(plan)}"
+    return ProjectFiles("deploy", texts, ignored=("/runs/", "/secrets/"), obsolete=_OPTIONAL_FILES)
 
 
 def _group_files_into_secrets(plan: DeploymentPlan, files: Mapping[str, bytes]) -> dict[str, dict[str, str]]:
@@ -203,20 +204,3 @@ def _group_files_into_secrets(plan: DeploymentPlan, files: Mapping[str, bytes]) 
                 f"{MAX_SECRET_BYTES:,} at most; use {expected}"
             )
     return secrets
-
-
-def _refuse_foreign_files(out: Path) -> None:
-    """Raise ``UserError`` if writing to ``out`` would overwrite files that vicinal did not generate."""
-    if out.exists() and not out.is_dir():
-        raise UserError(f"{out}: is not a directory; choose another --out")
-    first = out / KUSTOMIZATION_FILE
-    if first.exists() and not _is_generated_file(first):
-        raise UserError(f"{first}: was not written by vicinal deploy; choose another --out")
-    if (out / "secrets").exists() and not first.exists():
-        raise UserError(
-            f"{out / 'secrets'}: exists but does not belong to a deployment; choose another --out"
-        )
-
-
-def _is_generated_file(file: Path) -> bool:
-    return _GENERATED_MARKER in file.read_text("utf-8", "replace").partition("\n")[0]

@@ -141,7 +141,7 @@ def test_only_secrets_differ_when_it_is_written_again(compose):
     for name in ("compose.yaml", "mosquitto.conf", "play.sh", ".gitignore", ".env"):
         assert (first.out / name).read_bytes() == (second.out / name).read_bytes()
     for file in (first.out / "secrets").iterdir():
-        if file.name != "scenario.json":
+        if file.name not in ("scenario.json", ".generated"):
             assert file.read_bytes() != (second.out / "secrets" / file.name).read_bytes(), file.name
 
 

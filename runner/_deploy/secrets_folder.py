@@ -1,0 +1,64 @@
+"""The folder ``secrets`` of a generated project, which only its owner can read."""
+
+from __future__ import annotations
+
+import os
+import shutil
+import tempfile
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from vicinal.runner._deploy.project_writer import foreign_file_error, list_files
+from vicinal.runner.errors import UserError
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+SECRETS_FOLDER = "secrets"
+# The names of the generated files, one in each line. Copies of the user's modules can have any name.
+INDEX_FILE = ".generated"
+# Versions before 0.6 wrote no index, but always these files.
+_FORMER_FILES = {"recorder.json", "scenario.json", "broker-key.pem"}
+
+
+def refuse_foreign_secrets(out: Path, command: str) -> None:
+    """Raise ``UserError`` if replacing the folder would delete a file that vicinal did not generate."""
+    folder = out / SECRETS_FOLDER
+    if folder.is_symlink() or folder.is_file():
+        raise foreign_file_error(folder, command)
+    present = list_files(folder)
+    if INDEX_FILE in present:
+        generated = {INDEX_FILE, *(folder / INDEX_FILE).read_text("utf-8", "replace").splitlines()}
+        if added := sorted(present - generated):
+            raise foreign_file_error(folder / added[0], command)
+    elif present and not present >= _FORMER_FILES:
+        raise UserError(f"{folder}: exists but does not belong to a generated project; choose another --out")
+
+
+def replace_secrets_directory(out: Path, files: Mapping[str, bytes], owner: tuple[int, int]) -> None:
+    """Replace the whole ``secrets`` directory at once, because a mix of old and new password files would keep
+    clients from connecting to the broker.
+    """
+    index = "".join(f"{name}\n" for name in sorted(files)).encode()
+    made = Path(tempfile.mkdtemp(prefix=".secrets-", dir=out))  # only the owner has access (mode 0700)
+    try:
+        write_private_files(made, {**files, INDEX_FILE: index}, owner)
+        folder = out / SECRETS_FOLDER
+        shutil.rmtree(folder, ignore_errors=True)
+        made.rename(folder)
+    finally:
+        shutil.rmtree(made, ignore_errors=True)
+
+
+def write_private_files(folder: Path, files: Mapping[str, bytes], owner: tuple[int, int]) -> None:
+    """Write files that only ``owner`` can read into an empty directory."""
+    for name, content in files.items():
+        for parent in reversed(Path(name).parents[:-1]):
+            (folder / parent).mkdir(exist_ok=True)
+            os.chown(folder / parent, *owner)
+        # Restrict the file's mode before writing the secret.
+        handle = os.open(folder / name, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o400)
+        with os.fdopen(handle, "wb") as file:
+            os.fchown(handle, *owner)
+            file.write(content)
+    os.chown(folder, *owner)

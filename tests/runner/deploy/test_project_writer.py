@@ -1,0 +1,84 @@
+"""Test that generating a project loses no file of the user's."""
+
+import codecs
+
+import pytest
+
+from vicinal._cli.entry_point import main
+from vicinal.runner._deploy.secrets_folder import INDEX_FILE
+
+COMPOSE = "compose"
+DEPLOY = "deploy kubernetes"
+
+
+@pytest.fixture
+def generate(tmp_path):
+    return lambda command, *options: main([*command.split(), "star-9", "--out", str(tmp_path), *options])
+
+
+def read_files(folder):
+    return {path: path.read_bytes() for path in folder.rglob("*") if path.is_file()}
+
+
+def assert_refused_without_writing(generate, command, file, folder, capsys):
+    file.parent.mkdir(exist_ok=True)
+    file.write_text("# mine\n")
+    before = read_files(folder)
+    assert generate(command) == 2
+    assert "choose another --out" in capsys.readouterr().err
+    assert read_files(folder) == before
+
+
+@pytest.mark.parametrize(
+    ("command", "name"),
+    [
+        *((COMPOSE, name) for name in ("play.sh", "mosquitto.conf", ".env/pyvenv.cfg")),
+        *((DEPLOY, name) for name in ("play.sh", "mosquitto.conf", "secrets/token")),
+        *((DEPLOY, f"{name}.yaml") for name in ("broker", "namespace", "agents", "reader")),
+    ],
+)
+def test_a_foreign_file_is_refused_before_anything_is_written(generate, command, name, tmp_path, capsys):
+    assert_refused_without_writing(generate, command, tmp_path / name, tmp_path, capsys)
+
+
+@pytest.mark.parametrize("name", ["secrets/token", "build-context/notes.txt"])
+def test_a_file_added_to_a_generated_folder_is_not_deleted(generate, name, tmp_path, capsys):
+    assert generate(COMPOSE, "--with-dockerfile") == 0
+    assert_refused_without_writing(generate, COMPOSE, tmp_path / name, tmp_path, capsys)
+
+
+def test_only_vicinal_s_variables_are_set_also_when_regenerating(generate, tmp_path):
+    own = codecs.BOM_UTF8 + b"# caf\xe9\r\nVICINAL_USERS=all\r\nTOKEN=1"
+    (tmp_path / ".env").write_bytes(own)
+    (tmp_path / ".env").chmod(0o600)
+    assert generate(COMPOSE, "--broker-image", "mine:2") == 0
+    assert (tmp_path / ".env").read_bytes().endswith(b"\r\nVICINAL_BROKER_IMAGE=mine:2\r\n")
+    assert generate(COMPOSE) == 0
+    kept, _, user = (tmp_path / ".env").read_bytes().partition(b"\r\nVICINAL_USER=")
+    assert kept == own
+    assert user.count(b"\n") == 1
+    assert (tmp_path / ".env").stat().st_mode & 0o777 == 0o600
+
+
+@pytest.mark.parametrize(("command", "added"), [(COMPOSE, "/.env\n/secrets/\n"), (DEPLOY, "/secrets/\n")])
+def test_gitignore_gains_only_the_missing_lines(generate, command, added, tmp_path):
+    (tmp_path / ".gitignore").write_text("/runs/\n*.log")
+    for _ in range(2):
+        assert generate(command) == 0
+        assert (tmp_path / ".gitignore").read_text() == "/runs/\n*.log\n" + added
+
+
+def test_a_file_in_utf_16_is_not_extended(generate, tmp_path, capsys):
+    (tmp_path / ".env").write_text("TOKEN=1\n", "utf-16")
+    assert generate(COMPOSE) == 2
+    assert "save it as UTF-8" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("command", [COMPOSE, DEPLOY])
+def test_a_project_of_an_earlier_version_is_regenerated(generate, command, tmp_path):
+    assert generate(command) == 0
+    script = (tmp_path / "play.sh").read_text()
+    (tmp_path / "secrets" / INDEX_FILE).unlink()
+    (tmp_path / "play.sh").write_text(f"#!/bin/sh\n# Written by `vicinal {command.split()[0]}`: plays it.\n")
+    assert generate(command) == 0
+    assert (tmp_path / "play.sh").read_text() == script
