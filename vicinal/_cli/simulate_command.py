@@ -131,10 +131,11 @@ def format_tally(tally: SeedTally, seconds: float) -> str:
     def counts(counter: dict[str, int]) -> str:
         return ", ".join(f"{key} {count}" for key, count in sorted(counter.items()))
 
+    struck = {kind: count for kind, count in tally.faults.items() if count}
     lines = [
         f"{tally.seeds} seeds, {len(tally.failed)} failed",
         f"  cases    {counts(tally.instances)}",
-        f"  faults   {counts(tally.faults) or 'message faults only'}; {tally.epochs} new epochs",
+        f"  faults   {counts(struck) or 'message faults only'}; {tally.epochs} new epochs",
         f"  time     {tally.virtual_seconds:.0f} virtual s, {tally.steps:,} steps in {seconds:.1f} s",
         f"  CPU      {tally.cpu_seconds:.1f} s; slowest seed {tally.slowest[1]}, {tally.slowest[0]:.1f} s",
         f"  liveness at worst {100 * tally.tightest[0]:.0f} % of the bound (seed {tally.tightest[1]})",
