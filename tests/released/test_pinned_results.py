@@ -1,4 +1,4 @@
-"""Test that scenarios, decisions and simulations give the same results as in versions 0.3.0 and 0.4.0."""
+"""Test that scenarios, decisions and simulations give the same results as in versions 0.3.0 to 0.5.0."""
 
 import json
 from pathlib import Path
@@ -7,10 +7,17 @@ import pytest
 
 from tests.released.pinned_results import SEEDS, compute_decision, compute_digest, compute_outcome
 from tests.released.pinned_results_0_4 import compute_bills, compute_exploration, compute_poll
+from tests.released.pinned_results_0_5 import (
+    compute_equilibria,
+    compute_gains,
+    compute_hold,
+    compute_own_protocol,
+)
 from vicinal.topologies import load_scenario
 
 PINNED = json.loads((Path(__file__).parent / "134be277/results.json").read_text())
 PINNED |= json.loads((Path(__file__).parent / "5b867e62/results.json").read_text())
+PINNED |= json.loads((Path(__file__).parent / "d58e437a/results.json").read_text())
 
 # The last bits depend on the processor's BLAS kernels.
 ROUNDING = 1e-9
@@ -59,3 +66,34 @@ def test_a_poll_keeps_its_tally_and_winners(poll):
 @pytest.mark.parametrize("exploration", PINNED["explorations"])
 def test_an_exploration_keeps_its_counts_or_its_shrunk_failure(exploration):
     assert compute_exploration(exploration) == PINNED["explorations"][exploration]
+
+
+@pytest.mark.parametrize(
+    "mode",
+    [
+        "lockstep",
+        "virtual",
+        *(pytest.param(mode, marks=pytest.mark.processes) for mode in ("hosts", "processes")),
+    ],
+)
+def test_an_own_protocol_keeps_its_values_in_each_mode(mode):
+    assert compute_own_protocol(mode) == PINNED["own protocols"][mode]
+
+
+@pytest.mark.parametrize("exploration", PINNED["holds"])
+def test_an_exploration_with_hold_keeps_its_counts_or_its_shrunk_failure(exploration):
+    assert compute_hold(exploration) == PINNED["holds"][exploration]
+
+
+@pytest.mark.parametrize("game", PINNED["gains"])
+def test_the_search_for_lies_loses_no_gain(game):
+    found = compute_gains(game)
+    assert found.keys() == PINNED["gains"][game].keys()
+    for agent, gain in PINNED["gains"][game].items():
+        assert found[agent] >= gain - ROUNDING
+
+
+@pytest.mark.parametrize("game", PINNED["equilibria"])
+def test_a_game_keeps_its_equilibria(game):
+    pinned = [pytest.approx(reports, rel=ROUNDING) for reports in PINNED["equilibria"][game]]
+    assert compute_equilibria(game) == pinned
