@@ -108,23 +108,23 @@ def read_row_group(file: pq.ParquetFile, group: int) -> Record:
         return Record()
     table = table.unify_dictionaries().combine_chunks()
     thinned_from = (table.schema.metadata or {}).get(_THINNED_FROM)
-    agents, agent = _sorted_codes(table.column("agent").chunk(0))
-    names, name = _sorted_codes(table.column("name").chunk(0))
+    agents, agent = sorted_codes(table.column("agent").chunk(0))
+    names, name = sorted_codes(table.column("name").chunk(0))
     return Record(
         run=str(table.column("run")[0].as_py()),
         agents=agents,
         names=names,
         agent=agent,
-        epoch=_column_to_numpy(table.column("epoch").chunk(0)),
-        round=_column_to_numpy(table.column("round").chunk(0)),
-        time=_column_to_numpy(table.column("time").chunk(0)),
+        epoch=column_to_numpy(table.column("epoch").chunk(0)),
+        round=column_to_numpy(table.column("round").chunk(0)),
+        time=column_to_numpy(table.column("time").chunk(0)),
         name=name,
-        value=_column_to_numpy(table.column("value").chunk(0)),
+        value=column_to_numpy(table.column("value").chunk(0)),
         thinned_from=None if thinned_from is None else int(thinned_from),
     )
 
 
-def _column_to_numpy(column: pa.Array) -> NDArray[Any]:
+def column_to_numpy(column: pa.Array) -> NDArray[Any]:
     """Convert an Arrow column to NumPy through its buffer.
 
     pyarrow's own conversions import pandas if it is installed, which takes half a second.
@@ -136,12 +136,31 @@ def _column_to_numpy(column: pa.Array) -> NDArray[Any]:
     return whole[column.offset :]
 
 
-def _sorted_codes(column: pa.ChunkedArray) -> tuple[tuple[str, ...], Integers]:
+def sorted_codes(column: pa.ChunkedArray) -> tuple[tuple[str, ...], Integers]:
+    """Return the sorted strings of a dictionary-encoded column, and each row's index into them."""
     words: list[str] = column.dictionary.to_pylist()
     order = sorted(range(len(words)), key=words.__getitem__)
     rank = np.empty(len(words), np.int64)
     rank[order] = np.arange(len(words))
-    return tuple(words[i] for i in order), rank[_column_to_numpy(column.indices)]
+    return tuple(words[i] for i in order), rank[column_to_numpy(column.indices)]
+
+
+def number_column(values: NDArray[np.generic]) -> pa.Array:
+    """Build an Arrow column from raw buffers, because pyarrow's usual conversion would import pandas."""
+    import pyarrow as pa
+
+    buffers = [None, pa.py_buffer(np.ascontiguousarray(values))]
+    return pa.Array.from_buffers(pa.from_numpy_dtype(values.dtype), len(values), buffers)
+
+
+def category_column(words: Sequence[str], codes: Integers) -> pa.DictionaryArray:
+    """Build a dictionary-encoded Arrow column from the distinct strings and each row's index into them."""
+    import pyarrow as pa
+
+    texts = [word.encode() for word in words]
+    ends = np.cumsum([0, *map(len, texts)], dtype=np.int32)
+    dictionary = pa.StringArray.from_buffers(len(texts), pa.py_buffer(ends), pa.py_buffer(b"".join(texts)))
+    return pa.DictionaryArray.from_arrays(number_column(codes.astype(np.int32)), dictionary)
 
 
 def _to_table(record: Record) -> pa.Table:
@@ -153,28 +172,14 @@ def _to_table(record: Record) -> pa.Table:
         "float64": pa.float64(),
     }
 
-    def array(values: NDArray[np.generic]) -> pa.Array:
-        # Build the Arrow array from raw buffers, because pyarrow's usual conversion would import pandas (see
-        # ``_column_to_numpy``).
-        buffers = [None, pa.py_buffer(np.ascontiguousarray(values))]
-        return pa.Array.from_buffers(pa.from_numpy_dtype(values.dtype), len(values), buffers)
-
-    def coded(words: Sequence[str], codes: Integers) -> pa.DictionaryArray:
-        texts = [word.encode() for word in words]
-        ends = np.cumsum([0, *map(len, texts)], dtype=np.int32)
-        dictionary = pa.StringArray.from_buffers(
-            len(texts), pa.py_buffer(ends), pa.py_buffer(b"".join(texts))
-        )
-        return pa.DictionaryArray.from_arrays(array(codes.astype(np.int32)), dictionary)
-
     columns = {
-        "run": coded([record.run or ""], np.zeros(len(record), np.int64)),
-        "agent": coded(record.agents, record.agent),
-        "epoch": array(record.epoch),
-        "round": array(record.round),
-        "time": array(record.time),
-        "name": coded(record.names, record.name),
-        "value": array(record.value),
+        "run": category_column([record.run or ""], np.zeros(len(record), np.int64)),
+        "agent": category_column(record.agents, record.agent),
+        "epoch": number_column(record.epoch),
+        "round": number_column(record.round),
+        "time": number_column(record.time),
+        "name": category_column(record.names, record.name),
+        "value": number_column(record.value),
     }
     metadata = None if record.thinned_from is None else {_THINNED_FROM: str(record.thinned_from)}
     schema = pa.schema([(column, types[kind]) for column, kind in SCHEMA.items()], metadata)

@@ -1,0 +1,44 @@
+"""The file of what a protocol function sent."""
+
+import numpy as np
+import pyarrow.parquet as pq
+import pytest
+
+from vicinal.runner._record.costs import Costs, read_costs, write_costs
+from vicinal.runner.errors import UserError
+
+ROWS = {"b": [(1, 2, 30), (0, 2, 20)], "a": [0, 1, 5, 3, 1, 7], "silent": []}
+
+
+def test_the_file_has_a_row_for_each_agent_and_round(tmp_path):
+    write_costs(tmp_path, Costs.from_rows(ROWS))
+    assert pq.read_table(tmp_path / "costs.parquet").to_pydict() == {
+        "agent": ["a", "a", "b", "b"],
+        "round": [0, 3, 0, 1],
+        "messages": [1, 1, 2, 2],
+        "bytes": [5, 7, 20, 30],
+    }
+
+
+def test_the_cost_of_a_round_includes_its_own_messages(tmp_path):
+    write_costs(tmp_path, Costs.from_rows(ROWS))
+    messages, sizes = read_costs(tmp_path).sent_until(np.array([-1, 0, 2, 3]))
+    assert messages.tolist() == [0, 3, 5, 6]
+    assert sizes.tolist() == [0, 25, 55, 62]
+
+
+def test_a_run_without_the_file_differs_from_one_that_sent_nothing(tmp_path):
+    assert read_costs(tmp_path) is None
+    write_costs(tmp_path, Costs.from_rows({}))
+    assert read_costs(tmp_path).sent_until(np.array([4]))[1].tolist() == [0]
+
+
+def test_a_damaged_file_and_a_later_format_are_refused(tmp_path):
+    path = tmp_path / "costs.parquet"
+    write_costs(tmp_path, Costs.from_rows(ROWS))
+    pq.write_table(pq.read_table(path).replace_schema_metadata({"vicinal.costs_format": "2"}), path)
+    with pytest.raises(UserError, match=r"costs\.parquet: format 2 .* expected format 1"):
+        read_costs(tmp_path)
+    path.write_bytes(b"cut off")
+    with pytest.raises(UserError, match=r"costs\.parquet: cannot be read"):
+        read_costs(tmp_path)
