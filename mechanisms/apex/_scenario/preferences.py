@@ -87,6 +87,10 @@ def read_preferences(
     _check_alternative_count(path, len(ballots.names), least=2)
     preferences = _collect_scores(ballots) if ballots.content.table else _score_rankings(ballots, arguments)
     reading = f"{len(agents)} agents and {len(ballots.names)} alternatives; {ballots.layout}"
+    if any(voters):  # This shows a row of totals that was taken for an agent.
+        reading += (
+            f"; the first agent is {format_for_error(agents[0])}, the last {format_for_error(agents[-1])}"
+        )
     notes += [
         f"{path.name}: {note}" for note in (reading, *_suggest_options(found, arguments), *ballots.remarks)
     ]
@@ -108,7 +112,7 @@ def _suggest_options(found: PreferenceFile, arguments: Namespace) -> list[str]:
         return []
     if found.table and arguments.cells == "ranks":
         options = replace(options, cells="ranks")
-    return [f"to fix this reading: {options.format_arguments()}"]
+    return [f"to keep this reading: {options.format_arguments()}"]
 
 
 def _interpret_cells(path: Path, arguments: Namespace, ballots: _Ballots) -> _Ballots:

@@ -143,7 +143,8 @@ def test_doubtful_choices_get_a_notice():
 
 def test_the_first_notice_says_how_the_file_was_read():
     assert load(RANKS.format("1,1,3"), "--cells ranks").notes[0] == (
-        "t.csv: 3 agents and 3 alternatives; the numbers for Park, Pool, Hall are ranks, so 1 is best"
+        "t.csv: 3 agents and 3 alternatives; the numbers for Park, Pool, Hall are ranks, so 1 is best; "
+        'the first agent is "Ada", the last "Cy"'
     )
 
 

@@ -94,7 +94,7 @@ def read(folder, text, options=""):
 
 
 def suggested_options(notes):
-    return next(note for note in notes if "to fix this reading: " in note).partition("reading: ")[2]
+    return next(note for note in notes if "to keep this reading: " in note).partition("reading: ")[2]
 
 
 @pytest.mark.parametrize("kind", POLLS)
@@ -131,7 +131,7 @@ def test_with_all_options_even_misleading_data_changes_nothing(kind, tmp_path):
         options = shlex.join(["--names", "Who", "--columns", *poll.asked, "--cells", POLLS[kind][1]])
         scores, notes = read(tmp_path, poll.text(","), options)
         assert scores == poll.truth, poll.text(",")
-        assert "to fix this reading" not in " ".join(notes)
+        assert "to keep this reading" not in " ".join(notes)
 
 
 @pytest.mark.parametrize(
