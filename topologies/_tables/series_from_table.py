@@ -25,6 +25,10 @@ from vicinal.topologies._tables.series_notices import (
     describe_zone,
 )
 from vicinal.topologies._tables.series_registers import find_idle_rows
+from vicinal.topologies._tables.series_repeated_hour import (
+    adopt_times_in_repeated_hour,
+    has_one_row_after_another,
+)
 from vicinal.topologies._tables.series_table import SeriesColumn, SeriesTable
 from vicinal.topologies._tables.series_time_columns import find_time_columns, list_unread_times, require_times
 from vicinal.topologies._tables.series_timeline import Timeline, TimeSettings
@@ -93,6 +97,7 @@ class TableSeries:
         self._options = request.options
         self._sources = sources
         self._whole = sources.load_table(self._key, self._options)
+        self._where = dict(self._options.where)  # ``_select_rows`` adds the owner's name
         self._selected = self._read_column(self._select_rows())
         self.has_loose_zone = False
         self._zone, self._zone_place = self._find_zone()
@@ -116,8 +121,19 @@ class TableSeries:
             check_not_cumulative(key, options, self.series, name, notes)
         if options.file and not unit.name and quantity != "other" and abs(options.scale) == 1:
             notes += describe_doubts(options, quantity, self._selected, self._request.owner.agent)
-        reading = self._describe(unit) if options.file or (unit.name and not options.unit) else None
+        has_guessed_unit = unit.name and not options.unit
+        needs_notice = options.file or has_guessed_unit or self._has_guessed_about_blanks()
+        reading = self._describe(unit) if needs_notice else None
         return convert_values(self.series, self.lengths, unit.name, options), reading
+
+    def _has_guessed_about_blanks(self) -> bool:
+        """Do the values rest on a guess about what the rows without a value mean?"""
+        rows = self._rows
+        if rows.has_likely_sensor or rows.twins:
+            return True
+        if self._options.gaps == "zero":
+            return False
+        return bool(rows.pauses or self._zeros.size or len(_find_lengths_set_by_blanks(rows)) == 1)
 
     @cached_property
     def _unit(self) -> ChosenUnit:
@@ -140,6 +156,7 @@ class TableSeries:
                 got = f"{table.source}: the column {name!r} does not name {owner.agent!r} in one way"
                 raise invalid(key, got, f"its rows, or others as {key}.where")
             if name:
+                self._where[name] = cells[owner.id][0]
                 table = sources.select_rows(key, table, {name: cells[owner.id][0]})
         return sources.drop_footer(table)
 
@@ -221,10 +238,43 @@ class TableSeries:
             lone_step=self._request.lone_step or 3600,
             skipped_rows=frozenset(skipped_rows),
         )
+        return self._sources.once(
+            (table, settings, *self._where.items()), lambda: self._locate_selected_rows(table, settings)
+        )
+
+    def _locate_rows(self, table: SeriesTable, settings: TimeSettings) -> Timeline:
         cache = self._sources.once("parsed times", series_rows.TimeCache)
         return self._sources.once(
-            (table, settings), lambda: series_rows.read_timeline(self._key, table, settings, cache)
+            (table, settings, "alone"), lambda: series_rows.read_timeline(self._key, table, settings, cache)
         )
+
+    def _locate_selected_rows(self, table: SeriesTable, settings: TimeSettings) -> Timeline:
+        """Return the times of rows. Where the clocks go back, those of the other registers may decide."""
+        timeline = self._locate_rows(table, settings)
+        if not self._options.where or timeline.has_offsets or not timeline.is_near_repeated_hour.any():
+            return timeline
+        for heading in self._options.where:
+            if registers := self._find_alternating_registers(heading, settings):
+                return adopt_times_in_repeated_hour(table, timeline, *registers)
+        return timeline
+
+    def _find_alternating_registers(
+        self, heading: str, settings: TimeSettings
+    ) -> tuple[SeriesTable, Timeline] | None:
+        """Return the rows that ``where`` would select without one heading, if each has a time of its own."""
+        others = {name: cell for name, cell in self._where.items() if name != heading}
+        try:
+            table = self._sources.select_rows(self._key, self._whole, others)
+        except Invalid:
+            return None  # Rows that are left out must not cause a refusal.
+        if self._drop_repeated_times(table, settings.columns) is not table:
+            return None  # Most rows share a time. This spares parsing them.
+        timeline = self._locate_rows(table, replace(settings, skipped_rows=frozenset()))
+        return (table, timeline) if has_one_row_after_another(timeline) else None
+
+    def _drop_repeated_times(self, table: SeriesTable, columns: TimeColumns) -> SeriesTable:
+        names = (*columns.start, *columns.end)
+        return self._sources.once((table, names), lambda: table.drop_repeats(names))
 
     def _find_stated_rows(self, options: SeriesOptions) -> SeriesRows:
         """Return only the rows that have a value."""
@@ -242,8 +292,7 @@ class TableSeries:
         timeline = timeline.select(column.has_value[timeline.positions])
         if options.gaps != "zero":
             return SeriesRows(column, timeline)
-        names = (*times.start, *times.end)
-        one_row_per_time = self._sources.once((self._whole, names), lambda: self._whole.drop_repeats(names))
+        one_row_per_time = self._drop_repeated_times(self._whole, times)
         return SeriesRows(column, timeline, self._read_timeline(one_row_per_time, times, options.every))
 
     def _guess_rows(self) -> SeriesRows:

@@ -197,13 +197,13 @@ def _describe_amount(reading: Reading, mean: float, hours: float) -> tuple[str, 
 
 
 def _describe_keys(readings: Sequence[Reading]) -> str:
-    """Return the keys that would fix the reading of a file's series, in TOML.
+    """Return the keys that would keep the reading of a file's series, in TOML.
 
     Of many series, those that are read alike are described together.
     """
     texts = list(dict.fromkeys(_format_toml(reading.keys) for reading in readings))
     if len(texts) <= _LISTED_KEYS:
-        return f"to fix this reading: {' and '.join(texts)}" if texts else ""
+        return f"to keep this reading: {' and '.join(texts)}" if texts else ""
     groups: dict[str, list[Reading]] = {}
     for reading in readings:
         groups.setdefault(repr([reading.keys.get(name) for name in _INFERRED_KEYS]), []).append(reading)
@@ -212,7 +212,7 @@ def _describe_keys(readings: Sequence[Reading]) -> str:
         + (f" for {_describe_columns(group)}" if len(groups) > 1 else "")
         for group in groups.values()
     ]
-    return f"to fix these readings, give each its own column or rows, and: {', and '.join(texts)}"
+    return f"to keep these readings, give each its own column or rows, and: {', and '.join(texts)}"
 
 
 def _find_shared_keys(readings: Sequence[Reading]) -> dict[str, object]:

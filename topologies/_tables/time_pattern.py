@@ -9,6 +9,10 @@ from vicinal.interface.errors import format_for_error
 from vicinal.topologies._tables.table_times import TimeError, WrittenTime, require_plausible_year
 
 _EXPECTED_PATTERN = 'a pattern of strptime with each field once, such as "%Y%m%d:%H%M"'
+_ADVICE_WITHOUT_YEAR = (
+    "; if the table has no year, add a column with one and name it in time, or give the numbers as values "
+    "with start and every"
+)
 # strptime has no other way to match only the start of a text than to report the rest in this message.
 _REST_MESSAGE = "unconverted data remains: "
 # Text after the pattern that would change the time: a further digit, or a half of the day.
@@ -36,7 +40,8 @@ class TimePattern:
         has_year = self._directives & set("YyGxc")
         has_day = self._directives & set("djxcUWV")
         if self._has_date and not (has_year and has_day):
-            raise TimeError(got, "a pattern with the year and the day, or with only a clock time")
+            advice = "" if has_year else _ADVICE_WITHOUT_YEAR
+            raise TimeError(got, f"a pattern with the year and the day, or with only a clock time{advice}")
         try:
             datetime.strptime("", pattern)
         except re.error:

@@ -32,7 +32,7 @@ def table(header, row, hours=HOURS):
 
 
 def suggested_keys(notes):
-    return tomllib.loads("keys = " + notes.split("to fix this reading: ")[1])["keys"]
+    return tomllib.loads("keys = " + notes.split("to keep this reading: ")[1])["keys"]
 
 
 PLAIN = table("start,kWh", "2027-01-05 {h}:00,{value}")

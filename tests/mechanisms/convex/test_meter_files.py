@@ -90,7 +90,7 @@ def read(text, window=EVENING, **keys):
 def test_a_file_that_states_how_to_read_it_is_read_so(text, keys):
     power, notes = read(text, **keys)
     assert power == [2.5, 1.5]
-    assert "; 2 kWh in the plan; to fix this reading: {" in notes[-1]
+    assert "; 2 kWh in the plan; to keep this reading: {" in notes[-1]
 
 
 @pytest.mark.parametrize(
@@ -109,7 +109,7 @@ def test_a_file_that_states_nothing_is_read_as_it_is_with_one_notice(text):
     assert note.endswith(
         'meter.csv: column "Wert"; times from "time"; unit kW (assumed; unit = "kWh" gives 2 times as much); '
         "step 30 min; zone Europe/Vienna (assumed; timezone changes it); times are starts (assumed; stamps = "
-        '"end" changes it); 1 kWh in the plan; to fix this reading: { file = "meter.csv", time = "time", '
+        '"end" changes it); 1 kWh in the plan; to keep this reading: { file = "meter.csv", time = "time", '
         'column = "Wert", unit = "kW", timezone = "Europe/Vienna", stamps = "start", gaps = "previous" }'
     )
 
@@ -130,7 +130,7 @@ def test_the_keys_of_a_series_outrank_a_column_of_units(keys, power):
 def test_prices_per_megawatt_hour_are_converted(text):
     loaded = load({"flat": 1, "shop": 1}, tariff=write(text.format("2027-01-25 18:00,80")))
     assert loaded.spec.environment.tariff == [0.08]
-    assert "mean price 0.08 per kWh in the plan; to fix" in loaded.notes[-1]
+    assert "mean price 0.08 per kWh in the plan; to keep" in loaded.notes[-1]
 
 
 @pytest.mark.parametrize(
@@ -185,7 +185,7 @@ def test_households_find_their_columns_by_name_with_one_notice_and_one_parse(mon
     loaded = load_scenario(write(text, "street.toml"))
     assert [agent.power for agent in loaded.spec.environment.agents.values()] == [[k] for k in range(6)]
     (note,) = (note for note in loaded.notes if "meter.csv" in note)
-    assert "0 to 5 kWh each in the plan; to fix these readings" in note
+    assert "0 to 5 kWh each in the plan; to keep these readings" in note
     assert len(calls) == 1
 
 

@@ -176,7 +176,7 @@ def test_the_keys_of_the_notice_give_the_same_numbers_without_an_assumption(text
     stated, notes = read(text, **suggested_keys(notes))
     assert stated == guessed
     assert "assumed" not in notes
-    assert "to fix" not in notes
+    assert "to keep" not in notes
 
 
 @pytest.mark.parametrize(
@@ -361,3 +361,22 @@ def test_series_of_one_file_that_are_read_differently_get_their_own_keys():
     keys = {x: tomllib.loads(f"k = {text}")["k"] for text, names in groups for x in columns if x in names}
     assert len(groups) == 3
     assert load_house(keys).spec.environment.agents == guessed.spec.environment.agents
+
+
+def test_a_data_frame_gets_the_notice_of_a_guess_about_blank_rows():
+    times = pd.date_range("2027-01-05 18:00", periods=6, freq="30min")
+    log = pd.DataFrame({"power": [2, None] * 3, "temperature": [None, 5] * 3}, index=times)
+    guessed = load({"data": log, "column": "power"}, tariff=0.3, **EVENING)
+    assert "zero while another register counts" in " ".join(guessed.notes)
+    stated = load({"data": log, "column": "power", "time": "index"}, tariff=0.3, **EVENING)
+    assert stated.spec.environment.agents["flat"].power == pytest.approx([2, 2, 2])
+    assert "assumed" not in " ".join(stated.notes)
+
+
+def test_a_table_without_a_year_is_told_a_way_on():
+    keys = {"time": ["Month", "Day", "Hour"], "time_format": "%m %d %H", "column": "kW"}
+    with pytest.raises(ScenarioError, match="add a column with one and name it in time, or give the numbers"):
+        read("Month,Day,Hour,kW\n1,5,18,2\n", **keys)
+    keys |= {"time": ["Year", *keys["time"]], "time_format": "%Y %m %d %H"}
+    rows = table("Year,Month,Day,Hour,kW", "2027,1,5,{h},{value}")
+    assert read(rows, **keys)[0] == pytest.approx([2, 4, 8])
