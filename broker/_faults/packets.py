@@ -38,7 +38,7 @@ class PacketSplitter:
         """Add bytes to the stream and return the packets that they complete.
 
         Raises:
-            BadStream: if the stream is not valid MQTT framing, or a packet is too large.
+            MalformedPacketStream: if the stream is not valid MQTT framing, or a packet is too large.
         """
         if self._missing > len(data):
             # Collect the pieces and join them once, to avoid copying a large packet on every read.
@@ -86,7 +86,7 @@ def _read_prefixed_string(packet: bytes, start: int) -> tuple[str, int]:
     """Read a length-prefixed string, and return it with its end offset.
 
     Raises:
-        BadStream: if the packet ends before it.
+        MalformedPacketStream: if the packet ends before it.
     """
     end = start + 2 + int.from_bytes(packet[start : start + 2], "big")
     if end > len(packet):
@@ -98,7 +98,7 @@ def read_publish_topic(packet: bytes) -> str:
     """Return the topic of a complete PUBLISH packet.
 
     Raises:
-        BadStream: if it has none.
+        MalformedPacketStream: if it has none.
     """
     return _read_prefixed_string(packet, _variable_header_offset(packet))[0]
 
@@ -107,7 +107,7 @@ def read_client_identity(packet: bytes) -> ClientIdentity:
     """Return the client identity stated in a complete CONNECT packet.
 
     Raises:
-        BadStream: if it cannot be read.
+        MalformedPacketStream: if it cannot be read.
     """
     _, start = _read_prefixed_string(packet, _variable_header_offset(packet))  # the protocol's name
     if start + 4 > len(packet):

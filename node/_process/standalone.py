@@ -123,7 +123,7 @@ def read_start_message(path: Path) -> StartMessage:
     """Read the start message, the JSON object that configures this process's agents and broker connection.
 
     Raises:
-        BadPart: naming the file and the problem.
+        InvalidStartFile: naming the file and the problem.
     """
     try:
         start = json.loads(sys.stdin.buffer.readline() if path == _STDIN else path.read_bytes())
@@ -168,7 +168,7 @@ class StandaloneHost:
 
         Raises:
             AgentError, BrokerError: the first thing that stopped an agent.
-            BadPart: if the start message cannot be used.
+            InvalidStartFile: if the start message cannot be used.
         """
         if mismatch := describe_build_mismatch(self._start.get("build")):
             await self._publish_failure(InvalidStartFile(mismatch))

@@ -184,7 +184,7 @@ class _LocalAgentGroup:
         round.
 
         Raises:
-            Misaligned: if agents of other hosts are in another protocol.
+            ProtocolMisaligned: if agents of other hosts are in another protocol.
         """
         heard: dict[AgentId, Say] = {}
         for j in self.readers:

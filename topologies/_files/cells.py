@@ -31,7 +31,7 @@ def split_into_rows(text: str, *, blanks: bool) -> tuple[Rows, str]:
             This suits networkx edge lists, in which arbitrary text may follow the two nodes.
 
     Raises:
-        Unreadable: naming an ambiguous line or an unclosed quotation mark.
+        UnreadableFile: naming an ambiguous line or an unclosed quotation mark.
     """
     lines = [
         (k, line)

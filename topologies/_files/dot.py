@@ -31,7 +31,7 @@ def read_dot(text: str) -> GraphData:
     """Read the graph in a DOT file.
 
     Raises:
-        Unreadable: naming the line.
+        UnreadableFile: naming the line.
     """
     return _DotParser(text).read_graph()
 

@@ -68,7 +68,7 @@ def detect_edge_columns(rows: Rows) -> EdgeListColumns:
     """Find the header row of an edge list, and return which columns hold the endpoints and the capacity.
 
     Raises:
-        Unreadable: if it does not identify both ends of an edge.
+        UnreadableFile: if it does not identify both ends of an edge.
     """
     for k, (_, cells) in enumerate(rows[:_MAX_HEADER_SEARCH_ROWS]):
         heads = [normalise_column_name(cell) for cell in cells]
@@ -211,7 +211,7 @@ def read_edges(rows: Rows, columns: EdgeListColumns) -> GraphData:
     Without a header, the capacity is the third column, and a row with one name declares a node.
 
     Raises:
-        Unreadable: if a row below a header has only one endpoint, naming the line.
+        UnreadableFile: if a row below a header has only one endpoint, naming the line.
     """
     sheet = GraphData()
     alone: dict[str, int] = {}
@@ -325,7 +325,7 @@ def select_edges_in_service(
         edges: each edge's location, its ``in_service`` cell (None if empty) and its endpoints.
 
     Raises:
-        Unreadable: if a cell is neither true nor false, or no edge is in service.
+        UnreadableFile: if a cell is neither true nor false, or no edge is in service.
     """
     kept, dropped = [], []
     for k, (place, cell, _) in enumerate(edges):

@@ -21,7 +21,7 @@ def read_gml(text: str) -> GraphData:
     """Read the graph in a GML file. By default, nodes are named by their labels.
 
     Raises:
-        Unreadable: naming the malformed line, or the incomplete node or edge.
+        UnreadableFile: naming the malformed line, or the incomplete node or edge.
     """
     graphs = _parse_blocks(text).get("graph", [])
     if not graphs or not isinstance(graphs[0], dict):

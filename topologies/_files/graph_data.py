@@ -79,7 +79,7 @@ class GraphData:
         """Add a node.
 
         Raises:
-            Unreadable: if the id already exists.
+            UnreadableFile: if the id already exists.
         """
         if node in self.nodes:
             raise UnreadableFile(f"node id {node!r} twice")
@@ -90,7 +90,7 @@ class GraphData:
         """Validate the edges' endpoints. If the file lists no nodes, create them from the endpoints.
 
         Raises:
-            Unreadable: if an endpoint is unknown or the graph is too large.
+            UnreadableFile: if an endpoint is unknown or the graph is too large.
         """
         if len(self.links) > MAX_EDGES:
             raise UnreadableFile(f"more than {MAX_EDGES} edges")
@@ -124,7 +124,7 @@ def check_node_count(nodes: int) -> None:
     """Check that a graph file has at most ``MAX_NODES`` nodes.
 
     Raises:
-        Unreadable: if it exceeds ``MAX_NODES``.
+        UnreadableFile: if it exceeds ``MAX_NODES``.
     """
     if nodes > MAX_NODES:
         raise UnreadableFile(f"more than {MAX_NODES} nodes")

@@ -46,7 +46,7 @@ def read_graph_table(
         names: the headers of both ends and, optionally, the capacity; None detects them.
 
     Raises:
-        Unreadable: naming the line.
+        UnreadableFile: naming the line.
     """
     # Reject a file with too many edges now, because parsing it could take a minute.
     if text.count("\n") > MAX_EDGES + MAX_NODES or (form != "edges" and not names and _is_too_dense(text)):
@@ -108,7 +108,7 @@ def _detect_headerless_form(rows: Rows) -> Form:
     """Detect whether a table without a header is an edge list or an adjacency list.
 
     Raises:
-        Unreadable: if numbers can be weights or neighbours.
+        UnreadableFile: if numbers can be weights or neighbours.
     """
     filled = [[cell for cell in cells if cell] for _, cells in rows]
     if _may_be_matrix(filled):
@@ -166,7 +166,7 @@ def read_adjacency_matrix(rows: Rows) -> GraphData:
     """Read an adjacency matrix. Empty cells and 0 mean no edge, and a symmetric matrix is undirected.
 
     Raises:
-        Unreadable: if rows and columns do not match, or a cell is not a number, naming the line.
+        UnreadableFile: if rows and columns do not match, or a cell is not a number, naming the line.
     """
     head = _find_matrix_header(rows)
     if head is None:

@@ -15,7 +15,7 @@ def read_json_graph(text: str) -> GraphData:
     """Read the graph in a JSON file. By default, nodes are named by their ids.
 
     Raises:
-        Unreadable: naming the key, node or edge.
+        UnreadableFile: naming the key, node or edge.
     """
     try:
         data = json.loads(text)

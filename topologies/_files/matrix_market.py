@@ -22,7 +22,7 @@ def read_matrix_market(text: str) -> GraphData:
     A symmetric pattern gives an undirected graph.
 
     Raises:
-        Unreadable: if the matrix is not square or has the wrong number of entries, naming the line.
+        UnreadableFile: if the matrix is not square or has the wrong number of entries, naming the line.
     """
     lines = text.split("\n")
     layout, symmetry = _read_banner(lines[0])

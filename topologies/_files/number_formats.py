@@ -45,7 +45,7 @@ def detect_table_decimal_mark(cells: Iterable[tuple[str, str]], separator: str =
     Semicolons as the separator suggest a locale with decimal commas, so 1.250 is ambiguous there.
 
     Raises:
-        Unreadable: naming the cells that contradict each other, or the first ambiguous one.
+        UnreadableFile: naming the cells that contradict each other, or the first ambiguous one.
     """
     first: dict[str, str] = {}
     for place, text in cells:

@@ -22,7 +22,7 @@ def read_pajek(text: str) -> GraphData:
     """Read a Pajek network. Arcs are directed and edges are not. By default, labels name the vertices.
 
     Raises:
-        Unreadable: naming the line.
+        UnreadableFile: naming the line.
     """
     sheet = GraphData(by_label=True)
     for section, head, line, rows in _split_sections(text):

@@ -154,7 +154,7 @@ def _declared_xml_encoding(data: bytes) -> str | None:
     """Return the encoding in an XML declaration; None if there is none, or the file has a byte-order mark.
 
     Raises:
-        Unreadable: if Python does not know it.
+        UnreadableFile: if Python does not know it.
     """
     match = _DECLARED.match(data)
     # Ignore a declaration that the file is UTF-16. It must be wrong, because it was readable as ASCII.

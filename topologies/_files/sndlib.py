@@ -25,7 +25,7 @@ def read_sndlib(text: str) -> GraphData:
     """Read an SNDlib network, ignoring admissible paths and costs.
 
     Raises:
-        Unreadable: naming the line.
+        UnreadableFile: naming the line.
     """
     sheet, section = GraphData(), ""
     carries, depth = SndlibCapacityReader(), 0
@@ -67,7 +67,7 @@ def parse_demand(source: str, target: str, value: str, unit: str) -> TrafficDema
     """Build the traffic demand between two nodes, parsing its amount and routing unit from text.
 
     Raises:
-        Unreadable: if its value is negative, its unit is not positive, or either is not finite.
+        UnreadableFile: if its value is negative, its unit is not positive, or either is not finite.
     """
     try:
         demand = TrafficDemand(source, target, float(value), float(unit))
@@ -93,7 +93,7 @@ class SndlibCapacityReader:
         ``modules``. Return None if it has neither.
 
         Raises:
-            Unreadable: if a capacity is not a number.
+            UnreadableFile: if a capacity is not a number.
         """
         try:
             there = [capacity for capacity in installed if float(capacity) > 0]

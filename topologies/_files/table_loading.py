@@ -84,7 +84,7 @@ def load_table_text(
     """Return a file's text. A worksheet is converted to CSV with one line per row.
 
     Raises:
-        OSError, NotText, Unreadable: if the file cannot be read.
+        OSError, TextDecodingError, UnreadableFile: if the file cannot be read.
         LookupError: if the encoding is unknown.
     """
     with path.open("rb") as file:
@@ -205,7 +205,7 @@ def split_header_and_rows(
             taken for units or for a second row of the header.
 
     Raises:
-        Unreadable: naming a malformed line.
+        UnreadableFile: naming a malformed line.
     """
     rows, separator = split_table(text)
     is_guessed = start is None

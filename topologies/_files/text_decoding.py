@@ -35,7 +35,7 @@ def decode_text(data: bytes, encoding: str | None = None) -> str:
         encoding: a Python encoding name. The default follows the byte-order mark, or is UTF-8.
 
     Raises:
-        NotText: naming the first invalid byte.
+        TextDecodingError: naming the first invalid byte.
         LookupError: if the encoding is unknown.
     """
     mark, usual = next(

@@ -22,7 +22,7 @@ def read_xml_graph(text: str) -> GraphData:
     """Read the graph in an XML file, ignoring namespaces.
 
     Raises:
-        Unreadable: if the XML is malformed, the format is unknown, or an edge lacks an endpoint.
+        UnreadableFile: if the XML is malformed, the format is unknown, or an edge lacks an endpoint.
     """
     events = _iterate_xml_events(text)
     try:

@@ -51,7 +51,7 @@ def flush_stdout() -> None:
     """Flush standard output now, since a failure at interpreter exit could only print a traceback.
 
     Raises:
-        OutputLost, ReaderLeft: if it cannot be written.
+        StdoutWriteError, StdoutPipeClosed: if it cannot be written.
     """
     if cast("TextIO | None", sys.stdout) is None:
         raise StdoutWriteError("it is closed")

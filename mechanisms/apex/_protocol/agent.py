@@ -90,7 +90,7 @@ def run_apex_agent(
     result.
 
     Raises:
-        TooFew: if the agent is alone in its component.
+        ComponentTooSmall: if the agent is alone in its component.
     """
     if resume is None:
         tree = yield from tree_sum(decision.part.agent, ())

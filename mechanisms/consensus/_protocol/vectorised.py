@@ -93,7 +93,7 @@ def block(parts: Mapping[AgentId, AgentConfig]) -> Block:
     Args:
         parts: the configuration of each agent. ``fits`` must accept all of them.
     Raises:
-        Misaligned: if the agents stop in different rounds.
+        ProtocolMisaligned: if the agents stop in different rounds.
         ValueError, DiameterTooSmall, NotRobust: in the same cases as ``consensus``.
     """
     parts = dict(sorted(parts.items()))

@@ -119,7 +119,7 @@ def play(
         choice: a strategy to follow instead of the equilibrium.
 
     Raises:
-        TooFew: if fewer than two players remain, or the game needs a player that has left.
+        ComponentTooSmall: if fewer than two players remain, or the game needs a player that has left.
         NoEquilibrium: at every agent, if verification fails and the rules do not set ``unguaranteed``.
         ValueError: naming an agent that violated the protocol.
     """

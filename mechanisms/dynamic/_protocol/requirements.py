@@ -25,7 +25,7 @@ def select_players(rules: DynamicGameRules, agents: Sequence[AgentId]) -> tuple[
     """Return the players among these agents, by ascending id. The other agents only relay.
 
     Raises:
-        TooFew: if a required player is missing, or fewer than two remain.
+        ComponentTooSmall: if a required player is missing, or fewer than two remain.
     """
     game = rules["game"]
     named = game.get("agents", game.get("players"))

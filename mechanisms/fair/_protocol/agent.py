@@ -136,7 +136,7 @@ def agree_on_tax_table(
     table, and all agents relay and verify it.
 
     Raises:
-        BadTaxes, TooFew: at every agent in the same round.
+        InvalidTaxTable, ComponentTooSmall: at every agent in the same round.
     """
     rules = fair_rules(part)
     if len(routes.agents) < 2:

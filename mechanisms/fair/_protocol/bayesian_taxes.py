@@ -39,7 +39,7 @@ def solve_balanced_taxes(setting: SharingProblem, beliefs: CommonPrior, counts: 
     and Gerard-Varet).
 
     Raises:
-        NotTruthful: if no truthful taxes exist.
+        NoTruthfulTaxes: if no truthful taxes exist.
     """
     agents = sum(counts)
     own = _interim_taxes(setting, beliefs, agents)
@@ -83,7 +83,7 @@ def lowest_truthful_taxes(
     They do not depend on the other agents' reports.
 
     Raises:
-        NotTruthful: if no truthful taxes exist.
+        NoTruthfulTaxes: if no truthful taxes exist.
     """
     _largest_truthful_margin(setting, beliefs, agents)
     bounds, p = truthful_advantages(setting, beliefs, agents), beliefs.prior[HIGH]
@@ -109,7 +109,7 @@ def highest_truthful_taxes(
             not depend on the other reports.
 
     Raises:
-        NotTruthful: if no truthful taxes exist, or the high type's ex-post tax could be negative.
+        NoTruthfulTaxes: if no truthful taxes exist, or the high type's ex-post tax could be negative.
     """
     agents = sum(counts)
     _largest_truthful_margin(setting, beliefs, agents)

@@ -74,7 +74,7 @@ def dominant_strategy_outcome(rules: FairSharingRules, counts: Counts) -> Sharin
     """Return fair shares, with taxes that make truthful reporting dominant.
 
     Raises:
-        TooFew: if too few agents remain for truthful taxes to exist at this eps.
+        ComponentTooSmall: if too few agents remain for truthful taxes to exist at this eps.
     """
     setting = build_sharing_problem(rules)
     agents = sum(counts)
@@ -129,7 +129,7 @@ def bayesian_outcome(rules: FairSharingRules, counts: Counts, table: TaxTable = 
         table: the tax table, for correlated types.
 
     Raises:
-        TooFew: if too few agents remain for truthful taxes to exist.
+        ComponentTooSmall: if too few agents remain for truthful taxes to exist.
     """
     agents = sum(counts)
     if agents < 2:

@@ -64,7 +64,7 @@ def commit_and_reveal_type(
         nudge: the extra amount to request, if the rules allow one.
 
     Raises:
-        BrokenSeal: at every agent in the same round.
+        BrokenTypeCommitment: at every agent in the same round.
     """
     rules = fair_rules(part)
     types, most = len(rules["types"]), float(rules.get("nudge", 0.0))
@@ -123,7 +123,7 @@ def confirm_outcome_hash(
         record: this agent's measurements.
 
     Raises:
-        Disagreement: naming the neighbour.
+        OutcomeDisagreement: naming the neighbour.
     """
     own = hashlib.sha256(repr([round(x * HASH_ROUNDING_SCALE) for x in computed]).encode()).digest()
 

@@ -51,7 +51,7 @@ class TaxProgram:
         achieve this margin.
 
         Raises:
-            Unsolved: with the solver's message.
+            TaxProgramUnsolved: with the solver's message.
         """
         limits = [(None if self.size is None else -self.size, self.size)] * self.variables
         found = _solve_linear_program(

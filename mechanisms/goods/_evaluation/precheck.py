@@ -73,7 +73,7 @@ def estimate_contraction(game: Game) -> ContractionEstimate:
     """Compute centrally the parameters and contraction bound that the agents will agree on.
 
     Raises:
-        NoGuarantee: if the agents would refuse to play.
+        NoConvergenceGuarantee: if the agents would refuse to play.
         ValueError: if a parameter is invalid.
     """
     rules = goods_rules(game.rules)

@@ -127,7 +127,7 @@ def allocate(
         answering: a deviating strategy, or None to play best responses.
 
     Raises:
-        ValueError, NoGuarantee: see ``prepare``.
+        ValueError, NoConvergenceGuarantee: see ``prepare``.
     """
     rules = goods_rules(part.rules)
     utility = utility_of(part)
@@ -188,7 +188,8 @@ def prepare(part: AgentConfig, utility: Utility) -> Generator[Say, Heard, GoodsS
 
     Raises:
         ValueError: if the rules name an unknown mechanism or stopping rule.
-        NoGuarantee: if best response is not a contraction and the rules do not set ``unguaranteed``.
+        NoConvergenceGuarantee: if best response is not a contraction and the rules do not set
+            ``unguaranteed``.
     """
     rules = goods_rules(part.rules)
     contraction_formulas(rules["mechanism"])

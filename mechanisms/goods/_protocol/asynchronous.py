@@ -43,7 +43,7 @@ def allocate_freely(part: AgentConfig, resume: Any = None) -> Protocol:
 
     Raises:
         ValueError: for an unknown mechanism or stopping rule, or dynamics other than Cournot.
-        NoGuarantee: see ``vicinal.mechanisms.goods._protocol.agent.prepare``.
+        NoConvergenceGuarantee: see ``vicinal.mechanisms.goods._protocol.agent.prepare``.
     """
     rules = goods_rules(part.rules)
     if rules["learning"] != "cournot":

@@ -114,7 +114,7 @@ def compute_parameters_centrally(
     ``agree_on_parameters``, bit for bit.
 
     Raises:
-        NoGuarantee, ValueError: as the agents would.
+        NoConvergenceGuarantee, ValueError: as the agents would.
     """
     choices = [choose_parameters(routes, rules, utility) for routes, utility in everybody]
     asks = [next(choice) for choice in choices]
@@ -155,7 +155,8 @@ def choose_parameters(
         utility: this agent's utility. Only its curvature bounds and separability are used.
 
     Raises:
-        NoGuarantee: at every agent after the same query, if a bound below 1 is required and not met.
+        NoConvergenceGuarantee: at every agent after the same query, if a bound below 1 is required and not
+            met.
         ValueError: for an unknown method, xi or delta out of range, or a curvature outside (1/eta, eta).
     """
     condition = contraction_formulas(rules["mechanism"])

@@ -55,8 +55,8 @@ def block(parts: Mapping[AgentId, AgentConfig]) -> Block:
         parts: member -> its configuration, which must satisfy ``fits``.
 
     Raises:
-        Misaligned: if members stop in different rounds.
-        Diverged, ValueError, NoGuarantee: see ``allocate``.
+        ProtocolMisaligned: if members stop in different rounds.
+        Diverged, ValueError, NoConvergenceGuarantee: see ``allocate``.
     """
     members = tuple(sorted(parts))
     utilities = {i: utility_of(parts[i]) for i in members}

@@ -33,7 +33,7 @@ def solve_with_cvxpy(
         contracts: each agent's contract, which supplies the links, rows and groups.
         valuations: each agent's valuation, as the scenario describes it.
     Raises:
-        NotSolved: if the solver fails or a valuation family is unknown.
+        OptimumNotFound: if the solver fails or a valuation family is unknown.
     """
     from vicinal.mechanisms.network._protocol.contracts.linear import LinearContract
 

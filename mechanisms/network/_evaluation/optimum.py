@@ -179,7 +179,8 @@ def solve_welfare_program(problem: WelfareProgram, valuations: Mapping[AgentId, 
     """Return the allocation that maximises the sum of the agents' utilities, with its link prices.
 
     Raises:
-        NotSolved: if the KKT conditions are violated by more than 1e-7 of the size of their terms.
+        WelfareProgramNotSolved: if the KKT conditions are violated by more than 1e-7 of the size of their
+            terms.
     """
     x, prices, residual = _solve_by_levels(problem, valuations, _MAX_LEVELS)
     allocation = {i: float(x[k]) for k, members in enumerate(problem.sharing) for i in members}

@@ -193,7 +193,7 @@ def run_summary_agent(
         answering: a deviating strategy, or None to play best responses.
 
     Raises:
-        ValueError, NoGuarantee: see ``run_setup_phase`` and ``compute_checked_parameters``.
+        ValueError, NoConvergenceGuarantee: see ``run_setup_phase`` and ``compute_checked_parameters``.
     """
     rules = goods_rules(part.rules)
     utility = utility_of(part)
@@ -254,7 +254,7 @@ def run_summary_agent_async(
 
     Raises:
         ValueError: as for ``run_summary_agent``, and for dynamics other than Cournot.
-        NoGuarantee: as for ``run_summary_agent``.
+        NoConvergenceGuarantee: as for ``run_summary_agent``.
     """
     rules = goods_rules(part.rules)
     if rules["learning"] != "cournot":
@@ -337,7 +337,8 @@ def compute_checked_parameters(
     aggregated over the spanning tree.
 
     Raises:
-        NoGuarantee: at every agent, if the certificate is not below 1 and ``unguaranteed`` is not set.
+        NoConvergenceGuarantee: at every agent, if the certificate is not below 1 and ``unguaranteed`` is not
+            set.
         ValueError: see ``compute_parameters``.
     """
     agreed = compute_parameters(tree, curvature_bounds_of_utility(utility, rules), rules, "features" in rules)

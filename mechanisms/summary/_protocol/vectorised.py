@@ -59,8 +59,8 @@ def block(parts: Mapping[AgentId, AgentConfig]) -> Block:
         parts: member -> its configuration, which must satisfy ``fits``.
 
     Raises:
-        Misaligned: if members stop in different rounds.
-        Diverged, ValueError, NoGuarantee: see ``run_summary_agent``.
+        ProtocolMisaligned: if members stop in different rounds.
+        Diverged, ValueError, NoConvergenceGuarantee: see ``run_summary_agent``.
     """
     members = tuple(sorted(parts))
     if (whole := start_whole_network({i: parts[i] for i in members})) is not None:

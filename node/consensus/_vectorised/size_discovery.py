@@ -36,7 +36,7 @@ def discover_size_and_diameter(
 
     Raises:
         ValueError: if neighbours report more than MOST_AGENTS agents. The message names the neighbour.
-        Misaligned: if members finish in different rounds, which honest neighbours never cause.
+        ProtocolMisaligned: if members finish in different rounds, which honest neighbours never cause.
     """
     roll = _AgentNumbering(tuple(edges.members))
     speakers = edges.speaker.tolist()

@@ -81,7 +81,7 @@ class VectorisedTreeCounters:
         Returns:
             Whether all members stop after this round.
         Raises:
-            Misaligned: if only some of them stop.
+            ProtocolMisaligned: if only some of them stop.
         """
         theirs = np.array([said[j] for j in self._outside], dtype=np.int64).reshape(-1, 2)
         least = self._count.copy()

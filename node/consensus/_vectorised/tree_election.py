@@ -74,7 +74,7 @@ def elect_spanning_tree(
     in ascending order of id.
 
     Raises:
-        Misaligned: if the graph is not connected.
+        ProtocolMisaligned: if the graph is not connected.
     """
     count = edges.count
     receiver = edges.owner

@@ -67,7 +67,8 @@ def solve_private_goods(
     Returns:
         agent -> x_i*, shape (K,).
     Raises:
-        NotExpressible, NotSolved.
+        UtilityNotExpressible: if a user-defined utility cannot be expressed in cvxpy.
+        OptimumNotFound: if the solver fails.
     """
     cp = import_cvxpy()
     agents = sorted(utilities)

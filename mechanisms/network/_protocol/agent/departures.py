@@ -51,9 +51,9 @@ def plan_exchange_after_departures(
     Returns:
         The possibly reduced local problem, and the exchange plan.
     Raises:
-        TooFew: if the reduced problem is invalid. All agents of the component raise it in the same round with
-            the same text, which names an agent and its link.
-        Unreachable, Contradiction: as in ``measure_exchange_rounds``, if no agent is missing.
+        ComponentTooSmall: if the reduced problem is invalid. All agents of the component raise it in the same
+            round with the same text, which names an agent and its link.
+        LinkUsersUnreachable, LinkParametersDiffer: as in ``measure_exchange_rounds``, if no agent is missing.
     """
     try:
         wires = yield from measure_exchange_rounds(part, own, routes, way)
@@ -108,7 +108,7 @@ def _check_all_can_continue(part: AgentConfig, routes: Routes, reason: str) -> G
     error.
 
     Raises:
-        TooFew: at every agent if any reason is given, with the reason of the lowest agent id.
+        ComponentTooSmall: at every agent if any reason is given, with the reason of the lowest agent id.
     """
     whose = f"agent {part.agent}: {reason}"[:MAX_ERROR_TEXT_LENGTH] if reason else ""
     told = yield from set_flooding(

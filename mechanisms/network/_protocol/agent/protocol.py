@@ -128,9 +128,9 @@ def run_network_agent(
         behave: maps the honest price-taking behaviour to a deviating one; None for an honest agent.
     Raises:
         ValueError: if the contract rejects the input.
-        Unreachable: at every agent in the same round, if a link lacks relays.
+        LinkUsersUnreachable: at every agent in the same round, if a link lacks relays.
         ComponentTooSmall: at every agent in the same round, if departures have made the problem invalid.
-        Contradiction: if the members of a link have different settings for it.
+        LinkParametersDiffer: if the members of a link have different settings for it.
     """
     rules = network_rules(part)
     scales: tuple[float, ...] | None = None

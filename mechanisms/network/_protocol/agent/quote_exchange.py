@@ -111,9 +111,9 @@ def measure_exchange_rounds(
     unless one round of flooding completes all tables.
 
     Raises:
-        Unreachable: at every agent in the same round, if a link lacks relays.
-        Absent: at every agent in the same round, if a member or relay of any link is missing.
-        Contradiction: if the members of a link have different settings for it.
+        LinkUsersUnreachable: at every agent in the same round, if a link lacks relays.
+        LinkMemberAbsent: at every agent in the same round, if a member or relay of any link is missing.
+        LinkParametersDiffer: if the members of a link have different settings for it.
     """
     diameter, rounds = routes.diameter, 1
     there = frozenset(routes.agents)
@@ -186,7 +186,7 @@ def exchange_quotes(
         kind: the message kind.
         widths: the length of an entry in each channel.
     Raises:
-        Withheld: if a neighbour did not send the required data.
+        QuoteWithheld: if a neighbour did not send the required data.
     """
     if not wires.height:
         flooded: FloodResult = yield from flood_quotes(

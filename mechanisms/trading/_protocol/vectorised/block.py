@@ -69,7 +69,7 @@ def block(parts: Mapping[AgentId, AgentConfig]) -> Block:
     Small groups, best-response dynamics and needs with per-link coefficients run one agent at a time.
 
     Raises:
-        Misaligned: if members stop in different rounds.
+        ProtocolMisaligned: if members stop in different rounds.
     """
     parts = dict(sorted(parts.items()))
     hears = {i: part.in_neighbours for i, part in parts.items()}
