@@ -17,6 +17,7 @@ from vicinal.runner._record.arrow import (
     number_column,
     sorted_codes,
 )
+from vicinal.runner._record.directory import read_json_object
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
@@ -28,6 +29,8 @@ if TYPE_CHECKING:
     from vicinal.runner._record.columns import Integers
 
 COSTS_FILE = "costs.parquet"
+# The file's name in a run that stores a data file of the user under the usual name.
+_OTHER_COSTS_FILE = "vicinal-costs.parquet"
 # Version of the file's format, stored under the Parquet metadata key ``_FORMAT_KEY``.
 FORMAT = 1
 _FORMAT_KEY = b"vicinal.costs_format"
@@ -88,7 +91,7 @@ def write_costs(directory: Path, costs: Costs) -> None:
     counts = [number_column(column) for column in (costs.round, costs.messages, costs.bytes)]
     columns = [category_column(costs.agents, costs.agent), *counts]
     table = pa.Table.from_arrays(columns, names=_COLUMNS, metadata={_FORMAT_KEY: str(FORMAT)})
-    with atomic_record_file(directory / COSTS_FILE) as temporary:
+    with atomic_record_file(_locate_costs(directory)) as temporary:
         pq.write_table(table, temporary, compression="zstd")
 
 
@@ -98,7 +101,7 @@ def read_costs(directory: Path) -> Costs | None:
     Raises:
         UserError: if the file is damaged or has another format.
     """
-    path = directory / COSTS_FILE
+    path = _locate_costs(directory)
     if not path.is_file():
         return None
     import pyarrow.parquet as pq
@@ -119,3 +122,9 @@ def read_costs(directory: Path) -> Costs | None:
     table = table.unify_dictionaries().combine_chunks()
     agents, agent = sorted_codes(table.column("agent").chunk(0))
     return Costs(agents, agent, *(column_to_numpy(table.column(name).chunk(0)) for name in _COLUMNS[1:]))
+
+
+def _locate_costs(directory: Path) -> Path:
+    meta = directory / "meta.json"
+    is_taken = meta.is_file() and COSTS_FILE in read_json_object(meta).get("code", ())
+    return directory / (_OTHER_COSTS_FILE if is_taken else COSTS_FILE)

@@ -42,3 +42,12 @@ def test_a_damaged_file_and_a_later_format_are_refused(tmp_path):
     path.write_bytes(b"cut off")
     with pytest.raises(UserError, match=r"costs\.parquet: cannot be read"):
         read_costs(tmp_path)
+
+
+def test_a_data_file_of_the_user_with_the_same_name_is_neither_read_nor_replaced(tmp_path):
+    (tmp_path / "meta.json").write_text('{"code": {"costs.parquet": "0f"}}')
+    (tmp_path / "costs.parquet").write_bytes(b"tariffs")
+    assert read_costs(tmp_path) is None
+    write_costs(tmp_path, Costs.from_rows(ROWS))
+    assert read_costs(tmp_path).bytes.sum() == 62
+    assert (tmp_path / "costs.parquet").read_bytes() == b"tariffs"
