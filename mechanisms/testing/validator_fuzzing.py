@@ -9,6 +9,7 @@ import numpy as np
 from vicinal.broker import codec
 from vicinal.interface.registry import protocol_of
 from vicinal.mechanisms.testing.report import Finding, WorstCase
+from vicinal.node.protocol._contract import format_round
 from vicinal.node.protocol.block import step_protocols_in_turn
 
 if TYPE_CHECKING:
@@ -74,7 +75,7 @@ def _collect_sample_messages(
                     ):
                         seen.add(form)
                         arrived = codec.unpack(codec.pack(word))
-                        yield f"agent {i}, round {round_} ({say.kind})", accepts, arrived, j
+                        yield format_round(i, round_, say.kind), accepts, arrived, j
         try:
             spoken = block.send({})
         except StopIteration:

@@ -8,6 +8,7 @@ from vicinal.broker import codec, topics
 from vicinal.node._driver.rejections import RejectionLog
 from vicinal.node._driver.store import ENTRY_LIMIT, StoredState
 from vicinal.node.protocol import Factory, Heard, Protocol, Say
+from vicinal.node.protocol._contract import format_round, require_say
 from vicinal.node.protocol._user_code import format_user_error_location
 from vicinal.node.protocol._validation import describe_rejection
 from vicinal.node.protocol._wire_format import wire_format_of
@@ -205,6 +206,9 @@ class ProtocolInstance:
                     if j in messages and (own := messages[j].told) is not None:
                         direct[j] = own
                 say = self._protocol.send(Heard(bodies, direct, gone))
+            if not isinstance(say, Say):
+                require_say(say, self._protocol)
+            if messages is not None:
                 self.round += 1
         except StopIteration as stop:
             self.result = stop.value
@@ -264,9 +268,7 @@ class ProtocolInstance:
         """
         if isinstance(error, AgentError):
             return error
-        text = (
-            f"agent {self._agent}, round {self.round} ({self.message_kind}): {type(error).__name__}: {error}"
-        )
+        text = f"{format_round(self._agent, self.round, self.message_kind)}: {type(error).__name__}: {error}"
         text += format_user_error_location(error)
         # If one driver runs several agents, the exception's notes name the agent that failed.
         if notes := getattr(error, "__notes__", ()):

@@ -5,7 +5,11 @@ snapshot.
 from __future__ import annotations
 
 import inspect
+from functools import partial
 from typing import TYPE_CHECKING
+
+from vicinal.node.protocol._contract import start_protocol
+from vicinal.node.protocol._user_code import is_bundled
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -15,16 +19,18 @@ if TYPE_CHECKING:
 
 def add_resume_parameter(protocol: Callable[..., Protocol]) -> Callable[..., Protocol]:
     """Return a version of ``protocol`` that can be called with (config, snapshot). If the protocol takes only
-    a config, the wrapper ignores the snapshot; otherwise the protocol is returned unchanged.
+    a config, the wrapper ignores the snapshot.
     """
 
     def from_start(config: AgentConfig, resume: object = None) -> Protocol:
         # Ignore the snapshot `resume`. No snapshots are saved for a protocol that runs inside `yield from`,
         # so a restarted agent recovers by replaying its message log instead.
-        return (yield from protocol(config))
+        return (yield from start_protocol(protocol, config))
 
     try:
         inspect.signature(protocol).bind(None, None)
     except TypeError:
         return from_start
-    return protocol
+    if is_bundled(protocol) or inspect.isgeneratorfunction(protocol):
+        return protocol
+    return partial(start_protocol, protocol)

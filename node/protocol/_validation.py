@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from vicinal.broker import codec
+from vicinal.node.protocol._contract import format_round
 from vicinal.node.protocol.errors import AgentError
 
 if TYPE_CHECKING:
@@ -42,7 +43,7 @@ def describe_rejection(
             return None
     except Exception as error:
         cause = error
-    validator = f"agent {receiver}, round {round_} ({say.kind}): {'accepts_told' if direct else 'accepts'}"
+    validator = f"{format_round(receiver, round_, say.kind)}: {'accepts_told' if direct else 'accepts'}"
     message = f"the message {format_body(body)} from {sender}"
     if cause is not None:
         raise AgentError(f"{validator} raised {type(cause).__name__}: {cause}, on {message}") from cause

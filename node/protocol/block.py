@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from vicinal.broker.codec import STANDARD_FORMAT, WireFormat
+from vicinal.node.protocol._contract import format_round, require_generator, require_say
 from vicinal.node.protocol._declarations import TwoWaySay
 from vicinal.node.protocol._validation import as_decoded_by_receiver, describe_rejection, format_body
 from vicinal.node.protocol.agent_config import AgentId
@@ -158,12 +159,14 @@ def step_protocols_in_turn(
             yielded_in[i] = round_ + 1
             try:
                 next_says[i] = next_say = protocols[i].send(heard)
+                if not isinstance(next_say, Say):
+                    require_say(next_say, protocols[i])
                 if next_say.body is not say.body or next_say.to:
                     next_changed.add(i)
             except StopIteration as stop:
                 results[i] = stop.value
             except Exception as error:
-                error.add_note(f"agent {i}, round {round_} ({say.kind})")
+                error.add_note(format_round(i, round_, say.kind))
                 raise
 
         if results and next_says:
@@ -180,9 +183,11 @@ def _start_protocols(protocols: Mapping[AgentId, Protocol]) -> dict[AgentId, Say
     says = {}
     for i in sorted(protocols):
         try:
+            require_generator(protocols[i])
             says[i] = next(protocols[i])
+            require_say(says[i], protocols[i])
         except Exception as error:
-            error.add_note(f"agent {i}, round 0 ()")
+            error.add_note(format_round(i, 0))
             raise
     return says
 
@@ -230,7 +235,7 @@ def _simulate_transmission(say: Say, body: object, sender: AgentId, round_: int,
         return as_decoded_by_receiver(body, wire)
     except (TypeError, ValueError) as error:
         error.args = (f"{error}; the message is {format_body(body)}",)
-        error.add_note(f"agent {sender}, round {round_} ({say.kind})")
+        error.add_note(format_round(sender, round_, say.kind))
         raise
 
 

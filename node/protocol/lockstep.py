@@ -11,6 +11,7 @@ from itertools import islice
 from typing import TYPE_CHECKING, Any
 
 from vicinal.broker import codec
+from vicinal.node.protocol._contract import format_round
 from vicinal.node.protocol.block import step_protocols_in_turn
 from vicinal.node.protocol.errors import ProtocolMisaligned
 from vicinal.node.protocol.protocol import Heard, Protocol, Say
@@ -118,5 +119,5 @@ def _check_encodable(round_: int, says: Mapping[AgentId, Say], wire: codec.WireF
         try:
             codec.encode(codec.Prefix("", i, 0, wire=wire), 0, round_, say.kind, say.body, dict(say.to))
         except (TypeError, ValueError) as error:
-            error.add_note(f"agent {i}, round {round_} ({say.kind})")
+            error.add_note(format_round(i, round_, say.kind))
             raise

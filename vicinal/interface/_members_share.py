@@ -12,6 +12,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from vicinal.node.consensus.survey import survey
+from vicinal.node.protocol._contract import start_protocol
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
@@ -51,7 +52,10 @@ def start_with_capacity_share(
     By default this is the full capacity. With ``recovery.capacity = "members"``, it is the share of the
     agent's connected component.
     """
-    return _run_on_share(factory, part, resume) if MEMBERS_SHARE in part.rules else factory(part, resume)
+    if MEMBERS_SHARE in part.rules:
+        return _run_on_share(factory, part, resume)
+    protocol: Protocol = start_protocol(factory, part, resume)
+    return protocol
 
 
 def _run_on_share(

@@ -18,6 +18,7 @@ from vicinal.interface.outcome import AgentResult, Column, OutcomeSpec
 from vicinal.interface.strategies import STRATEGIES, Strategy
 from vicinal.node.consensus.spanning_tree import require_parent_listens
 from vicinal.node.consensus.survey import survey
+from vicinal.node.protocol._contract import locate_definition, require_say, start_protocol
 from vicinal.node.protocol.errors import AgentError
 from vicinal.node.protocol.imports import import_object
 
@@ -167,10 +168,13 @@ def run_agent(config: AgentConfig, resume: None = None, strategy: Strategy | Non
             raise ValueError(f"{config.rules['mechanism']} supports only the strategies scale and exaggerate")
         private = mechanism.misreport(private, strategy.size)
     routes = yield from survey(config.agent)
-    protocol = mechanism.protocol(config.agent, private, routes)
+    protocol = start_protocol(mechanism.protocol, config.agent, private, routes)
     result, rounds = yield from _run_counting_rounds(protocol, config, routes)
     if not isinstance(result, AgentResult):
-        raise TypeError(f"protocol() returned {result!r}; expected an Allocation or another AgentResult")
+        raise TypeError(
+            f"protocol() returned {result!r}; expected an Allocation or another AgentResult"
+            f"{locate_definition(mechanism.protocol)}"
+        )
     for column in mechanism.outcome.columns if mechanism.outcome else ():
         if not all(map(math.isfinite, collect_numbers(value := getattr(result, column.name, None)))):
             shown = list(value) if isinstance(value, tuple) else value
@@ -185,9 +189,11 @@ def _run_counting_rounds(
 ) -> Generator[Say, Heard, tuple[object, int]]:
     """Run a protocol, and return its result and its number of rounds."""
     rounds = 0
+    tables = ("to", "record") if config.record_every else ("to",)
     try:
         say = next(protocol)
         while True:
+            require_say(say, protocol, tables)
             require_parent_listens(say, config, routes.agents[0])
             heard = yield copy_if_mutable(say)
             rounds += 1 + heard.skipped

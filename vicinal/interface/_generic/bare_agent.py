@@ -11,11 +11,15 @@ from typing import TYPE_CHECKING, Any
 from vicinal.interface._generic.measurements import add_initial_names, flatten_measurements
 from vicinal.interface._message_copies import copy_if_mutable, copy_received
 from vicinal.interface.outcome import AgentResult
+from vicinal.node.protocol import Say
+from vicinal.node.protocol._contract import locate_definition, name_function, require_say, start_protocol
 from vicinal.node.protocol.imports import import_object
 from vicinal.node.protocol.plain_data import to_plain_data
 
 if TYPE_CHECKING:
-    from vicinal.node.protocol import AgentConfig, Protocol, Say
+    from collections.abc import Callable
+
+    from vicinal.node.protocol import AgentConfig, Protocol
 
 
 @dataclass(frozen=True)
@@ -41,12 +45,12 @@ def run_agent(config: AgentConfig, resume: object = None) -> Protocol:
     records_initial = config.rules.get("record_initial") and resume is None
     config = replace(config, utility=copy.deepcopy(config.private["value"]), contract=copy.deepcopy(rules))
     resumable = "resume" in inspect.signature(function).parameters
-    protocol = function(config, resume=resume) if resumable else function(config)
+    protocol = start_protocol(function, config, **({"resume": resume} if resumable else {}))
     omitted: dict[str, str] = {}
     # Forward the user's messages with a loop instead of `yield from`, because no snapshots for crash recovery
     # are saved while a protocol is inside `yield from`.
     try:
-        say = _with_flat_record(next(protocol), omitted)
+        say = _prepare_message(next(protocol), protocol, omitted)
         if records_initial and say.record:
             # Without its snapshot, a restart from this message starts afresh, and records them again.
             say = replace(say, record=add_initial_names(say.record), snapshot=None)
@@ -54,10 +58,10 @@ def run_agent(config: AgentConfig, resume: object = None) -> Protocol:
             if say.snapshot is not None and not (resumable and protocol.gi_yieldfrom is None):
                 say = replace(say, snapshot=None)
             heard = yield copy_if_mutable(say)
-            say = _with_flat_record(protocol.send(copy_received(heard)), omitted)
+            say = _prepare_message(protocol.send(copy_received(heard)), protocol, omitted)
     except StopIteration as stop:
         returned = stop.value
-    result = ReturnValue(_to_json_data(returned))
+    result = ReturnValue(_to_json_data(returned, function))
     if omitted and config.record_every:
         result = PartlyRecordedValue(result.value, omitted)
     if isinstance(returned, AgentResult):
@@ -65,20 +69,25 @@ def run_agent(config: AgentConfig, resume: object = None) -> Protocol:
     return result
 
 
-def _with_flat_record(say: Say, omitted: dict[str, str]) -> Say:
+def _prepare_message(say: Say, protocol: Protocol, omitted: dict[str, str]) -> Say:
+    """Check what the user's protocol has yielded, and return it with its measurements flattened."""
+    if type(say) is not Say or type(say.to) is not dict:
+        require_say(say, protocol, ("to",))
     if say.record is None:
         return say
+    if type(say.record) is not dict:
+        require_say(say, protocol, ("record",))
     flat = flatten_measurements(say.record, omitted)
     return say if flat is say.record else replace(say, record=flat)
 
 
-def _to_json_data(returned: object) -> Any:
+def _to_json_data(returned: object, function: Callable[..., Protocol]) -> Any:
     try:
         return json.loads(
             json.dumps(to_plain_data(returned), allow_nan=False, default=lambda array: array.tolist())
         )
     except (AttributeError, TypeError, ValueError):
         raise ValueError(
-            f"the protocol returned {returned!r}; "
-            "expected finite numbers, arrays, text, lists, dicts or a dataclass"
+            f"the protocol returned {returned!r}; expected finite numbers, arrays, text, lists, dicts or a "
+            f"dataclass from {name_function(function)}{locate_definition(function)}"
         ) from None
