@@ -196,6 +196,18 @@ def encode(src: Prefix, epoch: int, round: int, kind: str, body: object, told: o
     return message
 
 
+def encode_body(body: object, wire: WireFormat) -> bytes:
+    """Encode a body as ``encode`` does within a message. The size limit is not checked.
+
+    Raises:
+        TypeError, ValueError: as for ``encode``.
+    """
+    if not is_all_finite(body):
+        raise ValueError(_explain_not_finite(wire))
+    packed: bytes = (_PACKERS.typed if wire.typed_arrays else _PACKERS.standard).pack(body)
+    return packed
+
+
 def _explain_not_finite(wire: WireFormat) -> str:
     text = "a number in the message is not finite"
     if wire.is_for_user_code:

@@ -286,8 +286,13 @@ class SynchronySection(Section):
         title="the time that one step of an agent may take, before the run fails as stalled",
         description="a number of seconds in (0, 86400]; without it 60, and 10 CPU seconds for async agents",
     )
+    exact: bool | None = Field(
+        default=None,
+        title="whether your own protocol gives the bits of separate processes in every mode",
+        description="true or false; without it lockstep delivers copies of what was sent",
+    )
 
-    _dump_optional_keys = omit_absent_from_dumps("step_timeout")
+    _dump_optional_keys = omit_absent_from_dumps("step_timeout", "exact")
 
     @model_validator(mode="after")
     def _check_keys_match_mode(self) -> SynchronySection:

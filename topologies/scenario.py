@@ -21,7 +21,7 @@ from vicinal.interface._payment_rules import load_scenario_mechanism
 from vicinal.interface.errors import Invalid, ScenarioError, did_you_mean, format_for_error, invalid
 from vicinal.interface.game import Game
 from vicinal.interface.plugins import BadFamily
-from vicinal.interface.registry import select_protocol
+from vicinal.interface.registry import is_user_protocol, select_protocol
 from vicinal.node.protocol._async_rules import ASYNC_MECHANISM, has_async_agents
 from vicinal.node.protocol._user_code import is_bundled
 from vicinal.topologies import _membership_checks as membership
@@ -180,7 +180,11 @@ class LoadedScenario:
 
     def game(self) -> Game:
         """Return the rules, private inputs and graph as a ``Game``."""
-        return Game(self.contract(), self.utilities, self.graph, _expected=self._expected)
+        rules = self.contract()
+        config_fields: dict[str, Any] = {"_exact": bool(self.spec.synchrony.exact)}
+        if is_user_protocol(rules):
+            config_fields |= {"seed": self.spec.seed, "_is_user_protocol": True}
+        return Game(rules, self.utilities, self.graph, _expected=self._expected, _config_fields=config_fields)
 
     @cached_property
     def _expected(self) -> ExpectedAnswer | None:

@@ -17,7 +17,7 @@ EXTRA_REQUIREMENTS = {
     "plot": ("matplotlib>=3.8",),
     "compose": ("cryptography>=42", "pyyaml>=6.0.1"),
     "check": ("cvxpy>=1.5", "clarabel>=0.11"),
-    "convex": ("clarabel>=0.10", "scipy>=1.11", "threadpoolctl>=3.2"),
+    "convex": ("clarabel>=0.10", "scipy>=1.11"),
     "page": ("starlette>=0.40", "uvicorn>=0.30"),
     "taxes": ("scipy>=1.11",),
     "feeder": ("simbench>=1.6",),

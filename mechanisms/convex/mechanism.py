@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from vicinal.runner._judge.result import Result
     from vicinal.topologies.model import Scenario
 
-_SOLVER_PACKAGES = ("clarabel", "scipy", "threadpoolctl")
+_SOLVER_PACKAGES = ("clarabel", "scipy")
 
 
 class Clearing(Mechanism):

@@ -46,6 +46,8 @@ class AgentConfig:
         on_state_loss: whether all agents ``restart`` in a new epoch when one has lost its state, or that
             agent starts over alone to ``rejoin`` the current epoch. Rejoining needs asynchronous mode.
         keyring: the agent's keys for masked sums, or None. It holds a secret, so never store or print it.
+        seed: the scenario's seed, for your own protocols. For random numbers that survive a crash, use
+            ``random.Random(f"{config.seed}/{config.agent}/{round}")``.
     """
 
     agent: AgentId
@@ -65,6 +67,12 @@ class AgentConfig:
     keyring: Keyring | None = field(default=None, repr=False)
     # The format of the messages, if ``rules`` are the user's own and so cannot state it.
     _wire_format: WireFormat | None = field(default=None, repr=False, compare=False)
+    # Bundled protocols do not get the seed, because it also determines the others' sampled inputs.
+    seed: int = field(default=0, kw_only=True)
+    # Whether a scenario runs a user's code as the protocol, which is then watched for the usual mistakes.
+    _is_user_protocol: bool = field(default=False, repr=False, compare=False, kw_only=True)
+    # The scenario's ``synchrony.exact``.
+    _exact: bool = field(default=False, repr=False, compare=False, kw_only=True)
 
     @property
     def private(self) -> Mapping[str, Any]:
@@ -130,6 +138,9 @@ class AgentConfig:
             del data["on_state_loss"]  # earlier versions refuse unknown keys
         if self.keyring is None:
             del data["keyring"]
+        for name in ("seed", "_is_user_protocol", "_exact"):
+            if not data[name]:
+                del data[name]
         return data
 
     @classmethod

@@ -53,6 +53,9 @@ environment = { kind = "private-inputs", values = { attic = 26, bedroom = 19, ki
 mechanism = { name = "async", function = "my_agent:agent", duration = 5, eventually = ["my_agent:all_agree"] }
 faults.loss = 0.1
 """)
+_PROTOCOL_SYNCHRONY = """
+[synchrony]
+exact = true                  # lockstep and virtual time give the same bits as separate processes"""
 # A protocol function decides for itself when to return, so the usual comments on [stopping] would mislead.
 _PROTOCOL_STOPPING = """
 # The run fails unless every return value is within tolerance * scale of the expected answer.
@@ -124,7 +127,9 @@ def build_template(mechanism: str) -> str:
         section = getattr(spec, name)
         unused = name == "utilities" and not plugins.environment(spec.environment.kind).takes_utilities
         unused |= name == "stopping" and plugins.names_async_agents(mechanism)
-        if name == "stopping" and mechanism == "protocol":
+        if name == "synchrony" and mechanism == "protocol":
+            lines.append(_PROTOCOL_SYNCHRONY)
+        elif name == "stopping" and mechanism == "protocol":
             lines.append(_PROTOCOL_STOPPING)
         elif isinstance(section, BaseModel) and not unused and (name in data or name in _SECTIONS):
             summary = " ".join((type(section).__doc__ or "").split()).replace("``", "`")

@@ -41,6 +41,8 @@ class Game:
     graph: nx.DiGraph
     # The values that the agents of a protocol function should return. It is in no agent's configuration.
     _expected: ExpectedAnswer | None = field(default=None, repr=False, compare=False, kw_only=True)
+    # The fields of every ``AgentConfig`` that a scenario sets besides the rules, such as the seed.
+    _config_fields: Mapping[str, Any] = field(default_factory=dict, repr=False, compare=False, kw_only=True)
 
     @property
     def private(self) -> Mapping[AgentId, PrivateInput]:
@@ -69,6 +71,7 @@ class Game:
         from vicinal.node.protocol.agent_config import AgentConfig
 
         keyrings = draw_keyrings([*self.graph], self.rules[MASKED_SUMS]) if MASKED_SUMS in self.rules else {}
+        more = {**self._config_fields, **more}
         return {
             i: AgentConfig(
                 agent=i,

@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 from threadpoolctl import ThreadpoolController
 
+from vicinal.broker._system.blas_threads import set_blas_threads
 from vicinal.broker.codec import SIZE_LIMIT
 from vicinal.interface.outcome import AgentResult
 from vicinal.mechanisms.convex._protocol.batteries import locate_batteries, repair_battery_schedules
@@ -235,17 +236,6 @@ def _scan_for_blas(with_scipy: bool) -> list[Any]:
     return list(ThreadpoolController().select(user_api="blas").lib_controllers)
 
 
-def _set_blas_threads(library: Any, count: int) -> None:
-    """Set the number of threads of a BLAS library, from any Python thread.
-
-    Recent versions of threadpoolctl ignore the request if another Python thread set the number before.
-    """
-    release = getattr(library, "clear_controlling_thread", lambda force: None)
-    release(force=True)
-    library.set_num_threads(count)
-    release(force=True)
-
-
 @contextmanager
 def single_threaded_blas() -> Iterator[None]:
     """Limit BLAS to one thread, because results depend on the number of threads. Also silence NumPy's
@@ -254,12 +244,12 @@ def single_threaded_blas() -> Iterator[None]:
     with _BLAS_LOCK, np.errstate(all="ignore"):
         threaded = [(blas, count) for blas in _find_blas() if (count := blas.get_num_threads()) != 1]
         for blas, _ in threaded:
-            _set_blas_threads(blas, 1)
+            set_blas_threads(blas, 1)
         try:
             yield
         finally:
             for blas, count in threaded:
-                _set_blas_threads(blas, count)
+                set_blas_threads(blas, count)
 
 
 @cache
