@@ -4,7 +4,7 @@ PYTHON ?= $(shell for p in python3.13 python3.12 python3.11 python3; do \
 VENV := .venv
 BIN := $(VENV)/bin
 
-.PHONY: demo thesis test test-quick test-changed test-lowest test-slow test-pythons test-docker test-kubernetes test-machines simulate lint types check docs bench images demos docker-demo clean
+.PHONY: demo thesis test test-extended test-all test-quick test-changed test-lowest test-slow test-pythons test-docker test-kubernetes test-machines simulate lint types check docs bench images demos docker-demo clean
 
 demo: $(VENV)/.demo
 	$(BIN)/vicinal run topologies/transformer-8.toml
@@ -19,9 +19,18 @@ thesis: $(VENV)/.demo
 # again.
 PYTEST = PYTHONDONTWRITEBYTECODE= $(BIN)/python -m pytest -n auto --maxprocesses 4 --dist loadfile --no-loadscope-reorder
 
-# DURATIONS=25 lists the 25 slowest tests.
+# The suite has two parts, which tests/parts.py defines: `test` runs the core, `test-extended` the rest, and `test-all`
+# both. DURATIONS=25 lists the 25 slowest tests.
+SUITE = $(PYTEST) $(if $(DURATIONS),--durations $(DURATIONS))
+NOT_ON_REQUEST := not slow and not docker and not kubernetes and not machines
 test: $(VENV)/.installed
-	$(PYTEST) $(if $(DURATIONS),--durations $(DURATIONS))
+	$(SUITE) -m 'not extended and $(NOT_ON_REQUEST)'
+
+test-extended: $(VENV)/.installed
+	$(SUITE) -m 'extended and $(NOT_ON_REQUEST)'
+
+test-all: $(VENV)/.installed
+	$(SUITE) -m '$(NOT_ON_REQUEST)'
 
 # Round counts over many seeds and on large graphs. They must pass before a release.
 test-slow: $(VENV)/.installed
@@ -31,7 +40,7 @@ test-slow: $(VENV)/.installed
 QUICK := structure/test_imports.py interface topologies runner/pytest_plugin runner/check runner/sweep \
 	runner/show/test_outcome.py mechanisms/test_families.py node/driver/test_agent.py node/driver/test_recovery.py \
 	released/test_former_interface.py
-IN_PROCESS := -m 'not processes and not broker and not slow and not docker and not kubernetes and not machines'
+IN_PROCESS := -m 'not processes and not broker and $(NOT_ON_REQUEST)'
 test-quick: $(VENV)/.installed
 	$(PYTEST) $(IN_PROCESS) $(addprefix tests/,$(QUICK))
 

@@ -1,0 +1,54 @@
+"""Test the markers that divide the suite into the core and the extended part."""
+
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+ROOT = Path(__file__).parents[2]
+MODULES = {
+    "test_sound.py": """
+@pytest.mark.further_cases(core=["2"])
+@pytest.mark.parametrize("agents", [2, 20])
+def test_ring(agents): ...
+
+@pytest.mark.extended("a large instance")
+def test_large(): ...
+
+def test_plain(): ...
+""",
+    "test_stale.py": """
+@pytest.mark.further_cases(core=["3"])
+@pytest.mark.parametrize("agents", [2, 20])
+def test_star(agents): ...
+""",
+    "test_unexplained.py": """
+@pytest.mark.extended
+def test_tree(): ...
+""",
+}
+
+
+@pytest.fixture(scope="module")
+def collected_core(tmp_path_factory):
+    """Return what pytest prints when it collects the core of ``MODULES``."""
+    folder = tmp_path_factory.mktemp("parts")
+    for name, text in MODULES.items():
+        (folder / name).write_text("import pytest\n" + text)
+    options = ["--collect-only", "-q", "-p", "tests.parts", "-m", "not extended"]
+    command = [sys.executable, "-m", "pytest", *options, f"--rootdir={folder}", str(folder)]
+    return subprocess.run(command, cwd=ROOT, capture_output=True, text=True, timeout=120).stdout
+
+
+def test_the_core_has_the_listed_cases_and_the_unmarked_tests(collected_core):
+    tests = [line for line in collected_core.splitlines() if line.startswith("test_sound.py::")]
+    assert tests == ["test_sound.py::test_ring[2]", "test_sound.py::test_plain"]
+
+
+def test_a_listed_case_must_exist(collected_core):
+    assert "test_star: further_cases lists ['3']; expected some of ['2', '20']" in collected_core
+
+
+def test_an_extended_test_needs_a_reason(collected_core):
+    assert "test_tree: the marker extended needs a reason" in collected_core
