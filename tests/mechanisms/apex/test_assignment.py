@@ -7,6 +7,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from vicinal.mechanisms.apex._protocol import optimal_assignment
 from vicinal.mechanisms.apex._protocol.optimal_assignment import (
     solve_assignment,
     vcg_prices_for_columns,
@@ -57,6 +58,24 @@ def test_the_first_of_all_optimal_assignments_and_what_each_place_costs(drawn):
         assert rows[i, j] == best(lone) - (max(sums) - own[i, j])
         # At these prices, the agent's assigned item maximises its value minus its payment.
         assert own[i, j] - rows[i, j] == max(own[i] - rows[i])
+
+
+@pytest.mark.parametrize("high", [1, 3, 10**9])
+def test_the_results_are_the_same_without_the_compiled_solver(high, monkeypatch):
+    rng = np.random.default_rng(high)
+    problems = []
+    for columns in (1, 2, 3, 5, 8, 20):
+        for places in (np.ones(columns, np.int64), rng.integers(1, 4, columns)):
+            weights = rng.integers(-high, high, (places.sum(), columns), endpoint=True)
+            allowed = rng.random(weights.shape) < 0.6
+            allowed[np.arange(places.sum()), np.arange(columns).repeat(places)] = True
+            problems += [(weights, None, places), (weights, allowed, places, rng.integers(0, high, columns))]
+    compiled = [solve_assignment(*problem) for problem in problems]
+    monkeypatch.setattr(optimal_assignment, "_has_compiled_solver", lambda: False)
+    for problem, expected in zip(problems, compiled, strict=True):
+        assignment = solve_assignment(*problem)
+        assert np.array_equal(assignment.column, expected.column)
+        assert np.array_equal(assignment.loss, expected.loss)
 
 
 def test_weights_that_doubles_cannot_add_are_refused():
