@@ -25,7 +25,11 @@ EXAMPLES = """examples:
   vicinal deploy kubernetes erdos-renyi-31 --out er-31 --nats --namespace lab
   sh er-31/play.sh    # start, print the result, fetch the run directory, shut down
 
-Build the images with `make images` in a source checkout, and push them to the cluster's registry.
+Build both images, and push them to the cluster's registry. In a clone, use `make images`. Without one:
+  vicinal compose erdos-renyi-31 --out images --with-dockerfile
+  docker build --target agent --tag NAME-agent:VERSION images/build-context
+  docker build --target recorder --tag NAME-recorder:VERSION images/build-context
+NAME is that of --images, and `vicinal --version` prints VERSION.
 """
 
 
@@ -65,6 +69,7 @@ def write_kubernetes_manifests(loaded: LoadedScenario, arguments: argparse.Names
     sys.stdout.write(
         f"{made.out}: {len(loaded.agents)} agents in {len(made.plan.seats)} pods, a broker and a recorder; "
         f"run {made.run}\n"
+        f"{made.describe_reserved_memory()}\n"
         f"    sh {shlex.quote(str(made.out / 'play.sh'))}\n"
     )
     return 0

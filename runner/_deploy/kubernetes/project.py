@@ -87,6 +87,23 @@ class KubernetesDeployment:
     run: str
     namespace: str
 
+    def describe_reserved_memory(self) -> str:
+        """Return a sentence on the memory that the pods reserve on the cluster's nodes."""
+        limits = self.plan._limits
+        total = limits.agent * len(self.plan.seats) + limits.recorder
+        shares = [
+            f"{_format_mib(limits.agent)} for each pod of agents",
+            f"{_format_mib(limits.recorder)} for the recorder",
+        ]
+        if not self.plan.nats:  # The chart's servers reserve nothing.
+            total += limits.broker
+            shares.append(f"{_format_mib(limits.broker)} for the broker")
+        return f"reserves {_format_mib(total)} of memory: {', '.join(shares)}; --memory changes that"
+
+
+def _format_mib(mebibytes: int) -> str:
+    return f"{mebibytes} MiB" if mebibytes < 1024 else f"{mebibytes / 1024:.1f} GiB"
+
 
 def write_deployment(
     loaded: LoadedScenario, wishes: DeployOptions, warn: Callable[[str], None]

@@ -156,3 +156,17 @@ def test_every_file_that_mosquitto_opens_is_mounted_without_a_symbolic_link(tmp_
     opened = {word for word in (made.out / "mosquitto.conf").read_text().split() if word.startswith("/run/")}
     assert len(opened) == 4
     assert opened <= {mount["mountPath"] for mount in broker["volumeMounts"] if "subPath" in mount}
+
+
+def test_the_printed_memory_is_what_the_pods_request(tmp_path):
+    deployment, _, objects = write_deployment(tmp_path, hosts=2, memory=["3G", "broker=512M"])
+    requested = 0
+    for key in (("Job", "agents"), ("Job", "recorder"), ("Deployment", "broker")):
+        (container,) = objects[key]["spec"]["template"]["spec"]["containers"]
+        mebibytes = int(container["resources"]["requests"]["memory"].removesuffix("Mi"))
+        requested += mebibytes * objects[key]["spec"].get("parallelism", 1)
+    assert requested == 7.5 * 1024
+    assert deployment.describe_reserved_memory() == (
+        "reserves 7.5 GiB of memory: 3.0 GiB for each pod of agents, 1.0 GiB for the recorder, "
+        "512 MiB for the broker; --memory changes that"
+    )
