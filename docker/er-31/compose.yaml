@@ -6,6 +6,8 @@
 name: vicinal-er-31
 x-process: &process
   user: 10001:10001
+  labels:
+    vicinal.run: ${VICINAL_RUN:-run}
   read_only: true
   init: true
   cap_drop:
@@ -42,7 +44,7 @@ x-agent: &agent
     - --cuts
     - /tmp/cuts
     - --lives
-    - /var/lib/vicinal/lives
+    - /var/lib/vicinal/${VICINAL_RUN:-run}.lives
   restart: on-failure:20
   tmpfs:
     - /tmp:mode=1777,size=1m

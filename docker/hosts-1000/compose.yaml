@@ -6,6 +6,8 @@
 name: vicinal-hosts-1000
 x-process: &process
   user: 10001:10001
+  labels:
+    vicinal.run: ${VICINAL_RUN:-run}
   read_only: true
   init: true
   cap_drop:

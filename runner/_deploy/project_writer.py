@@ -89,6 +89,16 @@ def list_files(folder: Path) -> set[str]:
     return {path.as_posix() for path in paths if not {"__pycache__", ".DS_Store"} & set(path.parts)}
 
 
+def sets_variable(path: Path, name: str) -> bool:
+    """Return whether a file such as ``.env`` exists and assigns a variable."""
+    content = path.read_bytes() if os.path.isfile(path) and os.access(path, os.R_OK) else b""
+    return any(_assigns(line, name) for line in content.removeprefix(codecs.BOM_UTF8).splitlines())
+
+
+def _assigns(line: bytes, name: str) -> bool:
+    return re.match(rf"\s*(export\s+)?{re.escape(name)}\s*[=:]".encode(), line) is not None
+
+
 def _require_editable(path: Path) -> None:
     if path.is_dir():
         raise UserError(f"{path}: is a folder, where the project needs a file; choose another --out")
@@ -108,10 +118,8 @@ def _set_variables(path: Path, variables: Mapping[str, str | None]) -> None:
     """Replace the lines that assign the variables, and keep every other byte."""
     content = path.read_bytes() if path.exists() else b""
     mark = codecs.BOM_UTF8 if content.startswith(codecs.BOM_UTF8) else b""
-    names = "|".join(map(re.escape, variables))
-    assignment = re.compile(rf"\s*(export\s+)?({names})\s*[=:]".encode())
     lines = content.removeprefix(mark).splitlines(keepends=True)
-    kept = b"".join(line for line in lines if not assignment.match(line))
+    kept = b"".join(line for line in lines if not any(_assigns(line, name) for name in variables))
     added = [f"{name}={value}" for name, value in variables.items() if value is not None]
     write_file_atomically(path, mark + _append_lines(kept, added))
 

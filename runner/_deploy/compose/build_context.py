@@ -6,7 +6,10 @@ Docker sends the whole folder to its engine. It is therefore separate from the p
 from __future__ import annotations
 
 import hashlib
+import os
+import re
 import shutil
+import sys
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
 from importlib.metadata import version
@@ -14,15 +17,21 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from vicinal.runner._deploy.compose.installed_wheel import pack_installed_vicinal
-from vicinal.runner._deploy.project_writer import foreign_file_error, is_generated_file, list_files
+from vicinal.runner._deploy.project_writer import (
+    foreign_file_error,
+    is_generated_file,
+    list_files,
+    sets_variable,
+)
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Callable, Mapping
 
 CONTEXT_FOLDER = "build-context"  # play.sh knows this name too
 DOCKERFILE = "Dockerfile"
 _SHIPPED_FILES = (DOCKERFILE, "constraints.txt", "requirements-agent.txt")
-_GENERATED_FILES = (*_SHIPPED_FILES, "requirements.txt", "vicinal-version.txt", "vicinal-*.whl")
+_BASE_VARIABLE = "VICINAL_PYTHON_IMAGE"
+_GENERATED_FILES = (*_SHIPPED_FILES, "requirements.txt", "vicinal-version.txt", "vicinal*.whl")
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,6 +58,20 @@ class BuildContext:
         """
         digests = (hashlib.sha256(content).digest() for _, content in sorted(self.files.items()))
         return hashlib.sha256(b"".join(digests)).hexdigest()[:12]
+
+    def warn_of_other_python(self, project: Path, warn: Callable[[str], None]) -> None:
+        """Warn if the images get another Python than this one, unless the user has chosen their base."""
+        if os.environ.get(_BASE_VARIABLE) or sets_variable(project / ".env", _BASE_VARIABLE):
+            return
+        dockerfile = self.files[DOCKERFILE].decode()
+        (in_images,) = re.findall(rf"ARG {_BASE_VARIABLE}=python:(\d+\.\d+)", dockerfile)
+        running = "{}.{}".format(*sys.version_info)
+        if in_images != running:
+            warn(
+                f"the images will have Python {in_images}, but this is {running}; to build them with yours, "
+                f"add the line {_BASE_VARIABLE}=python:{running}-slim to {project / '.env'}, and run "
+                "`docker compose build` there"
+            )
 
 
 def refuse_foreign_context(project: Path, context: BuildContext | None) -> None:

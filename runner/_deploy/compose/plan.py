@@ -290,7 +290,8 @@ def _host_start_message(
         protocol=DEFAULT_PROTOCOL,
         access={agent: _credentials(grants[agent]) for agent in own} if shared is None else None,
         shared=_credentials(shared) if shared is not None else None,
-        stores={agent: f"{STORE_PATH}/{agent}" for agent in seat.agents}
+        # A volume may outlive its run, so each run has a folder of its own.
+        stores={agent: f"{STORE_PATH}/{parts[agent].run}/{agent}" for agent in seat.agents}
         if recovery.durable != "none"
         else {},
         sync=recovery.durable == "round",

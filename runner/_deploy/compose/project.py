@@ -131,7 +131,7 @@ def write_project(
     files = generate_all_secrets(loaded, plan, run, wishes.days)
     text = dump_yaml(_build_document(plan, wishes, context), _COMMENT.format(name=loaded.spec.name))
     owner = (os.getuid(), os.getgid()) if os.getuid() else (NON_ROOT_UID, NON_ROOT_UID)
-    public_files = _collect_public_files(wishes, plan, text, f"{owner[0]}:{owner[1]}")
+    public_files = _collect_public_files(wishes, plan, text, user=f"{owner[0]}:{owner[1]}", run=run)
     try:
         public_files.refuse_foreign_files(out)
         refuse_foreign_secrets(out, "compose")
@@ -176,7 +176,7 @@ def write_self_contained_project(
     )
     converted = self_contained.make_self_contained(_build_document(plan, wishes, context), plan, NON_ROOT_UID)
     text = dump_yaml(converted, _SELF_CONTAINED_COMMENT.format(name=loaded.spec.name))
-    public_files = _collect_public_files(wishes, plan, text, None)
+    public_files = _collect_public_files(wishes, plan, text, user=None, run=None)
     try:
         public_files.refuse_foreign_files(out)
         _refuse_foreign_folders(out)
@@ -226,7 +226,9 @@ def _collect_build_context(wishes: ComposeOptions, warn: Warn) -> BuildContext |
         option = "--with-dockerfile" if wishes.with_dockerfile else "--requirements"
         raise UserError(f"--build {wishes.checkout}: {option} builds from the installed vicinal; omit one")
     requirements = "" if wishes.requirements is None else read_requirements(wishes.requirements, warn)
-    return BuildContext.collect(requirements)
+    context = BuildContext.collect(requirements)
+    context.warn_of_other_python(wishes.out, warn)
+    return context
 
 
 def _check_imports(
@@ -263,9 +265,13 @@ def generate_all_secrets(
 
 
 def _collect_public_files(
-    options: ComposeOptions, plan: DeploymentPlan, compose_text: str, user: str | None
+    options: ComposeOptions, plan: DeploymentPlan, compose_text: str, *, user: str | None, run: str | None
 ) -> ProjectFiles:
-    """Return the files that hold no secrets. ``user`` is the containers' ``uid:gid``, if ``.env`` sets it."""
+    """Return the files that hold no secrets.
+
+    Args:
+        user, run: the containers' ``uid:gid`` and the run's id, or None if the project chooses them itself.
+    """
     return ProjectFiles(
         "compose",
         texts={
@@ -274,7 +280,7 @@ def _collect_public_files(
             "play.sh": _PLAY_SCRIPT.read_text("utf-8"),
         },
         ignored=("/.env", "/runs/", "/secrets/"),
-        variables={"VICINAL_USER": user, "VICINAL_BROKER_IMAGE": options.broker_image},
+        variables={"VICINAL_USER": user, "VICINAL_RUN": run, "VICINAL_BROKER_IMAGE": options.broker_image},
     )
 
 

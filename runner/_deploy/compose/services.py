@@ -38,6 +38,9 @@ _HOST_RUNS_PATH = "${VICINAL_RUNS:-./runs}"
 # Containers run as the user who owns the secret files. Compose mounts those files with their owner and
 # permissions unchanged, so other users could not read them.
 CONTAINER_USER = "${VICINAL_USER:?run vicinal compose first, which makes .env and secrets}"
+# The id of the run for which the secrets were generated. It is in .env, so that compose.yaml can be
+# committed.
+_RUN_ID = "${VICINAL_RUN:-run}"
 # Files in a container's temporary file system. Health checks read the first two, and the third lists the
 # links that the user has cut.
 ALIVE_FILE = "/tmp/alive"
@@ -100,6 +103,8 @@ def _common_container_settings() -> dict[str, object]:
     """Return the settings of every container: unprivileged, read-only, internal network, bounded logs."""
     return {
         "user": CONTAINER_USER,
+        # Compose replaces a running container only if its settings change, and new secrets are no setting.
+        "labels": {"vicinal.run": _RUN_ID},
         "read_only": True,
         "init": True,
         "cap_drop": ["ALL"],
@@ -197,7 +202,7 @@ def _shared_agent_settings(plan: DeploymentPlan, image: str) -> dict[str, object
         "--stay",
         "--quiet",
     ]
-    lives = ["--lives", f"{STORE_PATH}/lives"] if plan.restart else []
+    lives = ["--lives", f"{STORE_PATH}/{_RUN_ID}.lives"] if plan.restart else []
     faults = ["--faults", f"{RECORDER}:{CONTROL_PORT}"] if plan.harm else []
     most = max(len(seat.agents) for seat in plan.seats)
     return {

@@ -156,6 +156,7 @@ class Deployment:
             ("/tmp/alive", str(folder / "tmp" / "alive")),
             ("/tmp/ready", str(folder / "tmp" / "ready")),
             ("${VICINAL_RUNS:-./runs}", "./runs"),
+            ("${VICINAL_RUN:-run}", self.project.run),
             ("0.0.0.0", "127.0.0.1"),
             ('"host": "broker"', '"host": "localhost"'),
             ('"host": "recorder"', '"host": "localhost"'),

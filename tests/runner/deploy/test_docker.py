@@ -342,3 +342,40 @@ def test_a_project_from_a_wheel_builds_its_images_with_the_user_s_packages(tmp_p
             docker("image", "rm", image)
     (run_dir,) = (played.out / "runs").iterdir()
     assert json.loads((run_dir / "result.json").read_text())["values"] == {i: ["float32", 1.5] for i in "ab"}
+
+
+EDITED_PROTOCOL = """
+from vicinal.mechanisms import Say
+
+
+def scale(config):
+    heard = yield Say(config.private)
+    return {factor} * sum(heard.messages.values())
+"""
+EDITED_SCENARIO = """
+topology.edges = [["a", "b"]]
+environment.values = { a = 1.0, b = 2.0 }
+mechanism = { name = "protocol", function = "edited:scale" }
+recovery = { restart = true, durable = "round" }
+record.plot = false
+"""
+
+
+@pytest.mark.usefixtures("engine")
+@pytest.mark.timeout(4 * WAIT)
+def test_up_starts_the_new_run_after_editing_and_generating_again(tmp_path):
+    (tmp_path / "pair.toml").write_text(EDITED_SCENARIO)
+    project = tmp_path / "project"
+    compose = ["compose", "--project-directory", project, "-p", f"vicinal-test-{uuid.uuid4().hex[:8]}"]
+    generate = [sys.executable, "-m", "vicinal", "compose", "pair.toml", "--out", project]
+    try:
+        for factor in (1, 10):
+            (tmp_path / "edited.py").write_text(EDITED_PROTOCOL.format(factor=factor))
+            subprocess.run(generate, cwd=tmp_path, check=True, timeout=WAIT)
+            earlier = set((project / "runs").iterdir())
+            docker(*compose, "up")
+            (run_dir,) = set((project / "runs").iterdir()) - earlier
+            result = json.loads((run_dir / "result.json").read_text())
+            assert (result["values"], result["restarts"]) == ({"a": 2 * factor, "b": factor}, 0)
+    finally:
+        docker(*compose, "down", "--volumes")

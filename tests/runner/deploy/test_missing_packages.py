@@ -1,5 +1,7 @@
 """Test the messages about packages that the user's code imports and the images lack."""
 
+from types import SimpleNamespace
+
 import pytest
 
 from vicinal.node.protocol.imports import import_object
@@ -26,6 +28,7 @@ def greet(config):
 @pytest.fixture
 def warnings_of(tmp_path, monkeypatch):
     monkeypatch.setattr(build_context, "pack_installed_vicinal", lambda: ("vicinal.whl", b""))
+    monkeypatch.setenv("VICINAL_PYTHON_IMAGE", "mine")
     (tmp_path / "imports_yaml.py").write_text(MODULE)
     (tmp_path / "ring.toml").write_text(SCENARIO)
 
@@ -57,3 +60,14 @@ def test_a_failed_import_inside_a_module_says_how_containers_get_packages(tmp_pa
         import_object("imports_absent:greet")
     with pytest.raises(ValueError, match=r"folder or on the path$"):
         import_object("absent_package.module:greet")
+
+
+@pytest.mark.parametrize(("minor", "warned"), [(12, False), (14, True)])
+def test_another_python_than_the_images_have_is_named(warnings_of, tmp_path, monkeypatch, minor, warned):
+    monkeypatch.delenv("VICINAL_PYTHON_IMAGE")
+    monkeypatch.setattr(build_context, "sys", SimpleNamespace(version_info=(3, minor, 0)))
+    warnings = " ".join(warnings_of(with_dockerfile=True))
+    assert ("will have Python 3.12, but this is 3.14" in warnings) == warned
+    assert ("VICINAL_PYTHON_IMAGE=python:3.14-slim" in warnings) == warned
+    (tmp_path / "project/.env").write_text("VICINAL_PYTHON_IMAGE=python:3.14-slim\n")
+    assert "will have Python" not in " ".join(warnings_of(with_dockerfile=True))

@@ -102,6 +102,7 @@ def test_docker_compose_resolves_the_file_to_what_was_meant(compose, docker_comp
     for service in services.values():
         assert service["user"] == f"{project.owner[0]}:{project.owner[1]}"
         assert service["read_only"]
+        assert service["labels"] == {"vicinal.run": project.run}
         if "build" in service:
             # Check that Compose did not expand $HOME in the path. `docker compose config` prints a literal
             # dollar sign as $$.
@@ -138,8 +139,11 @@ def test_yaml_keeps_text_that_looks_like_something_else(text):
 
 def test_only_secrets_differ_when_it_is_written_again(compose):
     first, second = compose(out="one"), compose(out="two")
-    for name in ("compose.yaml", "mosquitto.conf", "play.sh", ".gitignore", ".env"):
+    for name in ("compose.yaml", "mosquitto.conf", "play.sh", ".gitignore"):
         assert (first.out / name).read_bytes() == (second.out / name).read_bytes()
+    assert (first.out / ".env").read_text().replace(first.run, second.run) == (
+        second.out / ".env"
+    ).read_text()
     for file in (first.out / "secrets").iterdir():
         if file.name not in ("scenario.json", ".generated"):
             assert file.read_bytes() != (second.out / "secrets" / file.name).read_bytes(), file.name
@@ -147,13 +151,13 @@ def test_only_secrets_differ_when_it_is_written_again(compose):
 
 def test_what_may_be_committed_holds_no_secret(compose):
     project = compose(guest="password")
-    public = "".join((project.out / name).read_text() for name in ("compose.yaml", "mosquitto.conf", ".env"))
+    public = "".join((project.out / name).read_text() for name in ("compose.yaml", "mosquitto.conf"))
     passwords = [secret(project, f"agent-a0{k}.json")["agents"][0]["access"]["password"] for k in range(7)]
     recorder = secret(project, "recorder.json")
     passwords += [recorder["recorder"]["password"], recorder["judge"]["password"]]
     passwords.append((project.out / "secrets" / "guest-password").read_text())
     assert len({*passwords}) == 10
-    assert not any(password in public for password in passwords)
+    assert not any(password in public + (project.out / ".env").read_text() for password in passwords)
     assert project.run not in public
     assert "PRIVATE KEY" not in public
     ignored = (project.out / ".gitignore").read_text().split()
@@ -305,8 +309,10 @@ def test_agents_that_are_started_again_find_their_store(compose):
         (volume,) = document["services"][seat.service]["volumes"]
         assert volume["source"] in document["volumes"]
         part = secret(project, f"{seat.service}.json")
-        assert part["stores"] == {seat.agents[0]: f"{volume['target']}/{seat.agents[0]}"}
-        assert f"{volume['target']}/lives" in document["services"][seat.service]["command"]
+        assert part["stores"] == {seat.agents[0]: f"{volume['target']}/{project.run}/{seat.agents[0]}"}
+        assert (
+            volume["target"] + "/${VICINAL_RUN:-run}.lives" in document["services"][seat.service]["command"]
+        )
 
 
 def test_memory_limits_can_be_set(compose):

@@ -56,7 +56,8 @@ def test_only_vicinal_s_variables_are_set_also_when_regenerating(generate, tmp_p
     assert generate(COMPOSE) == 0
     kept, _, user = (tmp_path / ".env").read_bytes().partition(b"\r\nVICINAL_USER=")
     assert kept == own
-    assert user.count(b"\n") == 1
+    assert b"BROKER_IMAGE" not in user
+    assert user.count(b"VICINAL_RUN=") == 1
     assert (tmp_path / ".env").stat().st_mode & 0o777 == 0o600
 
 
