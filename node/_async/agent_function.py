@@ -5,10 +5,12 @@ from __future__ import annotations
 import inspect
 import json
 import math
+import traceback
 from collections.abc import Callable, Coroutine
 from typing import Any
 
 from vicinal.node._async.node import Node
+from vicinal.node._async.package_frames import format_package_location
 from vicinal.node._async.plain_values import to_plain_type
 from vicinal.node.protocol._user_code import format_user_error_location
 
@@ -70,6 +72,7 @@ def first_exception(error: BaseException) -> BaseException:
 
 
 def describe_exception(error: BaseException) -> str:
-    """Return an exception's class and message, with the user's file and line."""
+    """Return an exception's class and message, with the user's line and that of an installed package."""
     text = f": {error}" if str(error) else ""
-    return f"{type(error).__name__}{text:.1000}{format_user_error_location(error)}"
+    package = format_package_location(reversed(list(traceback.walk_tb(error.__traceback__))))
+    return f"{type(error).__name__}{text:.1000}{format_user_error_location(error)}{package}"

@@ -7,7 +7,6 @@ pytest plugin collects these notices by their prefix.
 
 from __future__ import annotations
 
-import inspect
 import logging
 from collections.abc import Awaitable, Callable, Iterator, Mapping, ValuesView
 
@@ -69,13 +68,18 @@ def describe_hidden_verdict(function: str, result: object) -> str | None:
     if isinstance(items, list | tuple | set | frozenset | ValuesView):
         hides_verdict = any(map(_is_false, items))
     else:
-        hides_verdict = isinstance(result, Iterator | Awaitable) or inspect.isroutine(result)
+        hides_verdict = isinstance(result, Iterator | Awaitable) or _is_uncalled(result)
     if not hides_verdict:
         return None
     return (
         f"{function} returned a {type(result).__name__}, which counts as true; expected one truth value, as "
         "from all() or any()"
     )
+
+
+def _is_uncalled(result: object) -> bool:
+    """Return whether a result can be called, and has no truth value of its own."""
+    return callable(result) and not any(hasattr(type(result), name) for name in ("__bool__", "__len__"))
 
 
 def _is_false(item: object) -> bool:

@@ -8,6 +8,7 @@ from __future__ import annotations
 import sys
 from typing import TYPE_CHECKING
 
+from vicinal.node._async.package_frames import format_package_location
 from vicinal.node.protocol._user_code import is_user_file
 
 if TYPE_CHECKING:
@@ -16,11 +17,15 @@ if TYPE_CHECKING:
 
 
 def locate_agent_code() -> str:
-    """Return " (FILE, line N)" for the user's innermost frame in the running agent, or "" if it has none."""
+    """Return " (FILE, line N)" for the user's innermost frame in the running agent, or "" if it has none.
+
+    If that frame has called an installed package, the package's line follows.
+    """
+    package = format_package_location((frame, frame.f_lineno) for frame in _agent_frames())
     for frame in _agent_frames():
         if is_user_file(frame.f_code.co_filename):
-            return f" ({frame.f_code.co_filename}, line {frame.f_lineno})"
-    return ""
+            return f" ({frame.f_code.co_filename}, line {frame.f_lineno}){package}"
+    return package
 
 
 def is_called_through(packages: Collection[str]) -> bool:

@@ -54,6 +54,7 @@ def explore(
     drift: float = 0.0,
     hold: bool = False,
     minority: Collection[Hashable] = (),
+    spare: Collection[Hashable] = (),
     sometimes: Iterable[Condition] = (),
     shrink: bool = True,
     progress: bool = True,
@@ -86,8 +87,11 @@ def explore(
             protocol assumes a bound on the age of a message.
         minority: agents of which fewer than half may crash for ever, such as the servers of a quorum. Those
             that do are missing from ``states`` when ``eventually`` is checked.
+        spare: agents that are never crashed, paused or cut off from the others, such as a tester. Messages
+            to and from them can still be lost or late.
         sometimes: conditions that must return a true value after some step of some run, such as "the leader
-            has changed". They show that the search reaches the situations that matter.
+            has changed". They show that the search reaches the situations that matter. Each has its own
+            ``memory``.
         shrink: as for ``search``.
         progress: whether a long search shows its progress on standard error.
         **options: further arguments of ``Simulation``, except ``faults``, ``audit`` and ``live_states``.
@@ -110,6 +114,7 @@ def explore(
         hold=hold,
         minority=minority,
         sometimes=sometimes,
+        spare=spare,
     )
     search = Search(
         replace(setup, warn=log_notice),
@@ -249,6 +254,8 @@ class Search:
             f"none of {tried.runs:,} runs met {' or '.join(unmet)}. A condition of `sometimes` must return a "
             "true value after some step. Check it, or search with more time or faults"
         )
+        if self._setup.always:
+            reason += ". It has its own net.memory, without the notes that `always` keeps"
         text = f"{unmet[0]}: {reason}\n\n{tried}"
         return Failure(
             text, check=unmet[0], reason=reason, time=self._setup.duration, seed=self._seed, faults={}

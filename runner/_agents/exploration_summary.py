@@ -32,6 +32,7 @@ class Exploration:
         seeds: the seeds that were searched. ``step_kinds`` and ``step_kinds_struck`` are the largest of any
             one.
         sometimes: the name of each such condition -> the number of runs that met it.
+        spared: the agents that were never crashed, paused or cut off.
     """
 
     runs: int = 0
@@ -47,6 +48,7 @@ class Exploration:
     operations: int | None = None
     seeds: tuple[int, ...] = ()
     sometimes: dict[str, int] = field(default_factory=dict)
+    spared: tuple[str, ...] = ()
 
     def __str__(self) -> str:
         def describe(counts: dict[str, int]) -> str:
@@ -60,6 +62,8 @@ class Exploration:
             f"Faults struck {struck} kinds of step, and spared the last {self.quiet:g} s.",
             f"Not tried: {', '.join(self.not_tried)}.",
         ]
+        if self.spared:
+            lines.append(f"Spared from crashes, pauses and isolation: {', '.join(self.spared)}.")
         if len(self.seeds) > 1:
             lines.append(f"Searched {len(self.seeds):,} seeds, from {self.seeds[0]} to {self.seeds[-1]}.")
         if self.sometimes:
@@ -91,6 +95,7 @@ def add_explorations(first: Exploration, second: Exploration) -> Exploration:
         operations=None if first.operations is None else first.operations + (second.operations or 0),
         seeds=tuple(sorted(first.seeds + second.seeds)),
         sometimes={name: runs + second.sometimes[name] for name, runs in first.sometimes.items()},
+        spared=first.spared,
     )
 
 

@@ -89,6 +89,7 @@ class Explorer:
             drift=options.drift,
             until=self._until,
             early_share=_choose_early_share(setup),
+            spare=options.spare,
         )
         self._classifier = StepClassifier(setup.configs)
         self._struck_kinds: set[StepKind] = set()
@@ -100,6 +101,7 @@ class Explorer:
             operations=0 if list_history_checks(setup.eventually) else None,
             seeds=(seed,),
             sometimes=dict.fromkeys(options.sometimes, 0),
+            spared=options.spare,
         )
         self._outcome = SeedOutcome(seed, tried, Evidence())
 
@@ -138,7 +140,8 @@ class Explorer:
 
     def _run(self, plan: Plan) -> None:
         silent = replace(self._setup, warn=lambda text: None)
-        world = StruckWorld(silent, plan, self._classifier, self._rng, self._options.sometimes)
+        options = self._options
+        world = StruckWorld(silent, plan, self._classifier, self._rng, options.sometimes, options.spare)
         world.run_plan(self._step_limit)
         self._count(world)
         if world.failure is not None:

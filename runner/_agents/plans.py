@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING
 from vicinal.runner._agents.fault_tables import TableDrawer, draw_log_uniform, draw_long_outage
 from vicinal.runner._agents.setup import list_edges
 from vicinal.runner._agents.tactics import BUSIEST_CHANCE, Ambush, PermanentCrashes, SlowPhase, Stragglers
-from vicinal.topologies.faults import FaultsSection
+from vicinal.topologies.faults import FaultsSection, schedule
 
 if TYPE_CHECKING:
     import random
@@ -179,6 +179,7 @@ class Planner:
         drift: the bound on the drift of clocks.
         until: the start of the quiet period.
         early_share: the share of runs that end once no fault has been in force for a while.
+        spare: the agents that are never crashed, paused or cut off from the others.
     """
 
     def __init__(
@@ -190,12 +191,15 @@ class Planner:
         drift: float,
         until: float,
         early_share: float,
+        spare: Collection[str] = (),
     ) -> None:
         self._rng = rng
         self._drift = drift
         self._until = until
         self._early_share = early_share
         self._agents = list(setup.configs)
+        self._spare = spare
+        self._targets = [name for name in self._agents if name not in spare]
         self._links = sorted((sender, receiver) for receiver, sender in list_edges(setup.configs))
         self._classes = [name for name in classes if self._links or name in _CLASSES_WITHOUT_LINKS]
         self._actions = [action for name in self._classes for action in FAULT_CLASSES[name]]
@@ -231,7 +235,13 @@ class Planner:
         else:
             table |= self._tables.draw_rates(_RATE_CHANCE_IN_STORM)
             table |= self._tables.draw_narrow_storm()
-        return blank.with_table(table)
+        plan = blank.with_table(table)
+        return self._aim_storm_at_targets(plan) if self._spare else plan
+
+    def _aim_storm_at_targets(self, plan: Plan) -> Plan:
+        """Write a storm out as events, because a run would draw them among all agents."""
+        events = schedule(plan.faults, self._targets, self._links, plan.seed)
+        return replace(plan, faults=plan.faults.model_copy(update={"event": tuple(events), "storm": None}))
 
     def _draw_flapping_plan(self, blank: Plan, table: Table, *, mild: bool) -> Plan:
         """Return a plan in which one agent keeps restarting while the others make progress.
@@ -242,7 +252,7 @@ class Planner:
         rng = self._rng
         if rng.random() < _FLAPPING_RATES_CHANCE:
             table |= self._draw_rates_beside_rules(mild=mild)
-        target = rng.choice(self._agents)
+        target = rng.choice(self._targets)
         if "loss" in self._classes and rng.random() < _FLAPPING_BRIDGE_CHANCE:
             links = self._draw_split_around(target)
             if links:
@@ -328,7 +338,7 @@ class Planner:
     def _add_ambush(self, plan: Plan, outages: list[str]) -> Plan:
         if self._rng.random() < _AMBUSH_ALONE_CHANCE:
             plan = plan.without_faults()
-        ambush = Ambush(self._rng, self._until, self._agents, outages, may_duplicate=self._may_hold_copies)
+        ambush = Ambush(self._rng, self._until, self._targets, outages, may_duplicate=self._may_hold_copies)
         return plan.with_tactic(ambush)
 
     def _add_slow_phase(self, plan: Plan) -> Plan:
@@ -341,9 +351,10 @@ class Planner:
         rng = self._rng
         if self._single_outages and not plan.tactics and rng.random() < _DOUBLE_FAULT_CHANCE:
             plan = self._draw_single_outage_plan(plan.without_faults())
-            return plan.with_tactic(PermanentCrashes(rng, group, needs_other_fault=True))
+            return plan.with_tactic(PermanentCrashes(rng, group, self._spare, needs_other_fault=True))
         if rng.random() < _ADDED_CRASH_CHANCE:
-            return plan.with_tactic(PermanentCrashes(rng, group, needs_other_fault=rng.random() < 0.5))
+            crashes = PermanentCrashes(rng, group, self._spare, needs_other_fault=rng.random() < 0.5)
+            return plan.with_tactic(crashes)
         return plan
 
     def _draw_single_outage_plan(self, blank: Plan) -> Plan:

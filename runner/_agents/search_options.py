@@ -24,7 +24,7 @@ DEFAULT_STEPS = 300_000
 
 @dataclass(frozen=True)
 class SearchOptions:
-    """Valid arguments of ``explore``. ``minority`` holds agent ids, and ``sometimes`` conditions by name."""
+    """Valid arguments of ``explore``. Agents are given by id, and the conditions of ``sometimes`` by name."""
 
     steps: int
     without: tuple[str, ...]
@@ -33,6 +33,7 @@ class SearchOptions:
     hold: bool
     minority: tuple[str, ...]
     sometimes: Mapping[str, Condition]
+    spare: tuple[str, ...]
 
 
 def build_search_options(
@@ -46,6 +47,7 @@ def build_search_options(
     hold: bool,
     minority: Collection[Hashable],
     sometimes: Iterable[Condition],
+    spare: Collection[Hashable],
 ) -> SearchOptions:
     """Check the arguments of ``explore``. ``ids`` gives the agent id of each node of the graph.
 
@@ -66,20 +68,38 @@ def build_search_options(
         hold=hold,
         minority=_find_minority_group(minority, setup, ids),
         sometimes=name_conditions(require_conditions("sometimes", sometimes)),
+        spare=_find_spared_agents(spare, setup, ids),
     )
 
 
 def _find_minority_group(minority: object, setup: Setup, ids: Mapping[Hashable, str]) -> tuple[str, ...]:
     expected = "expected a list of at least three agents, of which fewer than half may crash for ever"
-    if isinstance(minority, str) or not isinstance(minority, Collection):
-        raise ValueError(f"minority: got {minority!r:.100}; {expected}")
-    try:
-        group = {find_agent_id(agent, ids, setup.configs) for agent in minority}
-    except ValueError as error:
-        raise ValueError(f"minority: {error}") from None
+    group = _find_agents("minority", minority, expected, setup, ids)
     if len(group) in (1, 2):
         raise ValueError(f"minority: got {minority!r:.100}; {expected}")
-    return tuple(sorted(group))
+    return group
+
+
+def _find_spared_agents(spare: object, setup: Setup, ids: Mapping[Hashable, str]) -> tuple[str, ...]:
+    group = _find_agents("spare", spare, "expected a list of agents, such as ['tester']", setup, ids)
+    if len(group) == len(setup.configs):
+        raise ValueError(
+            "spare: got every agent; expected fewer. To test only the links, leave out crash and pause with "
+            "`without`"
+        )
+    return group
+
+
+def _find_agents(
+    name: str, agents: object, expected: str, setup: Setup, ids: Mapping[Hashable, str]
+) -> tuple[str, ...]:
+    """Return the sorted ids of the agents that the argument ``name`` lists."""
+    if isinstance(agents, str) or not isinstance(agents, Collection):
+        raise ValueError(f"{name}: got {agents!r:.100}; {expected}")
+    try:
+        return tuple(sorted({find_agent_id(agent, ids, setup.configs) for agent in agents}))
+    except ValueError as error:
+        raise ValueError(f"{name}: {error}") from None
 
 
 def _require_fault_classes(without: object) -> None:

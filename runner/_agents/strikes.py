@@ -21,7 +21,7 @@ from vicinal.topologies.faults import CrashEvent, LinkCutEvent, PartitionEvent, 
 
 if TYPE_CHECKING:
     import random
-    from collections.abc import Mapping
+    from collections.abc import Collection, Mapping
 
     from vicinal.node._async.conditions import Condition
     from vicinal.runner._agents.holds import Trap
@@ -43,6 +43,8 @@ _FREQUENT_IF_IDLE = 8
 class StruckWorld(World):
     """A run that follows a ``Plan``. ``faults`` always holds the events so far.
 
+    Args:
+        spare: the agents at which no fault is aimed.
     Attributes:
         steps: the number of times that an agent has woken up.
         seen: how often each kind of step has occurred before the quiet period.
@@ -57,6 +59,7 @@ class StruckWorld(World):
         classifier: StepClassifier,
         rng: random.Random,
         sometimes: Mapping[str, Condition] | None = None,
+        spare: Collection[str] = (),
     ) -> None:
         super().__init__(setup, plan.seed, plan.faults)
         self.steps = 0
@@ -64,6 +67,7 @@ class StruckWorld(World):
         self.struck: set[StepKind] = set()
         self.situations = SituationWatch(sometimes or {}, self.snapshot)
         self._plan = plan
+        self._spare = spare
         self._classifier = classifier
         self._rng = rng
         self._strikes_left = plan.strikes
@@ -87,8 +91,9 @@ class StruckWorld(World):
         with contextlib.closing(self), contextlib.suppress(Failure):
             with self.running():
                 cut_short = self.clock.run(self.setup.duration, is_over) and self._unfinished
-            # Only the end of the run can tell whether a suspicion is a failure.
-            if not cut_short or (self.steps <= max_steps and self._is_suspect()):
+                # Only the end of the run can tell whether a suspicion is a failure.
+                must_finish = not cut_short or (self.steps <= max_steps and self._is_suspect())
+            if must_finish:
                 self._strikes_left = 0
                 self.run()
 
@@ -146,7 +151,7 @@ class StruckWorld(World):
     def _is_target(self, agent: str) -> bool:
         if self._target is None and self._plan.targets_busiest:
             self._target = self.find_busiest_agent()
-        return self._target in (None, agent)
+        return self._target in (None, agent) and agent not in self._spare
 
     def _apply_tactics(self, kind: StepKind, agent: str) -> None:
         now = self.clock.now
@@ -234,7 +239,7 @@ class StruckWorld(World):
 
     def _draw_victims(self, rule: Rule, agent: str) -> tuple[str, ...]:
         """Return the agent itself. If the rule spreads, return one neighbour, or the agent with several."""
-        neighbours = self._list_neighbours(agent)
+        neighbours = [name for name in self._list_neighbours(agent) if name not in self._spare]
         if not rule.spread or not neighbours:
             return (agent,)
         others = self._rng.sample(neighbours, self._rng.randint(1, len(neighbours)))
@@ -262,12 +267,13 @@ class StruckWorld(World):
     # What tactics can see and do
 
     def find_busiest_agent(self) -> str:
-        """Return the agent that has received the most messages so far."""
-        return max(self.members, key=lambda name: self.members[name].count_traffic().received)
+        """Return the agent that has received the most messages so far, and is not spared."""
+        targets = [name for name in self.members if name not in self._spare]
+        return max(targets, key=lambda name: self.members[name].count_traffic().received)
 
     def list_clients(self) -> list[str]:
-        """Return the agents that have begun a ``node.operation``."""
-        return sorted({operation.agent for operation in self.history.operations})
+        """Return the agents that have begun a ``node.operation``, and are not spared."""
+        return sorted({operation.agent for operation in self.history.operations}.difference(self._spare))
 
     @property
     def latest_release(self) -> float:

@@ -69,10 +69,10 @@ class Run(Protocol):
         """The last time from which a held message arrives before the quiet period."""
 
     def find_busiest_agent(self) -> str:
-        """Return the agent that has received the most messages so far."""
+        """Return the agent that has received the most messages so far, and is not spared."""
 
     def list_clients(self) -> list[str]:
-        """Return the agents that have begun a ``node.operation``."""
+        """Return the agents that have begun a ``node.operation``, and are not spared."""
 
     def add_events(self, events: list[AnyEvent]) -> None:
         """Schedule events that begin now or later."""
@@ -288,9 +288,11 @@ class PermanentCrashes:
 
     begin = 0.0
 
-    def __init__(self, rng: random.Random, group: Collection[str], *, needs_other_fault: bool) -> None:
+    def __init__(
+        self, rng: random.Random, group: Collection[str], spare: Collection[str], *, needs_other_fault: bool
+    ) -> None:
         self._rng = rng
-        self._survivors = set(group)
+        self._candidates = set(group).difference(spare)
         self._crashes_left = (len(group) - 1) // 2
         self._chance = rng.choice((0.15, 0.3))  # after a rare step
         self._rarity = _Rarity(rng)
@@ -298,14 +300,14 @@ class PermanentCrashes:
 
     def follow(self, step: Step, run: Run) -> bool:
         """Decide whether the agent crashes after this step."""
-        if not self._crashes_left or step.agent not in self._survivors or not step.kind.sent:
+        if not self._crashes_left or step.agent not in self._candidates or not step.kind.sent:
             return False
         if self._rng.random() >= self._chance * self._rarity.weigh(step):
             return False
         if self._needs_other_fault and not _is_in_outage(step, run):
             return False
         self._crashes_left -= 1
-        self._survivors.remove(step.agent)
+        self._candidates.remove(step.agent)
         run.add_events([CrashEvent(kind="crash", at=step.just_after, agents=(step.agent,), down="forever")])
         return True
 

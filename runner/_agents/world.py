@@ -25,6 +25,7 @@ from vicinal.runner._agents.diagram import draw_diagram
 from vicinal.runner._agents.errors import Failure, is_verdict
 from vicinal.runner._agents.holds import Transit, Trap, Traps
 from vicinal.runner._agents.incarnation import Incarnation
+from vicinal.runner._agents.interruptions import pass_on_interruptions
 from vicinal.runner._agents.links import Links
 from vicinal.runner._agents.loop import virtual_loops
 from vicinal.runner._agents.member import Member
@@ -194,11 +195,21 @@ class World:
         """Return the context in which agents can run or be killed. Any exception in it ends the run."""
         self.require_open()
         try:
-            with virtual_loops(), watch_for_endless_steps(self.setup.step_timeout), collect_garbage_rarely():
+            with self._hosting_agents(), collect_garbage_rarely():
                 yield
         except BaseException:
             self.close()
             raise
+
+    @contextlib.contextmanager
+    def _hosting_agents(self) -> Iterator[None]:
+        """Return the context that any code of an agent needs, also that of its ``finally`` blocks."""
+        with (
+            pass_on_interruptions(self.clock),
+            virtual_loops(),
+            watch_for_endless_steps(self.setup.step_timeout),
+        ):
+            yield
 
     def require_open(self) -> None:
         """Raise ``RuntimeError`` if the run has ended."""
@@ -209,7 +220,7 @@ class World:
         """End all agents without further checks."""
         if not self.closed:
             self.closed = True
-            with virtual_loops(), watch_for_endless_steps(self.setup.step_timeout):
+            with self._hosting_agents():
                 for member in self.members.values():
                     self._stop(member)
             self.clock.clear()

@@ -118,6 +118,7 @@ class ExploreRequest:
     hold: bool
     minority: Sequence[str]
     sometimes: Sequence[str]
+    spare: Sequence[str]
 
 
 def explore_scenario(
@@ -163,6 +164,7 @@ def _build_search(setup: Setup, request: ExploreRequest, drift: float) -> Search
             hold=request.hold,
             minority=request.minority,
             sometimes=[_import_situation(name) for name in request.sometimes],
+            spare=request.spare,
         )
         return Search(setup, options, seed=request.seed, seconds=request.seconds, jobs=request.jobs)
     except (ValueError, TypeError) as error:

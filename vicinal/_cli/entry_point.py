@@ -204,6 +204,9 @@ def _build_parser() -> argparse.ArgumentParser:
         help="agents of which fewer than half may crash for ever",
     )
     exploring.add_argument(
+        "--spare", action="append", metavar="A,B", help="agents that are never crashed, paused or cut off"
+    )
+    exploring.add_argument(
         "--sometimes",
         action="append",
         metavar="MODULE:FUNCTION",

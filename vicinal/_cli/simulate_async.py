@@ -79,6 +79,7 @@ def _explore(loaded: LoadedScenario, seed: int, arguments: argparse.Namespace) -
         hold=bool(arguments.hold),
         minority=_split_names(arguments.minority),
         sometimes=_split_names(arguments.sometimes),
+        spare=_split_names(arguments.spare),
     )
     warn = make_warning_printer(Console(stderr=True, emoji=False))
     tried, failure = explore_scenario(
