@@ -62,6 +62,7 @@ class DynamicGame(Mechanism):
         allocation=Column("allocation", "actions_of"),
         payment=None,
         table_layout="vicinal.mechanisms.dynamic._evaluation.outcome_columns:list_outcome_columns",
+        extra_tables=(Column("equilibrium"),),
     )
     judge_accepts_sampled_record = True
     protocol_guarantees = ProtocolGuarantees(

@@ -72,11 +72,12 @@ def describe_columns(outcome: OutcomeSpec, goods: Sequence[str] = ()) -> dict[st
         )
         for column in outcome.columns
     ]
+    tables = {"tables": outcome.tables, "extra_tables": outcome.extra_tables}
     return {
         "declared": [[column.name, column.key] for column in outcome.columns],
         "payment": None if outcome.payment is None else outcome.payment.name,
         "layout": [asdict(column) for column in layout],
-        **({"tables": [[table.name, table.key] for table in outcome.tables]} if outcome.tables else {}),
+        **{kind: [[table.name, table.key] for table in listed] for kind, listed in tables.items() if listed},
     }
 
 

@@ -153,7 +153,8 @@ class Result(RunStatistics):
 
         Args:
             library: the data frame library. By default, the first installed of pandas, polars and pyarrow.
-            of: whether the rows are agents or links. Convex agents also have ``"bill"`` and ``"period"``.
+            of: whether the rows are agents or links. Convex agents also have ``"bill"`` and ``"period"``,
+                and dynamic games ``"equilibrium"``.
         Raises:
             UserError: if the library is not installed.
         """

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, Literal
 from vicinal.broker._system.installation import install_command
 from vicinal.interface.suggestions import did_you_mean
 from vicinal.runner._judge.outcome_table import UNMATCHED
-from vicinal.runner._show.declared_tables import read_table
+from vicinal.runner._show.declared_tables import TABLE_OF_ROW_KIND, read_table
 from vicinal.runner._show.outcome_text import get_outcome_table
 from vicinal.runner.errors import UserError
 
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from vicinal.interface.outcome import NamedColumn
     from vicinal.runner._judge.result import Result
 
-RowKind = Literal["agent", "link", "bill", "period"]
+RowKind = Literal["agent", "link", "bill", "period", "equilibrium"]
 FrameLibrary = Literal["pandas", "polars", "pyarrow"]
 FRAME_LIBRARIES: tuple[FrameLibrary, ...] = ("pandas", "polars", "pyarrow")  # pyarrow is always installed
 
@@ -34,7 +34,9 @@ def result_to_frame(result: Result, library: FrameLibrary | None, of: RowKind) -
         except ImportError:
             continue
         columns = (
-            read_table(result, f"{of}s") if of in ("bill", "period") else final_value_columns(result, of)
+            read_table(result, TABLE_OF_ROW_KIND[of])
+            if of in TABLE_OF_ROW_KIND
+            else final_value_columns(result, of)
         )
         return module.table(columns) if name == "pyarrow" else module.DataFrame(columns)
     raise UserError(f"to_frame({library!r}): {library} is not installed; {install_command(str(library))}")

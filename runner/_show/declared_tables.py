@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Mapping
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from vicinal.runner._judge.result import get_units
 from vicinal.runner._judge.units import add_unit
@@ -14,11 +14,24 @@ if TYPE_CHECKING:
     from vicinal.runner._judge.result import Result
 
 _DIGITS = 5  # significant digits of a column's scale
+# The name of the table that each value of ``of`` selects in ``Result.to_frame`` and ``Result.to_csv``.
+TABLE_OF_ROW_KIND = {"bill": "bills", "period": "periods", "equilibrium": "equilibrium"}
 
 
 def list_table_names(result: Result) -> list[str]:
-    """Return the names of the declared tables that this result holds."""
-    return [name for name, key in result.get_presentation().get("tables", ()) if result.numbers.get(key)]
+    """Return the names of this result's tables that are displayed instead of the outcome's columns."""
+    return list(_find_tables(result, "tables"))
+
+
+def list_tables_after_outcome(result: Result) -> list[str]:
+    """Return the names of the tables that are displayed after the one with a row for each agent."""
+    return [*list_table_names(result)[1:], *_find_tables(result, "extra_tables")]
+
+
+def _find_tables(result: Result, kind: str) -> dict[str, Any]:
+    """Return the rows of each table that a field of ``OutcomeSpec`` declares and the result holds."""
+    declared = result.get_presentation().get(kind, ())
+    return {name: rows for name, key in declared if (rows := result.numbers.get(key))}
 
 
 def read_table(result: Result, name: str) -> dict[str, list[object]]:
@@ -27,16 +40,24 @@ def read_table(result: Result, name: str) -> dict[str, list[object]]:
     Raises:
         UserError: if the result has no such table.
     """
-    if name not in list_table_names(result):
+    extra_tables = _find_tables(result, "extra_tables")
+    rows = (_find_tables(result, "tables") | extra_tables).get(name)
+    if rows is None:
+        owners = (
+            "dynamic games that were run with version 0.6 or later"
+            if name == "equilibrium"
+            else "solved runs of convex agents"
+        )
         raise UserError(
             f"{result.scenario}: this run of {result.mechanism} has no table of {name}; "
-            "only solved runs of convex agents have one"
+            f"only {owners} have one"
         )
-    rows = result.numbers[dict(result.get_presentation()["tables"])[name]]
     table = result.tabulate_outcome()
     labels = table.labels if table else {}
     if isinstance(rows, Mapping):
         rows = [{"agent": labels.get(agent, agent), **row} for agent, row in rows.items()]
+    elif name in extra_tables and "agent" in rows[0]:
+        rows = [{**row, "agent": labels.get(row["agent"], row["agent"])} for row in rows]
     return {_name_agent(column, labels): [row[column] for row in rows] for column in rows[0]}
 
 

@@ -6,7 +6,7 @@ from html import escape
 from typing import TYPE_CHECKING, Any
 
 from vicinal.runner._judge.verdict_summary import summarise_verdict
-from vicinal.runner._show.declared_tables import list_table_names
+from vicinal.runner._show.declared_tables import list_tables_after_outcome
 from vicinal.runner._show.outcome_text import format_declared_table, format_outcome
 from vicinal.runner._show.result_table import MAX_LISTED_AGENTS, result_sections
 
@@ -32,7 +32,7 @@ def result_to_html(result: Result) -> str:
         parts.append(_html_table([outcome.header, *outcome.rows]))
     if outcome.omitted:
         parts.append(f"<p>and {outcome.omitted:,} more agents; <code>to_frame()</code> has all</p>")
-    for name in list_table_names(result)[1:]:
+    for name in list_tables_after_outcome(result):
         more = format_declared_table(result, name, None)
         cells = _html_table([more.header, *more.rows])
         parts.append(f"<details><summary>{escape(name)}</summary>{cells}</details>")

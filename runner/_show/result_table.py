@@ -14,7 +14,7 @@ from rich.text import Text
 
 from vicinal.runner._judge.result import get_units
 from vicinal.runner._judge.verdict_summary import summarise_verdict
-from vicinal.runner._show.declared_tables import list_table_names
+from vicinal.runner._show.declared_tables import list_table_names, list_tables_after_outcome
 from vicinal.runner._show.outcome_summary import summarise_amounts
 from vicinal.runner._show.outcome_text import (
     OutcomeText,
@@ -98,7 +98,7 @@ def print_result(
     brief = not details and result.has_passed()
     limit = None if agents else _WHOLE if result.agents <= _WHOLE else _FIRST
     _print_outcome(result, console, limit, brief=brief)
-    for name in list_table_names(result)[1:]:
+    for name in list_tables_after_outcome(result):
         _print_declared_table(result, console, name, whole=agents)
     for title, rows in result_sections(result, brief=brief):
         table = Table(box=None, show_header=False, pad_edge=False, padding=(0, 2, 0, 0))
@@ -148,7 +148,8 @@ def _print_declared_table(result: Result, console: Console, name: str, *, whole:
     shown = OutcomeText([], header, [table.numeric[k] for k in kept], body, 0)
     lines = list(align_cells(shown))
     if len(rows) < len(table.rows):
-        lines.append(f"and {len(table.rows) - len(rows):,} more {name}; --agents prints all")
+        noun = name if name in list_table_names(result) else "rows"
+        lines.append(f"and {len(table.rows) - len(rows):,} more {noun}; --agents prints all")
     if omitted := len(table.header) - len(kept):
         lines.append(f"and {omitted:,} more columns; vicinal export --table {name} writes all")
     console.print(Text(f"\n{name}", style="bold"))

@@ -14,7 +14,12 @@ if TYPE_CHECKING:
 
     from vicinal.runner._show.data_frame import RowKind
 
-_ROW_KINDS: dict[str, RowKind] = {"links": "link", "bills": "bill", "periods": "period"}
+_ROW_KINDS: dict[str, RowKind] = {
+    "links": "link",
+    "bills": "bill",
+    "periods": "period",
+    "equilibrium": "equilibrium",
+}
 DESCRIPTION = """\
 Write a run's outcome, links or record, or the runs of a sweep, as CSV.
 Numbers keep full precision. Text that a spreadsheet would evaluate as a
@@ -23,6 +28,7 @@ EXAMPLES = """examples:
   vicinal export runs/RUN --out outcome.csv     # who gets what and who pays what
   vicinal export runs/RUN --table links
   vicinal export runs/RUN --table bills         # of convex agents; also periods
+  vicinal export runs/RUN --table equilibrium   # of a dynamic game
   vicinal export runs/RUN --table record        # every recorded measurement
   vicinal export runs/SWEEP
 """
@@ -33,7 +39,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("run", metavar="RUN", type=Path, help="a run, a folder of runs or a sweep")
     parser.add_argument(
         "--table",
-        choices=("agents", "links", "bills", "periods", "record"),
+        choices=("agents", "links", "bills", "periods", "equilibrium", "record"),
         help="the table of a run (default: agents)",
     )
     parser.add_argument("--out", type=Path, metavar="FILE", help="output file (default: standard output)")

@@ -80,6 +80,7 @@ class OutcomeSpec:
             goods. It takes (game, components) and returns one ``ColumnLayout`` per column.
         tables: tables from ``Mechanism.judge`` that are displayed instead of the columns. The first maps
             each agent to a row, and the others are lists of rows. A row maps column names to cells.
+        extra_tables: lists of rows from ``Mechanism.judge`` that are displayed after the outcome.
     """
 
     payment: Column | None
@@ -88,6 +89,7 @@ class OutcomeSpec:
     table_layout: str = field(default="", repr=False)
     _layout: str = field(default="", repr=False, compare=False)  # the name of ``table_layout`` in version 0.2
     tables: tuple[Column, ...] = field(default=(), repr=False)
+    extra_tables: tuple[Column, ...] = field(default=(), repr=False)
 
     def __post_init__(self) -> None:
         object.__setattr__(self, "table_layout", self.table_layout or self._layout)

@@ -9,6 +9,7 @@ import numpy as np
 
 from vicinal.interface.checks import DEVIATION, Check, inapplicable, measured, shown, unchecked
 from vicinal.mechanisms.dynamic._evaluation import payoffs as paying
+from vicinal.mechanisms.dynamic._evaluation.equilibrium_table import tabulate_equilibrium
 from vicinal.mechanisms.dynamic._evaluation.inapplicable_checks import NOT_APPLICABLE
 from vicinal.mechanisms.dynamic._evaluation.replay import find_replay_mismatches, replay_honest_game
 from vicinal.mechanisms.dynamic._protocol import beliefs as public
@@ -60,6 +61,8 @@ def judge(run: FinishedRun) -> dict[str, object]:
         allowed: the largest regret allowed, relative to the largest reward.
         unguaranteed: whether the scenario accepts a gain above the tolerance.
         misreported: a message for each field of an agent's result that differs from the replay.
+        column_scales: the size by which the printed table rounds the expected payoffs.
+        equilibrium, expected_payoffs: see ``tabulate_equilibrium``.
     """
     part = run.finished_components[0]
     game = run.game.among(part.agents)
@@ -97,6 +100,7 @@ def judge(run: FinishedRun) -> dict[str, object]:
         "allowed": book.terms.tolerance,
         "unguaranteed": dynamic_rules(game).get("unguaranteed", False),
         "misreported": list(find_replay_mismatches(run)),
+        "column_scales": {"equilibrium": {"expected_payoff": typed.largest_reward}},
     }
 
 
@@ -106,7 +110,8 @@ def _follow_history(
     """Follow the reported actions stage by stage, and compare them and the reported beliefs with the policy.
 
     Returns:
-        The numbers ``astray``, ``wrong``, ``same_table`` and ``drift`` of ``judge``.
+        The numbers ``astray``, ``wrong``, ``same_table``, ``drift``, ``equilibrium`` and
+        ``expected_payoffs`` of ``judge``.
     """
     typed, players = paying.game_and_players(game)
     inputs = dynamic_inputs(game)
@@ -116,7 +121,9 @@ def _follow_history(
     belief_error = 0.0
     stages_astray = 0
     drift = 0.0
+    reached_beliefs = []
     for stage, profile in enumerate(actions):
+        reached_beliefs.append(beliefs)
         belief_error = max(belief_error, _belief_distance(beliefs, history["beliefs"][stage]))
         flat, _ = book.action_probabilities(stage, beliefs, tuple(actions[:stage]))
         prescriptions = tuple(array[:, :, 0] for array in split_player_arrays(typed, flat[None]))
@@ -136,6 +143,7 @@ def _follow_history(
         "wrong": max(belief_error, _belief_distance(beliefs, history["beliefs"][-1])),
         "same_table": history["table"] == book.mark,
         "drift": drift,
+        **tabulate_equilibrium(dynamic_rules(game)["game"], book, reached_beliefs, tuple(actions)),
     }
 
 

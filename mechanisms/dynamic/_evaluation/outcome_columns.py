@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from vicinal.interface.outcome import ColumnLayout
+from vicinal.mechanisms.dynamic._evaluation.equilibrium_table import CONTRIBUTION_ACTIONS
 from vicinal.mechanisms.dynamic._protocol.schema import dynamic_rules
 
 if TYPE_CHECKING:
@@ -17,7 +18,7 @@ def list_outcome_columns(game: Game, components: Sequence[Sequence[str]]) -> lis
     """Return the outcome table's columns: each player's action in every stage, and its discounted payoff."""
     rules = dynamic_rules(game)["game"]
     if rules["kind"] == "contribution":
-        actions = ColumnLayout("action", "actions_of", "actions", ["abstain", "contribute"])
+        actions = ColumnLayout("action", "actions_of", "actions", list(CONTRIBUTION_ACTIONS))
     else:
         names = {i: list(player["actions"]) for i, player in rules["agents"].items()}
         actions = ColumnLayout("action", "actions_of", "actions", own_names=names)

@@ -190,6 +190,20 @@ class EquilibriumPolicy:
             (_STRATEGY_CACHE[key],) = self.solve_at_beliefs(stage, [pi])
         return _STRATEGY_CACHE[key]
 
+    def expected_payoffs(self, stage: int, pi: PublicBeliefs, history: History = ()) -> list[list[float]]:
+        """Return the expected payoff of each type of each player from ``stage`` on, discounted to that stage.
+        The arguments are those of ``action_probabilities``.
+        """
+        by_player = np.split(self._flat_payoffs(stage, pi, history), np.cumsum(self.game.types)[:-1])
+        return [by_type.tolist() for by_type in by_player]
+
+    def _flat_payoffs(self, stage: int, pi: PublicBeliefs, history: History) -> Array:
+        probabilities, _ = self.action_probabilities(stage, pi, history)
+        stage_game = self.stage_game(self.continuation_values(stage))
+        beliefs = [np.array(belief)[:, None] for belief in pi]
+        payoffs, _ = payoffs_and_regret(stage_game, beliefs, probabilities[None])
+        return payoffs.ravel()
+
     def solve_at_beliefs(
         self, stage: int, many: Sequence[PublicBeliefs], histories: Sequence[History] = ()
     ) -> list[tuple[Array, float]]:

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import functools
 import json
+import threading
 from dataclasses import asdict, dataclass
 from typing import TYPE_CHECKING, Any
 
@@ -69,7 +70,8 @@ class DynamicGameSolver:
     """An incremental solver for a dynamic game. Each step (sweep) solves one stage at every belief on the
     grid.
 
-    The function ``cached_solver`` shares one instance per game within a process.
+    The function ``cached_solver`` shares one instance per game within a process. An instance therefore
+    outlives a run that was interrupted, and may be used by several threads.
 
     Attributes:
         swept: the sweeps so far.
@@ -78,19 +80,37 @@ class DynamicGameSolver:
     def __init__(self, game: TypedGame, terms: SolverSettings) -> None:
         self.game, self.terms = game, terms
         self.swept: list[SweepSummary] = []
-        self._work = _solve(game, terms)
+        self._lock = threading.Lock()
+        # The suspended recursion. It is None before the first sweep, and after one that did not return.
+        self._work: Generator[SweepSummary, None, EquilibriumPolicy] | None = None
         self._book: EquilibriumPolicy | None = None
 
     def run_to_sweep(self, k: int) -> SweepSummary | None:
         """Run the backward recursion through iteration k (from 0), and return that iteration's summary.
         Return None if the solver needs fewer iterations.
         """
-        while self._book is None and len(self.swept) <= k:
-            try:
-                self.swept.append(next(self._work))
-            except StopIteration as stop:
-                self._book = stop.value
-        return self.swept[k] if k < len(self.swept) else None
+        with self._lock:
+            while self._book is None and len(self.swept) <= k:
+                self._run_next_sweep()
+            return self.swept[k] if k < len(self.swept) else None
+
+    def _run_next_sweep(self) -> None:
+        """Run one sweep, or the first one again if the previous sweep did not return.
+
+        An exception such as Ctrl-C ends a generator permanently. So the generator is taken out of the solver
+        while it runs, and is put back only once its sweep is stored.
+        """
+        work = self._work
+        self._work = None
+        if work is None:
+            self.swept = []
+            work = _solve(self.game, self.terms)
+        try:
+            self.swept.append(next(work))
+        except StopIteration as stop:
+            self._book = stop.value
+        else:
+            self._work = work
 
     def solve_policy(self) -> EquilibriumPolicy:
         """Finish solving the game, and return the strategies and expected payoffs of all stages."""

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 import numpy as np
 
 from vicinal.runner._judge.verdict_summary import summarise_verdict
-from vicinal.runner._show.declared_tables import list_table_names
+from vicinal.runner._show.declared_tables import list_tables_after_outcome
 from vicinal.runner._show.outcome_summary import summarise_amounts
 from vicinal.runner._show.outcome_text import (
     format_declared_table,
@@ -43,7 +43,7 @@ def summarise_result(result: Result, legend: Legend) -> dict[str, object]:
     verdict = summarise_verdict(result)
     table = format_outcome(result, _MAX_ROWS, private=False)
     legend = replace(legend, names={**result.get_presentation().get("names", {}), **legend.names})
-    names, lines = list_table_names(result), summarise_amounts(result, legend)
+    names, lines = list_tables_after_outcome(result), summarise_amounts(result, legend)
     return {
         "kept": result.has_passed(),
         "state": verdict.state,
@@ -55,7 +55,7 @@ def summarise_result(result: Result, legend: Legend) -> dict[str, object]:
         else [*_efficiency_line(result), *lines, *list_payment_summary(result), *_welfare_gap_line(result)],
         "names": {each: list(names) for each, names in legend.names.items()},
         "table": asdict(table),
-        **({"more_table": asdict(format_declared_table(result, names[1], None))} if names[1:] else {}),
+        **({"more_table": asdict(format_declared_table(result, names[0], None))} if names else {}),
         "checks": [
             asdict(row)
             for _, rows in result_sections(result, brief=result.has_passed())

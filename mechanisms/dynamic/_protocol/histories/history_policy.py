@@ -41,9 +41,16 @@ class HistoryPolicy(EquilibriumPolicy):
         self, stage: int, pi: PublicBeliefs, history: History = ()
     ) -> tuple[Array, float]:
         """Return the action probabilities after ``history``, and their largest regret."""
-        profiles = self.game.action_profiles()
-        row = sum(profiles.index(profile) * len(profiles) ** k for k, profile in enumerate(history))
+        row = self._find_row(history)
         return self.tables[-1 - stage].theta[row], float(_verify(self)[1][stage][row])
+
+    def _flat_payoffs(self, stage: int, pi: PublicBeliefs, history: History) -> Array:
+        payoffs: Array = self.tables[-1 - stage].values[self._find_row(history)]
+        return payoffs
+
+    def _find_row(self, history: History) -> int:
+        profiles = self.game.action_profiles()
+        return sum(profiles.index(profile) * len(profiles) ** k for k, profile in enumerate(history))
 
     def solve_at_beliefs(
         self, stage: int, many: Sequence[PublicBeliefs], histories: Sequence[History] = ()
