@@ -14,7 +14,7 @@ Verdict = Literal["same", "differs", "open"]
 
 @dataclass(frozen=True, slots=True)
 class Claim:
-    """A published result, compared with the reproduced one.
+    """A published result, or an expectation of vicinal's own, compared with the reproduced one.
 
     Attributes:
         where: the figure, table or subject that the claim belongs to.
@@ -24,6 +24,7 @@ class Claim:
         verdict: ``same``, ``differs``, or ``open`` if the record cannot decide.
         note: an explanation, or the command that would decide the claim.
         known: whether the difference is documented with its reason, so that it does not fail the command.
+        own_reference: whether ``published`` holds a value of vicinal's own, which the source does not print.
     """
 
     where: str
@@ -33,6 +34,7 @@ class Claim:
     verdict: Verdict
     note: str = ""
     known: bool = False
+    own_reference: bool = False
 
 
 Line = Claim  # the name of this class in the first release

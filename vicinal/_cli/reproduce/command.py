@@ -7,8 +7,9 @@ from __future__ import annotations
 import json
 import sys
 import time
+from collections import Counter
 from dataclasses import asdict
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from vicinal._cli.simulate_command import MAX_JOBS
 from vicinal.interface import plugins
@@ -23,16 +24,19 @@ from vicinal.runner.errors import RunFailed, UserError
 
 if TYPE_CHECKING:
     import argparse
-    from collections.abc import Sequence
+    from collections.abc import Mapping, Sequence
     from pathlib import Path
 
     from rich.console import Console
+    from rich.table import Table
 
     from vicinal.interface.reproduction import Claim, Reproduction
 
 TABLE_FILE = "table.json"
 _STYLES = {"same": "green", "differs": "red", "open": "dim"}
 _MARKS = {"same": ("✓", "ok"), "differs": ("✗", "!!"), "open": ("–", "--")}
+_PUBLISHED_WORDS = {"same": "same", "differs": "differs", "open": "open"}
+_OWN_WORDS = {"same": "met", "differs": "missed", "open": "open"}
 
 
 def main(arguments: argparse.Namespace) -> int:
@@ -122,32 +126,55 @@ def _run_experiments(reproduction: Reproduction, arguments: argparse.Namespace, 
 
 
 def print_comparison(lines: Sequence[Claim], drawn: Sequence[Path], console: Console) -> None:
-    """Print the table of published and recomputed values, followed by the paths of the figures."""
+    """Print the published values beside the recomputed ones, and then the paths of the figures.
+
+    Values that the source does not print have a table and a count of their own.
+    """
+    published = [claim for claim in lines if not claim.own_reference]
+    own = [claim for claim in lines if claim.own_reference]
+    notes: dict[str, int] = {}
+    if published:
+        console.print(_build_table(published, "published", _PUBLISHED_WORDS, notes, console))
+    if own:
+        console.print("vicinal's own expectations, which the source does not print", style="bold")
+        console.print(_build_table(own, "expected", _OWN_WORDS, notes, console))
+    for note, k in notes.items():
+        console.print(f"({k}) {note}", style="dim", highlight=False, markup=False)
+    counts = Counter(claim.verdict for claim in published)
+    summary = f"\npublished: {counts['same']} same, {counts['differs']} differ, {counts['open']} open"
+    if own:
+        counts = Counter(claim.verdict for claim in own)
+        summary += f"\nvicinal's own: {counts['same']} met, {counts['differs']} missed, {counts['open']} open"
+    console.print(summary, highlight=False)
+    for path in drawn:
+        console.print(f"figure: {path}", soft_wrap=True, highlight=False, markup=False)
+
+
+def _build_table(
+    claims: Sequence[Claim], heading: str, words: Mapping[str, str], notes: dict[str, int], console: Console
+) -> Table:
+    """Return a table of claims, and add their notes to ``notes``, each with the next free number.
+
+    Args:
+        heading: the title of the column of expected values.
+        words: the word for each verdict.
+    """
     from rich import box
     from rich.table import Table
     from rich.text import Text
 
     plain = console.options.ascii_only
     table = Table(box=box.ASCII if plain else box.SIMPLE_HEAD, pad_edge=False)
-    for title in ("", "claim", "published", "ours", "verdict"):
+    for title in ("", "claim", heading, "ours", "verdict"):
         table.add_column(title)
-    notes: dict[str, int] = {}
     last = ""
-    for line in lines:
-        where = line.where if line.where != last else ""
+    for claim in claims:
+        where = claim.where if claim.where != last else ""
         if where and last:
             table.add_section()
-        last = line.where
-        number = f" ({notes.setdefault(line.note, len(notes) + 1)})" if line.note else ""
-        mark, style = _MARKS[line.verdict][plain], _STYLES[line.verdict]
-        verdict = Text(f"{mark} {line.verdict}{number}", style=style)
-        table.add_row(where, Text(line.claim), Text(line.published), Text(line.ours), verdict)
-    console.print(table)
-    for note, k in notes.items():
-        console.print(f"({k}) {note}", style="dim", highlight=False, markup=False)
-    counts: dict[str, Any] = {word: sum(line.verdict == word for line in lines) for word in _MARKS}
-    console.print(
-        f"\n{counts['same']} same, {counts['differs']} differ, {counts['open']} open", highlight=False
-    )
-    for path in drawn:
-        console.print(f"figure: {path}", soft_wrap=True, highlight=False, markup=False)
+        last = claim.where
+        number = f" ({notes.setdefault(claim.note, len(notes) + 1)})" if claim.note else ""
+        mark = _MARKS[claim.verdict][plain]
+        verdict = Text(f"{mark} {words[claim.verdict]}{number}", style=_STYLES[claim.verdict])
+        table.add_row(where, Text(claim.claim), Text(claim.published), Text(claim.ours), verdict)
+    return table

@@ -100,7 +100,12 @@ def _compare_figures(found: dict[float, SolvedGame]) -> Iterator[Claim]:
     closed = _one_stage_contribution()
     off = float(np.abs(np.array(once.low) - closed).max())
     yield Claim(
-        "Fig. 20", "low cost, delta = 0", "closed form", f"off by {off:.0e}", _claim_status(off <= 1e-6)
+        "Fig. 20",
+        "low cost, delta = 0",
+        "closed form",
+        f"off by {off:.0e}",
+        _claim_status(off <= 1e-6),
+        own_reference=True,
     )
     up_to = [free_riding_threshold(found[delta]) for delta in (0.0, 0.5, 0.95)]
     yield Claim(

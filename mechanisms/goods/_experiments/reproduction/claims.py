@@ -34,7 +34,6 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.goods._experiments.reproduction.published import PublishedNumber
 
 GOODS_LABELS = {"private-goods": "private", "public-goods": "public"}
-OWN_REFERENCE = "the expected value is vicinal's own, not the thesis'"
 GRAPH_LABELS = {"tree": "tree", "er": "ER"}
 DYNAMICS_LABELS = {"cournot": "Cournot", "exponential": "exponential", "k10": "k = 10"}
 FIGURE_LABELS = {"private-goods": "Fig. 12", "public-goods": "Fig. 15"}
@@ -302,12 +301,12 @@ def compare_median_rounds(
     if len(there) < len(SEEDS):
         what = f"seed {', '.join(map(str, there))}: {texts}" if there else "-"
         return Line(
-            "rounds", claim, f"{expected:,}", what, "open", f"a median needs --seeds 0-4; {OWN_REFERENCE}"
+            "rounds", claim, f"{expected:,}", what, "open", "a median needs --seeds 0-4", own_reference=True
         )
     ours = median(math.inf if curve.reached is None else curve.reached for curve in there.values())
     text = f"{ours:,.0f}" if math.isfinite(ours) else "none"
     verdict: Verdict = "same" if ours == expected else "differs"
-    return Line("rounds", claim, f"{expected:,}", text, verdict, f"seeds 0-4: {texts}; {OWN_REFERENCE}")
+    return Line("rounds", claim, f"{expected:,}", text, verdict, f"seeds 0-4: {texts}", own_reference=True)
 
 
 def check_tuning_speedup(curves: Curves) -> Line:
@@ -328,11 +327,11 @@ def check_tuning_speedup(curves: Curves) -> Line:
                 shares.append((slow.reached / fast.reached, fast.reached, slow.reached))
                 texts.append(f"{fast.reached:,}/{slow.reached:,}")
     if not shares:
-        return Line("rounds", claim, expected, "-", "open", f"not run; {OWN_REFERENCE}")
+        return Line("rounds", claim, expected, "-", "open", "not run", own_reference=True)
     middle = median(slow for _, _, slow in shares) / median(fast for _, fast, _ in shares)
     verdict: Verdict = "same" if 1.0 / middle <= published.MAX_TUNED_ROUND_RATIO else "differs"
     note = f"rounds {', '.join(texts)}" + ("; of the medians" if len(texts) > 1 else "")
-    return Line("rounds", claim, expected, f"1/{middle:.1f}", verdict, f"{note}; {OWN_REFERENCE}")
+    return Line("rounds", claim, expected, f"1/{middle:.1f}", verdict, note, own_reference=True)
 
 
 # Over a broker --------------------------------------------------------------------------------------------
@@ -355,7 +354,9 @@ def check_broker_matches_lockstep(broker: ConvergenceCurve, lockstep: Convergenc
     ours = f"{_until(broker)} rounds, largest difference {off:g}"
     verdict: Verdict = "same" if whole and off == 0.0 else "differs"
     note = f"distances of {both.size} rounds, computed from the record"
-    return Line("broker", claim, f"{_until(lockstep)} rounds, the same bits", ours, verdict, note)
+    return Line(
+        "broker", claim, f"{_until(lockstep)} rounds, the same bits", ours, verdict, note, own_reference=True
+    )
 
 
 def unexpected_differences(lines: Iterable[Line]) -> list[Line]:

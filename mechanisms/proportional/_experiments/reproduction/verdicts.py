@@ -24,9 +24,8 @@ MONOPSONY_NOTE = (
     "d and C(s) = 0.7321 s²/2 it is (2 + √3)/(3√3) = 0.718234 for many suppliers; "
     "docs/design/errata.md"
 )
-SMOOTH_FAMILY_NOTE = (
-    "the paper defines no such family; see docs/mechanisms/two-sided-markets.md, quadratic costs"
-)
+THEOREM_6_NOTE = "not reproduced: the paper leaves the class of mechanisms to its full version"
+SMOOTH_FAMILY_NOTE = "the price is raised to the power c, with quadratic costs; the paper has no such family"
 
 
 def _verdict(same: bool) -> Verdict:
@@ -149,7 +148,10 @@ def _remaining_claims(runs: Sequence[MarketRun]) -> Iterator[Claim]:
         ours = ", ".join(f"{ratio:.3f}" for ratio in smooth.values())
         best = max(smooth, key=lambda c: smooth[c]) == 1.0
         what = f"proportional is best, c = {min(smooth):g} to {max(smooth):g}"
-        yield Claim("Theorem 6", what, "c = 1", ours, _verdict(best), SMOOTH_FAMILY_NOTE)
+        yield Claim(
+            "Other prices", what, "c = 1", ours, _verdict(best), SMOOTH_FAMILY_NOTE, own_reference=True
+        )
+    yield Claim("Theorem 6", "proportional is best in its class", "yes", "", "open", THEOREM_6_NOTE)
 
 
 def _round_count_claims(runs: Sequence[MarketRun]) -> Iterator[Claim]:
@@ -167,4 +169,4 @@ def _round_count_claims(runs: Sequence[MarketRun]) -> Iterator[Claim]:
             ", ".join(str(run.reached) for run in own.values()),
         )
         note = f"simulated without agents; markets: {'; '.join(REFERENCE_ROUNDS)}"
-        yield Claim("Rounds", dynamics, expected, ours, _verdict(near), note)
+        yield Claim("Rounds", dynamics, expected, ours, _verdict(near), note, own_reference=True)

@@ -109,7 +109,7 @@ def test_table_shows_published_value_our_value_and_verdict(capsys, tmp_path):
     lines = check_thesis_claims(samples.curves().values(), samples.table_1_parameters())
     command.print_comparison(lines, [], Console(width=110))
     text = capsys.readouterr().out
-    assert "31 same, 2 differ, 0 open" in text
+    assert "published: 18 same, 2 differ, 0 open\nvicinal's own: 13 met, 0 missed, 0 open" in text
     (row,) = [line for line in text.splitlines() if "private, tree: delta" in line]
     assert row.split()[-4:] == ["1005.6", "1005.6", "✓", "same"]
 
