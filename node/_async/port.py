@@ -86,16 +86,20 @@ class Port:
                 self._on_flood(sender)
             return
         self._queued_messages[sender], self._queued_bytes[sender] = count, total
-        traffic = self.traffic
-        traffic.received += 1
-        traffic.received_bytes += size
-        traffic.heard_from[sender] += 1
+        self.count_received(message)
         self._inbox.append(message)
         # Wake every reader, because one that is woken may be cancelled before it takes the message.
         for reader in self._readers:
             if not reader.done():
                 reader.set_result(None)
         self._readers.clear()
+
+    def count_received(self, message: codec.Message) -> None:
+        """Add a message that has reached the agent to ``traffic``."""
+        traffic = self.traffic
+        traffic.received += 1
+        traffic.received_bytes += len(message.raw)
+        traffic.heard_from[message.src] += 1
 
     def close(self) -> None:
         """Detach the agent. What it does from now on reaches neither the driver nor the attributes."""
@@ -104,16 +108,16 @@ class Port:
 
     # Called by the node
 
-    def send(self, receiver: AgentId | None, body: object) -> None:
+    def send(self, receiver: AgentId | None, body: object, kind: str = MESSAGE_KIND) -> None:
         """Encode a message and pass it to the driver."""
         if hasattr(body, "model_dump"):  # also a model that the codec would accept, such as a dict's subclass
             body = body.model_dump(mode="json")
         traffic = self.traffic
         try:
-            payload = codec.encode(self._prefix, 0, traffic.sent, MESSAGE_KIND, body)
+            payload = codec.encode(self._prefix, 0, traffic.sent, kind, body)
         except TypeError:
             body = to_encodable(body, typed_arrays=self.wire.typed_arrays)
-            payload = codec.encode(self._prefix, 0, traffic.sent, MESSAGE_KIND, body)
+            payload = codec.encode(self._prefix, 0, traffic.sent, kind, body)
         if not self.closed:
             traffic.sent += 1
             traffic.sent_bytes += len(payload)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import functools
 import operator
-from collections.abc import Hashable, Iterable, Mapping
+from collections.abc import Callable, Hashable, Iterable, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
@@ -38,6 +38,8 @@ def build_setup(
     typed_arrays: bool = False,
     max_message_mib: int = 1,
     step_timeout: float | None = None,
+    intercept: bool = False,
+    datagram_kind: Callable[[bytes], str | None] | None = None,
 ) -> tuple[Setup, dict[Hashable, str]]:
     """Validate the arguments of ``Simulation``. Return its setup, and the agent id of each graph node."""
     require_agent(agent)
@@ -46,6 +48,7 @@ def build_setup(
     eventually = require_conditions("eventually", eventually)
     if step_timeout is not None:
         require_seconds("step_timeout", step_timeout)
+    _require_interception(intercept, datagram_kind)
     wire = wire_format_from_arguments(max_message_mib, typed_arrays)
     configs, ids = _configure_agents(graph, directed, rules, private)
     configs = {i: replace(config, _wire_format=wire) for i, config in configs.items()}
@@ -58,6 +61,8 @@ def build_setup(
         "typed_arrays": typed_arrays,
         "max_message_mib": max_message_mib if max_message_mib > 1 else None,
         "step_timeout": step_timeout,
+        "intercept": intercept,
+        "datagram_kind": datagram_kind,
     }
     conditions = {"always": always, "eventually": eventually}
     # Unlike a closure, this can be sent to a worker process.
@@ -72,8 +77,22 @@ def build_setup(
         fifo=fifo,
         live_states=live_states,
         step_timeout=step_timeout,
+        intercept=intercept,
+        datagram_kind=datagram_kind,
     )
     return setup, ids
+
+
+def _require_interception(intercept: object, datagram_kind: object) -> None:
+    if not isinstance(intercept, bool):
+        raise ValueError(f"intercept: got {intercept!r:.100}; expected True or False")
+    if datagram_kind is not None and not callable(datagram_kind):
+        raise TypeError(
+            f"datagram_kind: got {datagram_kind!r:.100}; expected a function that takes the bytes of a "
+            "datagram, and returns a string"
+        )
+    if datagram_kind is not None and not intercept:
+        raise ValueError("datagram_kind: needs intercept=True")
 
 
 def _configure_agents(
@@ -112,6 +131,8 @@ def _describe_replay(
 
 def _quote_option(name: str, value: object) -> str:
     """Return a keyword argument as source code. A long value is replaced by a variable of the same name."""
+    if callable(value):
+        return f"{name}={function_name(value) if function_name(value).isidentifier() else name}"
     source = repr(value)
     return f"{name}={source if len(source) <= _QUOTED_INPUT_CHARS else name}"
 

@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from types import FrameType
 
     from vicinal.runner._agents.loop import VirtualLoop
+    from vicinal.runner._agents.setup import Setup
 
 _CLOCKS = ("time", "monotonic", "perf_counter", "process_time", "thread_time", "clock_gettime")
 # (module, function) -> its description. The keys name the modules that implement the functions in C.
@@ -35,9 +36,15 @@ _FUNCTIONS = {
     (os.name, "posix_spawn"): "a subprocess",
     (os.name, "system"): "a subprocess",
 }
+_SEED_CODE = random.Random.seed.__code__
 _GLOBAL_GENERATOR = random.seed.__self__  # type: ignore[attr-defined]
 # Log records carry the wall time, and a module may read it while it is imported. Neither affects the agent.
 _EXEMPT_PACKAGES = ("logging", "importlib", "_frozen_importlib")
+
+
+def needs_audit(setup: Setup) -> bool:
+    """Return whether to audit a single run unasked, to name the calls that ``intercept`` misses."""
+    return setup.intercept and sys.getprofile() is None
 
 
 def run_audited(loop: VirtualLoop, after_each: Callable[[], None] | None) -> None:
@@ -77,7 +84,7 @@ def _describe_builtin_call(function: Any) -> str | None:
 
 
 def _describe_python_call(frame: FrameType) -> str | None:
-    if frame.f_code is random.Random.seed.__code__ and read_argument(frame, "a") is None:
+    if frame.f_code is _SEED_CODE and read_argument(frame, "a") is None:
         return "a random generator without a seed"
     if frame.f_code is asyncio.as_completed.__code__:
         awaited = read_argument(frame, "fs")

@@ -1,6 +1,7 @@
 """Read the stack of a running agent, to tell the user which line of theirs cannot be simulated.
 
-This is the only module that inspects stack frames, and it does so only to report errors.
+This is the only module that inspects stack frames. It does so to report errors, and to tell an agent's own
+calls from those of ``logging`` and the like.
 """
 
 from __future__ import annotations
@@ -30,7 +31,13 @@ def locate_agent_code() -> str:
 
 def is_called_through(packages: Collection[str]) -> bool:
     """Return whether the running agent is inside a function of one of these top-level packages."""
-    return any(frame.f_globals.get("__name__", "").partition(".")[0] in packages for frame in _agent_frames())
+    return any(module.partition(".")[0] in packages for module in list_calling_modules())
+
+
+def list_calling_modules() -> list[str]:
+    """Return the module of each function that the running agent is inside."""
+    modules = (frame.f_globals.get("__name__") or "" for frame in _agent_frames())
+    return [module for module in modules if module != __name__]
 
 
 def read_argument(frame: FrameType, name: str) -> object:

@@ -2,26 +2,32 @@
 
 from __future__ import annotations
 
+import functools
 from typing import TYPE_CHECKING, Protocol
 
 from vicinal.node._async.limits import MAX_BYTES_PER_INSTANT, MAX_MESSAGES_PER_INSTANT
 from vicinal.node._async.node import Node
 from vicinal.node._async.port import Port
+from vicinal.runner._agents.interception.stand_ins import AgentSources
+from vicinal.runner._agents.interception.udp import DATAGRAM, UdpStack
 from vicinal.runner._agents.loop import Spinning, VirtualLoop
 
 if TYPE_CHECKING:
     import asyncio
     from collections.abc import Mapping
 
+    from vicinal.broker import codec
     from vicinal.node._async.conditions import Snapshot
     from vicinal.node._async.history import History
     from vicinal.node.protocol.agent_config import AgentConfig, AgentId
     from vicinal.runner._agents.clock import VirtualClock
+    from vicinal.runner._agents.setup import Setup
 
 
 class Surroundings(Protocol):
     """What an incarnation needs from the simulation."""
 
+    setup: Setup
     seed: int
     clock: VirtualClock
     history: History
@@ -35,6 +41,9 @@ class Surroundings(Protocol):
 
     def report_flood(self, sender: AgentId, receiver: AgentId) -> None:
         """Report that an inbox has overflowed."""
+
+    def report_unreachable(self, sender: AgentId, address: tuple[str, int]) -> None:
+        """Report a datagram for an address at which nothing can listen."""
 
 
 class Incarnation:
@@ -67,6 +76,26 @@ class Incarnation:
         self._instant = -1.0
         self._messages = 0
         self._bytes = 0
+        self._udp = self._intercept() if world.setup.intercept else None
+
+    def _intercept(self) -> UdpStack:
+        """Lead the datagram endpoints, clocks and random numbers of the agent's libraries to its node."""
+        world = self._world
+        seed = f"urandom {world.seed} {self.id} {self.port.incarnation}"
+        self.loop.agent_sources = AgentSources(self.loop.time, self.node.random, seed)
+        on_unreachable = functools.partial(world.report_unreachable, self.id)
+        udp = UdpStack(self.port, self.loop, world.setup.datagram_kind, on_unreachable)
+        vars(self.loop).update(
+            create_datagram_endpoint=udp.create_datagram_endpoint, getaddrinfo=udp.getaddrinfo
+        )
+        return udp
+
+    def deliver(self, message: codec.Message) -> None:
+        """Pass a datagram to its endpoint, and any other message to the inbox."""
+        if self._udp is not None and message.kind == DATAGRAM:
+            self._udp.deliver(message)
+        else:
+            self.port.deliver(message)
 
     def close(self) -> None:
         """End the agent's tasks. Nothing that their ``finally`` blocks do reaches the store or network."""

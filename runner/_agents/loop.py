@@ -120,12 +120,14 @@ class VirtualLoop(_BaseLoop):
         ready: the callbacks that can run now.
         callbacks_run: the number of callbacks so far.
         error: the first exception that escaped from a callback or was passed to ``interrupt``.
+        agent_sources: under ``intercept``, what answers the agent's calls for time and random numbers.
     """
 
     def __init__(self, clock: VirtualClock, on_timer: Callable[[], None], rate: float = 1.0) -> None:
         self.ready: deque[_Handle] = deque()
         self.callbacks_run = 0
         self.error: BaseException | None = None
+        self.agent_sources: object = None
         self._clock = clock
         self._on_timer = on_timer
         self._rate = rate

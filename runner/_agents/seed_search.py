@@ -20,6 +20,8 @@ if TYPE_CHECKING:
     from vicinal.runner._agents.trace import TraceEvent
     from vicinal.topologies.faults import FaultsSection
 
+_LIBRARY_STATE = ". A library's files and class attributes also outlast a run; reset them at the start"
+
 
 def find_failing_run(
     setup: Setup,
@@ -96,7 +98,7 @@ def _require_same(first: World, second: World) -> None:
         raise Nondeterministic(
             f"two runs of seed {first.seed} differ: {_describe_difference(first, second)}. Look for state "
             "that is kept in a module or a closure, for NumPy's global generator, and for iteration over a "
-            "set of objects"
+            "set of objects" + (_LIBRARY_STATE if first.setup.intercept else "")
         )
 
 

@@ -42,7 +42,7 @@ class Setup:
         configs: each agent's configuration, with the user's own ``private`` and ``rules``.
         describe_replay: returns the line that reproduces a run, given its seed and its faults as JSON data.
         warn: receives warnings, such as that of a flooded inbox.
-        fifo, live_states, step_timeout: as for ``Simulation``.
+        fifo, live_states, step_timeout, intercept, datagram_kind: as for ``Simulation``.
         noticed: the subjects about which a notice has been given, so that a search gives it once.
     """
 
@@ -56,6 +56,8 @@ class Setup:
     fifo: bool = False
     live_states: bool = False
     step_timeout: float | None = None
+    intercept: bool = False
+    datagram_kind: Callable[[bytes], str | None] | None = None
     noticed: set[str] = field(default_factory=set)
 
 

@@ -11,6 +11,7 @@ from vicinal.broker._faults.virtual_links import LinkOutage
 from vicinal.node._async.agent_function import require_seconds
 from vicinal.node._async.conditions import require_conditions
 from vicinal.runner._agents.arguments import DEFAULT_DURATION, build_setup, to_seed
+from vicinal.runner._agents.audit import needs_audit
 from vicinal.runner._agents.errors import is_verdict
 from vicinal.runner._agents.hold_handle import Hold
 from vicinal.runner._agents.holds import Trap, match_word
@@ -55,6 +56,11 @@ class Simulation:
             and shape in messages and in the store. By default they become tuples and Python numbers.
         max_message_mib: the size limit of one message, from 1 to 32 MiB.
         step_timeout: the CPU seconds for which an agent may compute without waiting; by default 10.
+        intercept: whether to lead asyncio's datagram endpoints to the neighbours, with agents' ids as hosts,
+            and the clocks of ``time``, the global ``random`` and ``os.urandom`` to the node. A library that
+            uses them then runs unmodified. This implies ``audit``, except under a profiler.
+        datagram_kind: with ``intercept``, a function that takes the bytes of a datagram, and returns a word
+            such as ``"vote"`` for ``hold`` and the diagram, or None.
 
     Raises:
         TypeError: if ``agent`` is not defined with ``async def``, or a condition is not a plain function.
@@ -80,6 +86,8 @@ class Simulation:
         typed_arrays: bool = False,
         max_message_mib: int = 1,
         step_timeout: float | None = None,
+        intercept: bool = False,
+        datagram_kind: Callable[[bytes], str | None] | None = None,
     ) -> None:
         setup, self._ids = build_setup(
             graph,
@@ -95,7 +103,10 @@ class Simulation:
             typed_arrays=typed_arrays,
             max_message_mib=max_message_mib,
             step_timeout=step_timeout,
+            intercept=intercept,
+            datagram_kind=datagram_kind,
         )
+        audit = audit or needs_audit(setup)
         self._world = World(
             setup, to_seed(seed), parse_faults(faults, setup.configs, fifo=setup.fifo), audit=audit
         )

@@ -33,6 +33,8 @@ if TYPE_CHECKING:
 
 __tracebackhide__ = is_verdict
 
+_GUIDE = "docs/guides/existing-libraries.md"
+
 
 class Verifier:
     """The checks of one ``World``. A check that fails sets the world's ``failure``, and raises it."""
@@ -78,7 +80,7 @@ class Verifier:
                 self.fail_with_exception(member.id, error, f" in a background task at {time:.3f} s")
             if held := member.find_held_exception():
                 time, error = held
-                self._notice_once(
+                self.notice_once(
                     "TaskGroup",
                     f"a task of agent {member.id} raised {describe_exception(error)} at {time:.3f} s with "
                     f"seed {self._world.seed}, but its TaskGroup still waits for a task that it has "
@@ -108,6 +110,7 @@ class Verifier:
             raise Nondeterministic(
                 f"agent {agent} uses {error}; a simulated agent takes time from node.time() and "
                 "asyncio.sleep, random numbers from node.random, and input from its node"
+                + _advise_on_libraries(error, intercepted=self._world.setup.intercept)
             ) from None
         if isinstance(error, Spinning):
             advice = "; step_timeout sets how long a step may take" if isinstance(error, StepTooLong) else ""
@@ -143,13 +146,14 @@ class Verifier:
         for condition in setup.eventually:
             name = function_name(condition)
             if name not in setup.noticed and is_misled_by_json(condition, converted, live):
-                self._notice_once(
+                self.notice_once(
                     name,
                     f"{name} sees the final states as JSON data, and would give another verdict on the live "
                     "ones; set live_states, or use explore",
                 )
 
-    def _notice_once(self, subject: str, text: str) -> None:
+    def notice_once(self, subject: str, text: str) -> None:
+        """Log a notice, unless the same search has already given one about this subject."""
         noticed = self._world.setup.noticed
         if subject not in noticed:
             noticed.add(subject)
@@ -190,3 +194,24 @@ class Verifier:
         if world.changed_by_hand:
             return f"To reproduce, repeat the same calls on: {line.removesuffix('.run()')}"
         return f"To reproduce: {line}"
+
+
+def _advise_on_libraries(error: OutsideSimulation, *, intercepted: bool) -> str:
+    """Return what to do if the code that has left the simulation is a library's, and cannot be changed."""
+    what = str(error)
+    if what.startswith("asyncio."):
+        return ""
+    if what.startswith(("a thread", "a subprocess", "a signal", "a pipe", "time.sleep")):
+        return f". If a library does this, replace that part of it, or test it with launch; see {_GUIDE}"
+    is_endpoint = what.startswith(("a socket (loop.create_datagram_endpoint)", "a socket (loop.getaddrinfo)"))
+    if what.startswith("a socket") and not is_endpoint:
+        return (
+            ". The option `intercept` simulates only asyncio's datagram endpoints. For TCP and other "
+            f"sockets, replace the library's transport as in {_GUIDE}, or use simloop or simloom"
+        )
+    if not intercepted:
+        return f". For a library that uses UDP, clocks or random numbers, set `intercept`; see {_GUIDE}"
+    return (
+        ". The option `intercept` does not reach datetime, CPU clocks, conditions, or a function that a "
+        f"class or a default argument has kept since its import; pass another one in, as in {_GUIDE}"
+    )

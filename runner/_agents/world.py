@@ -25,6 +25,7 @@ from vicinal.runner._agents.diagram import draw_diagram
 from vicinal.runner._agents.errors import Failure, is_verdict
 from vicinal.runner._agents.holds import Transit, Trap, Traps
 from vicinal.runner._agents.incarnation import Incarnation
+from vicinal.runner._agents.interception.stand_ins import replace_clocks_and_randomness
 from vicinal.runner._agents.interruptions import pass_on_interruptions
 from vicinal.runner._agents.links import Links
 from vicinal.runner._agents.loop import virtual_loops
@@ -126,6 +127,8 @@ class World:
         for member in self.members.values():
             # An agent that joins late draws a delay too, so that it does not change those of the others.
             delay = rng.uniform(0.0, START_SPREAD)
+            if self.setup.intercept:
+                delay = 0.0  # a datagram would be lost if its receiver had not yet opened its port
             if member.down_until:
                 self.clock.call_at(member.down_until, self._start, member, 0.0)
             else:
@@ -208,6 +211,7 @@ class World:
             pass_on_interruptions(self.clock),
             virtual_loops(),
             watch_for_endless_steps(self.setup.step_timeout),
+            replace_clocks_and_randomness() if self.setup.intercept else contextlib.nullcontext(),
         ):
             yield
 
@@ -317,7 +321,7 @@ class World:
         self.trace.add(self.clock.now, kind, member.id, sender, payload, sent)
         if incarnation is not None:
             self.delivered += 1
-            incarnation.port.deliver(codec.decode_checked(payload))
+            incarnation.deliver(codec.decode_checked(payload))
             if incarnation.loop.ready:
                 self.run_agent(incarnation)
 
@@ -344,6 +348,14 @@ class World:
         if (sender, receiver) not in self._flooded_links:
             self._flooded_links.add((sender, receiver))
             self.setup.warn(describe_flood(sender, receiver, wire_format_of(self.setup.configs[receiver])))
+
+    def report_unreachable(self, sender: AgentId, address: tuple[str, int]) -> None:
+        """Give one notice about datagrams that no link can carry."""
+        self._verifier.notice_once(
+            "unreachable",
+            f"agent {sender} sends a datagram to {address!r:.100}, which is dropped; expected the id of a "
+            f"neighbour as the host, one of {self.members[sender].config.out_neighbours!r:.200}",
+        )
 
     # Faults
 

@@ -23,6 +23,7 @@ from vicinal.node._process.async_agents.reports import (
 )
 from vicinal.node.protocol._async_rules import ASYNC_KIND, to_user_config
 from vicinal.node.protocol.imports import import_object
+from vicinal.runner._agents.audit import needs_audit
 from vicinal.runner._agents.errors import Failure, Nondeterministic
 from vicinal.runner._agents.setup import Setup
 from vicinal.runner._agents.world import World
@@ -70,6 +71,8 @@ def build_scenario_setup(parts: Mapping[str, AgentConfig], warn: Callable[[str],
         fifo=bool(rules.get("fifo")),
         live_states=bool(rules.get("live_states")),
         step_timeout=rules.get("step_timeout"),
+        intercept=bool(rules.get("intercept")),
+        datagram_kind=import_object(rules["datagram_kind"]) if rules.get("datagram_kind") else None,
     )
 
 
@@ -134,7 +137,7 @@ def run_async_agents_virtually(
         final_verdicts.update(judge_conditions(rules["eventually"], snapshot, checker))
 
     setup = replace(setup, eventually=(judge_all,))
-    world = World(setup, rules["seed"], faults or FaultsSection(), on_note=note)
+    world = World(setup, rules["seed"], faults or FaultsSection(), audit=needs_audit(setup), on_note=note)
     world.call_every(max(STOP_CHECK_SECONDS, rules["duration"] / 100_000), stop_if_asked)
     recording = _Recording(world, parts, output) if output else None
     try:

@@ -1,0 +1,1 @@
+"""The option ``intercept``, with which an unmodified library runs inside a simulated agent."""

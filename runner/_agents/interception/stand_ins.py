@@ -1,0 +1,181 @@
+"""Replace the clocks of ``time``, the global ``random`` and ``os.urandom`` while a simulation runs.
+
+A stand-in answers for the agent that is running in this thread. Everywhere else it calls the real function.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import os
+import random
+import sys
+import threading
+import time
+from types import ModuleType
+from typing import TYPE_CHECKING, Any
+
+from vicinal.node._async.asyncio_internals import get_running_loop_or_none
+from vicinal.runner._agents.call_sites import list_calling_modules
+from vicinal.runner._agents.errors import is_verdict
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator
+
+__tracebackhide__ = is_verdict
+
+EPOCH = 1_700_000_000  # `time.time()` at the start of a run, in November 2023; a plain choice
+# These get the real functions even when an agent calls them. What a module makes while it is imported, such
+# as a key, outlasts the run, and so do the names of temporary files.
+_REAL_PACKAGES = frozenset(
+    {"logging", "importlib", "_frozen_importlib", "tempfile", "_pytest", "pytest_timeout", "bdb", "vicinal"}
+)
+# The parts of vicinal that call an agent's code. The others evaluate conditions, or make real passwords.
+_AGENT_PARTS = ("vicinal.node._async.", "vicinal.runner._agents.interception.")
+# Other modules of the standard library, such as `threading`, bind a clock in order to wait in real time.
+_STANDARD_MODULES = ("time", "random", "os")
+
+
+class AgentSources:
+    """The time and the random numbers of one incarnation.
+
+    Args:
+        clock: its ``node.time``, which is also its monotonic clock, as it is the loop's.
+        generator: its ``node.random``.
+        seed: the seed of its ``os.urandom``, which a library's ``random.seed`` must not reset.
+    """
+
+    def __init__(self, clock: Callable[[], float], generator: random.Random, seed: str) -> None:
+        self.clock = clock
+        self.generator = generator
+        self.entropy = random.Random(seed)
+
+
+def _find_running_agent() -> AgentSources | None:
+    sources: AgentSources | None = getattr(get_running_loop_or_none(), "agent_sources", None)
+    if sources is None:
+        return None
+    for module in list_calling_modules():
+        if module.partition(".")[0] in _REAL_PACKAGES and not module.startswith(_AGENT_PARTS):
+            return None
+    return sources
+
+
+class _StandIn:
+    """A function's replacement. Like a built-in function, it is not bound when a class holds it."""
+
+    def __init__(self, real: Callable[..., Any], simulated: Callable[..., Any]) -> None:
+        functools.update_wrapper(self, real)
+        self.real = real
+        self._simulated = simulated
+
+    def __call__(self, *args: Any, **kwargs: Any) -> Any:
+        sources = _find_running_agent()
+        return self.real(*args, **kwargs) if sources is None else self._simulated(sources, *args, **kwargs)
+
+
+def _build_stand_ins() -> Iterator[_StandIn]:
+    yield _StandIn(time.time, lambda sources: EPOCH + sources.clock())
+    yield _StandIn(time.time_ns, lambda sources: EPOCH * 10**9 + round(sources.clock() * 1e9))
+    for clock in (time.monotonic, time.perf_counter):
+        yield _StandIn(clock, lambda sources: sources.clock())
+    for clock in (time.monotonic_ns, time.perf_counter_ns):
+        yield _StandIn(clock, lambda sources: round(sources.clock() * 1e9))
+    for convert in (time.gmtime, time.localtime, time.ctime, time.asctime, time.strftime):
+        yield _StandIn(convert, functools.partial(_convert_time, convert))
+    yield _StandIn(os.urandom, lambda sources, size: sources.entropy.randbytes(size))
+    for name in random.__all__:
+        if not isinstance(function := getattr(random, name), type):
+            yield _StandIn(function, functools.partial(_draw, name))
+
+
+def _convert_time(convert: Callable[..., Any], sources: AgentSources, *args: Any) -> Any:
+    """Call a function of ``time`` whose last argument is the present time by default."""
+    now = EPOCH + sources.clock()
+    if convert.__name__ == "strftime":
+        return convert(*args) if len(args) != 1 else convert(args[0], time.localtime(now))
+    if args and args[0] is not None:
+        return convert(*args)
+    return convert(time.localtime(now) if convert.__name__ == "asctime" else now)
+
+
+def _draw(name: str, sources: AgentSources, /, *args: Any, **kwargs: Any) -> Any:
+    return getattr(sources.generator, name)(*args, **kwargs)
+
+
+_REAL_SEED = random.Random.seed
+
+
+def _seed_generator(self: random.Random, a: Any = None, version: int = 2) -> None:
+    """Replace ``Random.seed``, which otherwise asks the operating system without ``os.urandom``."""
+    if a is None and (sources := _find_running_agent()) is not None:
+        a = sources.entropy.getrandbits(128)
+    _REAL_SEED(self, a, version)
+
+
+class _Bindings:
+    """The globals that hold a replaced function, such as that of ``from time import monotonic``.
+
+    Simulations may overlap in several threads. The first replaces the globals, and the last restores them.
+    """
+
+    def __init__(self) -> None:
+        stand_ins = list(_build_stand_ins())
+        self._by_id = {id(function): each for each in stand_ins for function in (each, each.real)}
+        self._lock = threading.Lock()
+        self._simulations = 0
+        self._searched: dict[str, ModuleType] = {}  # the modules by name
+        self._places: list[tuple[dict[str, Any], str]] = []  # a module's namespace, and a name in it
+
+    def replace(self) -> None:
+        with self._lock:
+            self._simulations += 1
+            random.Random.seed = _seed_generator  # type: ignore[method-assign]
+            for namespace, name, stand_in in self._list_bindings():
+                namespace[name] = stand_in
+
+    def restore(self) -> None:
+        with self._lock:
+            self._simulations -= 1
+            if not self._simulations:
+                random.Random.seed = _REAL_SEED  # type: ignore[method-assign]
+                for namespace, name, stand_in in self._list_bindings():
+                    namespace[name] = stand_in.real
+
+    def _list_bindings(self) -> Iterator[tuple[dict[str, Any], str, _StandIn]]:
+        self._search_new_modules()
+        # The main module is searched each time, because that of a notebook keeps changing.
+        main = self._search_module("__main__", sys.modules.get("__main__"))
+        for namespace, name in (*main, *self._places):
+            if (stand_in := self._by_id.get(id(namespace.get(name)))) is not None:
+                yield namespace, name, stand_in
+
+    def _search_new_modules(self) -> None:
+        modules = sys.modules.copy()
+        if modules == self._searched:
+            return
+        for name, module in modules.items():
+            if self._searched.get(name) is not module:
+                self._places += self._search_module(name, module)
+        self._searched = modules
+
+    def _search_module(self, name: str, module: object) -> list[tuple[dict[str, Any], str]]:
+        package = name.partition(".")[0]
+        is_standard = package in sys.stdlib_module_names and name not in _STANDARD_MODULES
+        if is_standard or package in _REAL_PACKAGES or not issubclass(type(module), ModuleType):
+            return []
+        namespace = object.__getattribute__(module, "__dict__")  # `vars` would load a lazy module
+        return [(namespace, key) for key, value in namespace.copy().items() if id(value) in self._by_id]
+
+
+_BINDINGS = _Bindings()
+
+
+@contextlib.contextmanager
+def replace_clocks_and_randomness() -> Iterator[None]:
+    """Put the stand-ins in place of the real functions, and restore those afterwards."""
+    try:
+        _BINDINGS.replace()
+        yield
+    finally:
+        _BINDINGS.restore()
