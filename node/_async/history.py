@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+import copy
 import math
 from collections import OrderedDict
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, ClassVar
+from typing import TYPE_CHECKING, Any, ClassVar, Protocol
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -39,6 +40,17 @@ class Operation:
         return f"{self.called:.3f} to {self.returned:.3f}: {call} -> {self.result!r:.200}"
 
 
+class Recorder(Protocol):
+    """Keeps the operations of a node."""
+
+    def record_call(self, agent: str, name: str, args: tuple[object, ...]) -> Callable[[object], None]:
+        """Record a call, and return the function that records its result."""
+
+
+class CompleteHistory(list[Operation]):
+    """The operations of a run in processes, which has ended."""
+
+
 class History:
     """The operations of one simulation, in true time."""
 
@@ -46,6 +58,16 @@ class History:
         self.operations: list[Operation] = []
         self._clock = clock
         self._last = -1.0
+
+    def record_call(self, agent: str, name: str, args: tuple[object, ...]) -> Callable[[object], None]:
+        """Add an open operation, and return the function that completes it. Both copy the values."""
+        operation = Operation(agent, name, copy.deepcopy(args), self.next_timestamp())
+        self.operations.append(operation)
+
+        def record_return(result: object) -> None:
+            operation.returned, operation.result = self.next_timestamp(), copy.deepcopy(result)
+
+        return record_return
 
     def next_timestamp(self) -> float:
         """Return the time. Steps take none, so each stamp is made later than the last to keep their order."""

@@ -11,7 +11,7 @@ import math
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
-from vicinal.node._async.history import are_alike
+from vicinal.node._async.history import CompleteHistory, are_alike
 from vicinal.node._async.open_operations import choose_read_test
 from vicinal.node.protocol._evidence import log_unchecked
 
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     _ModelCall = tuple[Callable[..., Any], tuple[Any, ...]]  # a method, and its arguments after the state
 
 DEFAULT_LIMIT = 2_000_000
-NEEDS_SIMULATION = "linearizable needs a simulation, because processes keep no history"
+NEEDS_SIMULATION = "linearizable needs a simulation, or processes that keep a history"
 # The key in ``Snapshot.memory`` of the time at which the diagram of a failure should end.
 CAUSE_TIME = "vicinal: time of the cause"
 _SHOWN_OPERATIONS = 20
@@ -53,7 +53,9 @@ class Linearizable:
     def __call__(self, net: Snapshot) -> None:
         if net.history is None:
             raise RuntimeError(NEEDS_SIMULATION)
-        if net.digest is not None and not net.history:  # only the last snapshot has a digest
+        # Only the last snapshot of a simulation has a digest.
+        has_ended = net.digest is not None or isinstance(net.history, CompleteHistory)
+        if has_ended and not net.history:
             raise AssertionError("no agent has used node.operation, so there is nothing to check")
         try:
             _check_history(net.history, self._model, self._limit)

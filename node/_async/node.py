@@ -8,7 +8,7 @@ import math
 from random import Random
 from typing import TYPE_CHECKING, Any, NamedTuple, Never, SupportsFloat
 
-from vicinal.node._async.history import History, Operation
+from vicinal.node._async.history import Operation, Recorder
 from vicinal.node._async.store import Store
 from vicinal.node.protocol._measurement_names import MAX_COLUMNS, MEASUREMENT_NAME_RULE, is_measurement_name
 
@@ -46,7 +46,7 @@ class Node:
     """
 
     def __init__(
-        self, port: Port, seed: int, clock: Callable[[], float], history: History | None = None
+        self, port: Port, seed: int, clock: Callable[[], float], history: Recorder | None = None
     ) -> None:
         config, self._history = port.config, history
         self.id: str = config.agent
@@ -128,7 +128,7 @@ class Node:
         """Mark a client's call and return for ``linearizable``. Set ``result`` inside the ``with`` block.
 
         If an exception, a cancellation or a crash ends the block, the operation stays open. Therefore catch
-        ``TimeoutError`` outside the block. In a process, nothing is recorded.
+        ``TimeoutError`` outside the block. Processes record operations only with ``history``.
         """
         if not isinstance(name, str):
             raise TypeError(f"operation: got {name!r:.100}; expected a name, such as 'read'")
@@ -136,12 +136,10 @@ class Node:
         if history is None or self._port.closed:
             yield op
             return
-        # The history has its own copy, which the agent cannot change afterwards.
-        kept = Operation(self.id, name, copy.deepcopy(args), history.next_timestamp())
-        history.operations.append(kept)
+        record_return = history.record_call(self.id, name, args)
         yield op
         if not self._port.closed:
-            kept.returned, kept.result = history.next_timestamp(), copy.deepcopy(op.result)
+            record_return(op.result)
 
     def record(self, **numbers: SupportsFloat) -> None:
         """Set measurements. A recorded run samples their latest values every ``synchrony.tick`` seconds.

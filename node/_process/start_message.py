@@ -48,6 +48,7 @@ class StartMessage(TypedDict, total=False):
     build: str
     import_path: list[str]
     stores: dict[str, str]
+    histories: dict[str, str]
     sync: bool
     life: int
     step_timeout: float

@@ -22,6 +22,10 @@ ASYNC_AGENT_SETTINGS: dict[str, dict[str, object]] = {
 }
 # The ``kind`` in the progress reports of an async agent that has subscribed.
 ASYNC_KIND = "async-def"
+INTERCEPT_NEEDS_SIMULATION = (
+    "only a simulation can replace sockets, clocks and os.urandom, because seeded bytes must never become "
+    "a real key"
+)
 
 
 def has_async_agents(rules: Mapping[str, object]) -> bool:

@@ -36,6 +36,7 @@ from vicinal.runner._judge.run_statistics import RunReports, RunStatistics, comp
 from vicinal.runner._judge.shared_capacity import check_shared_capacity, measure_shared_capacity
 from vicinal.runner._judge.units import Units
 from vicinal.runner._judge.verdict_summary import summarise_verdict
+from vicinal.runner._record.history_file import read_history_if_kept
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
@@ -371,6 +372,8 @@ def evaluate_reports(
     run = FinishedRun(
         loaded.game(), statistics["components"], results, free, record, thorough, loaded.environment
     )
+    if loaded._has_async_agents:
+        run = replace(run, _history=read_history_if_kept(loaded, ended))
     numbers = {**evaluate_with_mechanism(mechanism, run), **(foreseen or {})}
     if shared := measure_shared_capacity(loaded, results_by_component):
         numbers["shared_capacity"] = shared

@@ -15,6 +15,7 @@ if TYPE_CHECKING:
 
     from vicinal.interface._generic.expected_answer import ExpectedAnswer
     from vicinal.interface.environment import Environment
+    from vicinal.node._async.history import Operation
     from vicinal.node.protocol import AgentConfig, AgentId, Say
     from vicinal.runner._judge.components import Component
     from vicinal.runner._record.parquet import Record
@@ -108,6 +109,8 @@ class FinishedRun:
     record: Record | None = None
     thorough: bool = False
     environment: Environment | None = None
+    # The operations of async agents, if their processes have kept a history.
+    _history: list[Operation] | None = field(default=None, repr=False, compare=False, kw_only=True)
 
     @property
     def finished_components(self) -> list[Component]:

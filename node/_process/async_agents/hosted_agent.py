@@ -6,6 +6,7 @@ import asyncio
 import math
 import time
 from collections import deque
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from vicinal.broker import codec, topics
@@ -22,6 +23,7 @@ from vicinal.node._driver.states import GONE, JOINING, PLAYING
 from vicinal.node._driver.telemetry import TelemetryBuffer
 from vicinal.node._process.async_agents.errors import AsyncAgentError, Delivery
 from vicinal.node._process.async_agents.greeting import Greeting
+from vicinal.node._process.async_agents.history_log import HistoryLog
 from vicinal.node._process.async_agents.outbox import Outbox
 from vicinal.node._process.async_agents.reports import (
     build_async_counters,
@@ -30,7 +32,7 @@ from vicinal.node._process.async_agents.reports import (
     sample_number,
 )
 from vicinal.node._process.async_agents.steps import AgentTasks, Spinning
-from vicinal.node.protocol._async_rules import ASYNC_KIND, to_user_config
+from vicinal.node.protocol._async_rules import ASYNC_KIND, INTERCEPT_NEEDS_SIMULATION, to_user_config
 from vicinal.node.protocol._user_code import format_user_error_location
 from vicinal.node.protocol.errors import AgentError
 from vicinal.node.protocol.imports import import_object
@@ -78,6 +80,8 @@ class HostedAsyncAgent:
         fail: Callable[[AgentError], None],
         warn: Callable[[str, str], None],
     ) -> None:
+        if part.rules.get("intercept"):
+            raise AgentError(f"mechanism.intercept: {INTERCEPT_NEEDS_SIMULATION}")
         self.id = part.agent
         self.state = JOINING
         self.has_quit = False
@@ -103,7 +107,8 @@ class HostedAsyncAgent:
             on_store_change=self._outbox.note_store_change,
             on_flood=self._report_flood,
         )
-        self._node = Node(self._port, part.rules["seed"], clock)
+        self._history = self._open_history(start.get("histories", {}).get(self.id))
+        self._node = Node(self._port, part.rules["seed"], clock, self._history)
         self._tasks = AgentTasks(self._fail_with_exception, start.get("step_timeout"))
         self._shares_connection = start.get("shared") is not None
         self._recent: deque[tuple[float, AgentId, bytes | int]] = deque(maxlen=KEPT_DELIVERIES)
@@ -113,6 +118,16 @@ class HostedAsyncAgent:
         self._result: dict[str, Any] | None = start.get("finished", {}).get(self.id) or self._outbox.result
         if self._result is not None:
             self._port.close()
+
+    def _open_history(self, folder: str | None) -> HistoryLog | None:
+        if folder is None:
+            return None
+        return HistoryLog(
+            Path(folder),
+            self._port.incarnation,
+            self._outbox.schedule_commit,
+            lambda problem: self._fail(f"agent {self.id}: {problem}"),
+        )
 
     # The agent's life
 
@@ -232,7 +247,9 @@ class HostedAsyncAgent:
             try:
                 self._outbox.commit(self._port.stored, result)
             except AgentError as error:
-                self._fail(str(error))
+                return self._fail(str(error))
+            if self._history is not None:
+                self._history.save_returns()
 
     def subscriptions(self) -> dict[str, AgentId]:
         """Return the topics to subscribe to, with the agent that publishes on each."""

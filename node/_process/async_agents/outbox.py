@@ -57,7 +57,7 @@ class Outbox:
         topic = topics.say(run, sender) if receiver is None else topics.to(run, sender, receiver)
         self._messages.append((topic, payload))
         self._bytes += len(payload)
-        self._schedule()
+        self.schedule_commit()
         if (
             len(self._messages) > limits.MAX_MESSAGES_PER_INSTANT
             or self._bytes > limits.MAX_BYTES_PER_INSTANT
@@ -71,7 +71,7 @@ class Outbox:
     def note_store_change(self) -> None:
         """Write the store at the next commit."""
         self._changed = True
-        self._schedule()
+        self.schedule_commit()
 
     def discard(self) -> None:
         """Forget the messages and store changes since the last commit."""
@@ -99,7 +99,8 @@ class Outbox:
         for topic, payload in messages:
             self._publish(topic, payload)
 
-    def _schedule(self) -> None:
+    def schedule_commit(self) -> None:
+        """Have ``commit_soon`` called after the current step."""
         if not self._scheduled:
             self._scheduled = True
             asyncio.get_running_loop().call_soon(self._commit_soon)

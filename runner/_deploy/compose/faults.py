@@ -11,6 +11,7 @@ import math
 from dataclasses import asdict, dataclass
 from typing import TYPE_CHECKING
 
+from vicinal.node.protocol._async_rules import INTERCEPT_NEEDS_SIMULATION
 from vicinal.runner._launch import fault_injector
 from vicinal.runner._launch.container_faults import FaultEndpoints
 from vicinal.runner._launch.killable_broker import RESTARTING_BROKER_COMMAND
@@ -51,8 +52,10 @@ def find_fault_targets(loaded: LoadedScenario, shares: Sequence[Sequence[str]]) 
         loaded: the scenario.
         shares: the agents of each process.
     Raises:
-        UserError: if a fault cannot be injected in containers.
+        UserError: if a fault cannot be injected in containers, or the scenario sets ``intercept``.
     """
+    if loaded._has_async_agents and loaded.spec.mechanism.intercept:
+        raise UserError(f"mechanism.intercept: {INTERCEPT_NEEDS_SIMULATION}; use --virtual")
     if (wanted := loaded.spec.faults) is None:
         return None
     if wanted.drift:

@@ -31,6 +31,7 @@ if TYPE_CHECKING:
 _FUNCTION_NAME = r"^[\w.]+:\w+$"
 _Conditions = list[Annotated[str, Field(pattern=_FUNCTION_NAME, description='"module:function"')]]
 _BECAUSE = 'because mechanism.name = "async"'
+_NEEDS_HISTORY = "needs --virtual, or processes with mechanism.history"
 # The verdicts on a run's conditions: "always" or "eventually" -> "module:function" -> why the condition
 # fails, or None if it holds. A condition that was not checked has no entry.
 Verdicts = dict[str, dict[str, str | None]]
@@ -77,6 +78,22 @@ class AsyncAgentsSection(BareProtocolSection):
         title="whether `eventually` sees the states as `always` does, in a simulation",
         description="true or false; without it they are JSON data, except under `--explore`",
     )
+    intercept: bool | None = Field(
+        default=None,
+        title="whether the UDP endpoints, clocks and random numbers of libraries lead to the simulated node",
+        description="true or false; processes and containers refuse true",
+    )
+    datagram_kind: str | None = Field(
+        default=None,
+        pattern=_FUNCTION_NAME,
+        title="with `intercept`, the function that names the kind of a datagram, given its bytes",
+        description='"module:function"',
+    )
+    history: bool | None = Field(
+        default=None,
+        title="whether processes on one machine keep the operations that `linearizable` checks",
+        description="true or false; a simulation always keeps them",
+    )
 
 
 class AsyncAgents(BareProtocol):
@@ -94,6 +111,8 @@ class AsyncAgents(BareProtocol):
     def check(self, spec: Scenario) -> None:
         if "stopping" in spec.model_fields_set:
             raise invalid("stopping", "given", f"no such section, {_BECAUSE}; set mechanism.duration")
+        if spec.mechanism.datagram_kind and not spec.mechanism.intercept:
+            raise invalid("mechanism.datagram_kind", "given", "mechanism.intercept = true beside it")
         implied = ASYNC_AGENT_SETTINGS["recovery"]
         for key, value in spec.recovery.model_dump(exclude_unset=True).items():
             if key not in implied or value != implied[key]:
@@ -104,6 +123,8 @@ class AsyncAgents(BareProtocol):
         named = {"mechanism.function": spec.mechanism.function}
         for kind in ("always", "eventually"):
             named |= {f"mechanism.{kind}[{k}]": name for k, name in enumerate(getattr(spec.mechanism, kind))}
+        if spec.mechanism.datagram_kind:
+            named["mechanism.datagram_kind"] = spec.mechanism.datagram_kind
         # Other processes cannot import the main script, so they would fail to open the stored run.
         return {key: name for key, name in named.items() if not name.startswith("__main__:")}
 
@@ -131,7 +152,9 @@ class AsyncAgents(BareProtocol):
         verdicts = next(iter(run.results.values())).get("verdicts")
         gaps = []
         if verdicts is None:
-            names = [name for name in rules["eventually"] if not _needs_history(name)]
+            snapshot.history = run._history
+            has_history = run._history is not None
+            names = [name for name in rules["eventually"] if has_history or not _needs_history(name)]
             checker = ConditionChecker()
             verdicts = {"always": {}, "eventually": judge_conditions(names, snapshot, checker)}
             gaps = checker.count_evidence(snapshot).list_gaps()
@@ -155,7 +178,8 @@ class AsyncAgents(BareProtocol):
         for each in conditions:
             name, flaw = each["name"].partition(":")[2], each["flaw"]
             if not each["checked"]:
-                yield unchecked(name, "the run ended at a violation" if violated else "needs --virtual")
+                remedy = "needs --virtual" if each["kind"] == "always" else _NEEDS_HISTORY
+                yield unchecked(name, "the run ended at a violation" if violated else remedy)
             else:
                 reason = f"must hold {'after every step' if each['kind'] == 'always' else 'at the end'}"
                 yield Check(

@@ -62,6 +62,7 @@ class BareProtocolSection(Section):
     def _omit_absent_keys(self, handler: SerializerFunctionWrapHandler) -> Any:
         """Dump a scenario that uses none of these keys as the versions without them did."""
         optional = ("max_message_mib", "typed_arrays", "expected", "record_initial")
+        optional += ("intercept", "datagram_kind", "history")
         return {key: x for key, x in handler(self).items() if x is not None or key not in optional}
 
 

@@ -1,0 +1,51 @@
+"""The file in which a run in processes keeps the operations of its async agents."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from vicinal.broker import codec
+from vicinal.node._async.history import CompleteHistory, Operation
+from vicinal.runner._record.files import write_file_atomically
+from vicinal.runner.errors import UserError
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+    from vicinal.runner._judge.run_statistics import RunReports
+    from vicinal.topologies import LoadedScenario
+
+HISTORY_FILE = "history.msgpack"
+_FORMAT = 1
+
+
+def write_history(directory: Path, operations: Iterable[Operation]) -> None:
+    """Write the operations in the order of their calls."""
+    rows = [vars(operation) for operation in sorted(operations, key=lambda operation: operation.called)]
+    data = codec.pack({"format": _FORMAT, "operations": rows}, typed_arrays=True)
+    write_file_atomically(directory / HISTORY_FILE, data)
+
+
+def read_history_if_kept(loaded: LoadedScenario, ended: RunReports) -> CompleteHistory | None:
+    """Return the history of a run of async agents, or None. Simulations and containers write no file."""
+    if ended.mode != "processes" or ended.run_dir is None or not loaded.contract().get("history"):
+        return None
+    return read_history(Path(ended.run_dir))
+
+
+def read_history(directory: Path) -> CompleteHistory:
+    """Return the operations of a run, or raise ``UserError`` if its file is missing or damaged."""
+    path = directory / HISTORY_FILE
+    expected = "expected the history of a run with mechanism.history"
+    try:
+        data = path.read_bytes()
+    except OSError as error:
+        raise UserError(f"{path}: {error.strerror}; {expected}") from None
+    try:
+        content = codec.unpack(data, len(data), typed_arrays=True)
+        if content["format"] != _FORMAT:
+            raise UserError(f"{path}: format {content['format']!r:.20}; this version reads format {_FORMAT}")
+        return CompleteHistory(Operation(**row) for row in content["operations"])
+    except (codec.Malformed, KeyError, TypeError):
+        raise UserError(f"{path}: truncated, or not a history; {expected}") from None
