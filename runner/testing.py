@@ -10,6 +10,7 @@ import contextlib
 import inspect
 import json
 import math
+import re
 import sys
 import tempfile
 from collections import Counter
@@ -34,7 +35,7 @@ from vicinal.node.protocol import AgentConfig, AgentId, lockstep
 from vicinal.node.protocol._evidence import describe_hidden_verdict, log_unchecked
 from vicinal.node.protocol._resumable import add_resume_parameter
 from vicinal.node.protocol._wire_format import wire_format_of
-from vicinal.node.protocol.imports import import_object
+from vicinal.node.protocol.imports import DEFAULT_PROTOCOL, import_object
 from vicinal.node.protocol.plain_data import to_plain_data
 from vicinal.runner._launch.link_control import NetworkMembers
 from vicinal.runner._launch.link_control import ProcessNetwork as ProcessNetwork
@@ -53,6 +54,7 @@ if TYPE_CHECKING:
     from vicinal.broker.virtual import Fate, VirtualClient
     from vicinal.node._driver.agent import AgentDriver
     from vicinal.node._driver.store import Store
+    from vicinal.topologies import LoadedScenario
     from vicinal.topologies.faults import AnyEvent
 
 RUN = "test"
@@ -466,7 +468,7 @@ async def run_in_processes(
     """Run a protocol with one operating-system process per agent over an embedded broker.
 
     Args:
-        parts: configurations from ``parts_of``; at least three agents on a connected graph.
+        parts: configurations from ``parts_of``; at least two agents on a connected graph.
         protocol: a function at the top level of an importable module, or its name as ``module:function``.
         hosts: the number of processes to spread the agents over; by default one per agent.
         overrides: ``dotted.key=value`` settings for the sections ``broker`` and ``recovery``.
@@ -482,7 +484,6 @@ async def run_in_processes(
         AssertionError: if the agents finish before ``during`` does.
     """
     from vicinal.runner._launch.broker_run import LaunchSettings, run_processes
-    from vicinal.topologies import load_scenario
 
     # Look only at modules that are loaded already. The agents report a name that cannot be imported.
     if not isinstance(protocol, str) or protocol.partition(":")[0] in sys.modules:
@@ -493,9 +494,7 @@ async def run_in_processes(
     folders = sys.path if root is None or str(root) in sys.path else [*sys.path, str(root)]
     given = _describe_network(parts, faults)
     given |= {key: parse_toml_value(value) for key, _, value in (text.partition("=") for text in overrides)}
-    # The launcher needs a scenario, so load a placeholder. Only its broker, recovery and fault settings
-    # are used, because the agents' configurations are passed separately.
-    loaded = load_scenario("ring-12", given)
+    loaded = _load_placeholder(given)
     network = ProcessNetwork(parts, ids)
     with tempfile.TemporaryDirectory() as directory:
         settings = LaunchSettings(
@@ -514,6 +513,22 @@ async def run_in_processes(
     return reports
 
 
+def _load_placeholder(overrides: Mapping[str, object]) -> LoadedScenario:
+    """Return a scenario for the launcher. Only its graph and its broker, recovery and fault settings are
+    used, because the agents' configurations are passed separately.
+
+    Raises:
+        ScenarioError: without the placeholder's file and options, which the user did not name.
+    """
+    from vicinal.topologies import load_scenario
+
+    try:
+        return load_scenario("ring-12", overrides)
+    except ScenarioError as error:
+        text = re.sub(r"^.*?ring-12\.toml: | \(from --set [^)]*\)", "", str(error), flags=re.MULTILINE)
+        raise ScenarioError(text) from None
+
+
 def _describe_network(
     parts: Mapping[AgentId, AgentConfig], faults: FaultsSection | Mapping[str, Any] | None
 ) -> dict[str, object]:
@@ -524,6 +539,9 @@ def _describe_network(
         "topology": {"nodes": list(parts), "edges": edges, "directed": directed},
         "record.every": 0,
     }
+    if len(parts) == 2:
+        overrides["mechanism"] = {"name": "protocol", "function": DEFAULT_PROTOCOL}
+        overrides["environment"] = {}  # the placeholder's mechanism needs three agents
     if faults is not None:
         first = next(iter(parts.values()))
         table = FaultsSection.model_validate(faults) if isinstance(faults, Mapping) else faults

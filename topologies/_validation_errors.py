@@ -9,7 +9,7 @@ from pydantic import BaseModel
 from pydantic_core import PydanticCustomError
 
 from vicinal.interface import plugins
-from vicinal.interface._hints import suggest_mechanism
+from vicinal.interface._hints import suggest_environment, suggest_mechanism, suggest_primitive
 from vicinal.interface._payment_rules import VCG_MECHANISMS
 from vicinal.interface.errors import Problem, did_you_mean, format_for_error, format_key_path
 from vicinal.topologies._graphs.generators import AnyGenerator
@@ -71,12 +71,26 @@ def translate_validation_errors(error: ValidationError, data: Mapping[str, objec
     items.sort(key=lambda item: item["type"] != "unknown_name")
     read = fill_default_plugins(data)
     # A value that fits none of its key's alternatives has an error for each, and they read the same.
-    return list(dict.fromkeys(_translate_error(item, read) for item in items))
+    problems = list(dict.fromkeys(_translate_error(item, read) for item in items))
+    if any(problem.key.startswith("environment.") for problem in problems):
+        return [*_list_missing_environment_kind(read), *problems]
+    return problems
+
+
+def _list_missing_environment_kind(data: Mapping[str, Any]) -> list[Problem]:
+    """Return a problem if the mechanism cannot use the default environment, by which the keys were judged."""
+    environment, mechanism = data.get("environment"), data.get("mechanism")
+    if not (isinstance(environment, dict) and isinstance(mechanism, dict)) or "kind" in environment:
+        return []
+    expected = suggest_environment(str(mechanism.get("name")))
+    return [] if expected is None else [Problem("environment.kind", "missing", expected)]
 
 
 def _translate_error(item: ErrorDetails, data: Mapping[str, object]) -> Problem:
     keys, model = error_key_path(item["loc"], data)
     keys, got, expected = _describe_error(item, _drop_alternative(keys), model)
+    if keys == ("mechanism", "primitive") and item["type"] == "literal_error":
+        expected += suggest_primitive(str(item["input"]))
     if isinstance(item["input"], str) and "did you mean" not in expected:
         # A field's description lists its allowed values in quotes. Use those values as spelling suggestions.
         expected += did_you_mean(item["input"], _QUOTED.findall(expected))

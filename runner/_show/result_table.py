@@ -40,6 +40,7 @@ MIN_CONSOLE_WIDTH = 60  # The smallest console width used for the table, in char
 # longer, so such a mean would be misleading.
 SHORTEST = 40
 _RESTART_COUNTS_NOTE = "agent restarts; counts may miss the last 0.2 s before each kill"
+_DROP_NOTES = {"duplicate": "dropped; harmless copies, as when agents resend to a slow neighbour"}
 PLOT_FILE = "convergence.png"
 _WHOLE, _FIRST = 20, 10  # With more than _WHOLE agents, the outcome table lists only _FIRST of them.
 _TABLE_WIDTH = 96  # Further tables omit the columns beyond this many characters.
@@ -241,7 +242,10 @@ def result_sections(result: Result, *, brief: bool = False) -> Iterator[tuple[st
     rows = _async_agent_rows(result) if result._tick_seconds else _communication_rows(result)
     yield f"{result.scenario}: network", rows
     if result.dropped or result.retransmissions or result.restarts:
-        dropped = [ResultRow(kind, f"{count:,}", "dropped") for kind, count in sorted(result.dropped.items())]
+        dropped = [
+            ResultRow(kind, f"{count:,}", _DROP_NOTES.get(kind, "dropped"))
+            for kind, count in sorted(result.dropped.items())
+        ]
         yield (
             "drops and recovery",
             [

@@ -174,8 +174,9 @@ def load_mechanism(name: str) -> Mechanism:
     for life in imported:
         if found_heavy := find_slow_import(life.partition(":")[0]):
             raise BadFamily(
-                f"{what}: the agents run {life}, which imports {found_heavy}; move that import into "
-                "a function or another module, so that agents start fast"
+                f"{what}: the agents run {life}, which imports {found_heavy}; every agent's process imports "
+                "that file, and this package would slow its start. Move the import into the function that "
+                "needs it, or the mechanism into a file of its own"
             )
     return found
 

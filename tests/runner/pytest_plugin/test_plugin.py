@@ -13,6 +13,7 @@ from vicinal.broker.access import Grant
 from vicinal.broker.mqtt import make_transport
 from vicinal.broker.transport import Address
 from vicinal.broker.virtual import Stalled
+from vicinal.interface.errors import ScenarioError
 
 RING = [("ann", "bob"), ("bob", "cyd"), ("cyd", "dan"), ("dan", "ann")]
 AGES = {"ann": {"age": 31}, "bob": {"age": 77}, "cyd": {"age": 5}, "dan": {"age": 77}}
@@ -82,6 +83,21 @@ async def test_the_same_protocol_over_real_processes(process_network, virtual_ne
     reports = await process_network(RING, "tests.runner.pytest_plugin.gossip:oldest", **RULES)
     virtual = virtual_network(RING, oldest, **RULES).run()
     assert {name: Oldest(**report["result"]) for name, report in reports.items()} == virtual
+
+
+@pytest.mark.broker
+@pytest.mark.processes
+async def test_two_agents_run_over_real_processes(process_network):
+    inputs = {"rules": {"rounds": 1}, "private": {"ann": {"age": 31}, "bob": {"age": 77}}}
+    reports = await process_network([("ann", "bob")], "tests.runner.pytest_plugin.gossip:oldest", **inputs)
+    assert [report["result"] for report in reports.values()] == [{"age": 77, "name": "bob"}] * 2
+
+
+async def test_a_mistake_in_the_faults_names_no_file_that_the_user_did_not_name(process_network):
+    faults = {"event": [{"kind": "pause", "at": 1.0, "agents": ["eve"], "lasts": 1.0}]}
+    with pytest.raises(ScenarioError, match=r"^faults\.event") as caught:
+        await process_network(RING, oldest, faults=faults, **RULES)
+    assert "--set" not in str(caught.value)
 
 
 @pytest.mark.broker
