@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 from vicinal.runner._judge.components import MembershipLog
 from vicinal.runner._judge.run_statistics import RunReports
 from vicinal.runner._record import directory
+from vicinal.runner._user_state import warn_of_changed_constants, watch_shared_state
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -23,6 +24,7 @@ if TYPE_CHECKING:
     from vicinal.topologies import LoadedScenario
 
 T = TypeVar("T")
+_ReportsAndSeconds = tuple[dict[str, dict[str, Any]], float]
 _CANCEL_SECONDS = 1.0  # the time for the event loop to turn a signal into a cancellation
 
 
@@ -59,16 +61,15 @@ async def _run_in_this_process(
     parts, stop, roll = loaded.parts(run_id), threading.Event(), MembershipLog()
     record_in = run_dir if loaded.spec.record.every else None
     merged: list[Record] = []
-    play: Callable[[], tuple[dict[str, dict[str, Any]], float]]
+    run_agents: Callable[..., _ReportsAndSeconds]
     if lockstep:
         from vicinal.runner._virtual.lockstep import run_scenario_in_lockstep
 
-        play = partial(
+        run_agents = partial(
             run_scenario_in_lockstep,
             parts,
             record_in,
             chosen.watch,
-            stopped=stop.is_set,
             thin=loaded._thins_record,
             thin_above=loaded._thin_above,
             _merged=merged.append,
@@ -78,17 +79,12 @@ async def _run_in_this_process(
         from vicinal.runner._async_runs.virtual_run import RunOutput, run_async_agents_virtually
 
         output = RunOutput(run_dir, chosen.watch, chosen.warn)
-        play = partial(
-            run_async_agents_virtually, parts, loaded.spec.faults, roll, output, stopped=stop.is_set
-        )
-        if threading.current_thread() is threading.main_thread():
-            reports, seconds = await _run_in_main_thread(play, stop)
-            return RunReports(run_id, "virtual", reports, seconds, None, str(run_dir), roll)
+        run_agents = partial(run_async_agents_virtually, parts, loaded.spec.faults, roll, output)
     else:
         from vicinal.runner._record.events import RunEventLog
         from vicinal.runner._virtual.virtual_time import run_virtual
 
-        play = partial(
+        run_agents = partial(
             run_virtual,
             parts,
             loaded.spec.seed,
@@ -96,11 +92,18 @@ async def _run_in_this_process(
             chosen.watch,
             faults=loaded.spec.faults,
             durable=loaded.spec.recovery.durable != "none",
-            stopped=stop.is_set,
             warn=chosen.warn,
             roll=roll,
             happens=RunEventLog(run_dir, chosen.warn).log_virtual_fault,
         )
+
+    def play() -> _ReportsAndSeconds:
+        with watch_shared_state(loaded, parts, stop.is_set, chosen.warn) as stopped:
+            return run_agents(stopped=stopped)
+
+    if loaded._has_async_agents and threading.current_thread() is threading.main_thread():
+        reports, seconds = await _run_in_main_thread(play, stop)
+        return RunReports(run_id, "virtual", reports, seconds, None, str(run_dir), roll)
     playing = asyncio.create_task(asyncio.to_thread(play))
     try:
         reports, seconds = await asyncio.shield(playing)
@@ -144,6 +147,7 @@ async def _run_over_broker(
 ) -> RunReports:
     """Run the agents in separate processes, over a broker."""
     parts = loaded.parts(run_id)
+    warn_of_changed_constants(loaded, parts, chosen.warn)
     from vicinal.runner._launch.broker_run import LaunchSettings, run_processes
 
     roll = MembershipLog()

@@ -30,6 +30,7 @@ from vicinal.node._process.size_monitor import MessageSizeMonitor
 from vicinal.node._process.stores import open_store
 from vicinal.node._process.ticker import tick_agents_forever
 from vicinal.node._process.timer_loop import TIMER_INTERVAL, ProgressReporter, TimerPacer
+from vicinal.node._shared_state.entry_points import list_agent_code
 from vicinal.node.protocol import Protocol
 from vicinal.node.protocol._async_rules import has_async_agents
 from vicinal.node.protocol._resumable import add_resume_parameter
@@ -41,6 +42,7 @@ from vicinal.node.protocol.imports import extend_import_path, import_object
 
 if TYPE_CHECKING:
     from vicinal.node._process.start_message import BrokerLogin, HostGroupSettings, StartMessage
+    from vicinal.node._shared_state.watch import SharedStateWatch
 
 # The maximum number of concurrent connection attempts per process.
 MAX_CONCURRENT_CONNECTS = 16
@@ -114,6 +116,7 @@ class Host:
         parts = [(AgentConfig.from_dict(entry["part"]), entry.get("access")) for entry in start["agents"]]
         rules = parts[0][0].contract  # Share one copy of the common rules among possibly thousands of agents.
         parts = [(replace(p, contract=rules) if p.contract == rules else p, own) for p, own in parts]
+        self._shared_state = _watch_shared_state([part for part, _ in parts])
         self.clock = RunClock(start, parts[0][0].voice)
         self._crowd = max(1 if "party" in start else len(parts), start.get("crowd", 0))
         if shared is not None:
@@ -249,6 +252,9 @@ class Host:
             for task in tasks:
                 task.cancel()
             await asyncio.gather(*tasks, return_exceptions=True)
+            if self._shared_state is not None:
+                for kind, notice in self._shared_state.finish().items():
+                    self._warn(kind, notice)
             if self._failure.done():
                 await self._wait_for_recorder()
             for connection, _, sharing in self._connections:
@@ -368,6 +374,8 @@ class Host:
             if flush:
                 next_telemetry = now + TELEMETRY_INTERVAL
             self._serve_agents(now, flush=flush, last=ending_since is not None)
+            if self._shared_state is not None:
+                self._shared_state.poll()
             was_active = always_active or self._activity.is_set()
             self._activity.clear()
             progress.report_if_due(now, was_active=was_active, backoff=pacer.backoff)
@@ -401,6 +409,15 @@ class Host:
 
     def _is_telemetry_acknowledged(self) -> bool:
         return all(own.all_acknowledged for hosted in self._hosted for own in hosted.telemetry.values())
+
+
+def _watch_shared_state(configs: Sequence[AgentConfig]) -> SharedStateWatch | None:
+    """Start to watch the state that these agents share, if they are several and run the user's code."""
+    if len(configs) < 2 or not (paths := list_agent_code(configs)):
+        return None
+    from vicinal.node._shared_state.watch import SharedStateWatch
+
+    return SharedStateWatch(paths)
 
 
 def _notify_reconnection(sharing: list[HostedDriver]) -> None:

@@ -1,0 +1,125 @@
+"""Look into a value, up to a fixed size, and reduce it to a number that changes when the value does.
+
+Nothing here calls the user's code, not even an overridden ``__iter__``, so looking changes no result.
+"""
+
+from __future__ import annotations
+
+import functools
+import itertools
+import random
+from collections import defaultdict, deque
+from types import MemberDescriptorType, ModuleType, SimpleNamespace
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Hashable, Iterable
+
+# The number of parts of one variable that are read. Of larger data, the rest counts only with its length.
+MAX_PARTS = 1000
+# The number of evenly spaced entries that are read from an array.
+MAX_ARRAY_ENTRIES = 4096
+
+_COLLECTIONS = (list, tuple, deque, set, frozenset)
+_GENERATORS = (random.Random, np.random.Generator, np.random.RandomState)
+
+
+def list_parts(value: object, is_users: Callable[[type], bool]) -> list[object]:
+    """Return a value and what it holds, breadth first.
+
+    Args:
+        is_users: whether a class is the user's. The objects of libraries are not opened, because many of them
+            fill private caches when they are read.
+    """
+    parts = [value]
+    opened = set()
+    for part in parts:
+        if len(parts) >= MAX_PARTS:
+            break
+        if type(part) not in (float, int, str) and id(part) not in opened:
+            opened.add(id(part))
+            parts.extend(itertools.islice(_list_children(part, is_users), MAX_PARTS - len(parts)))
+    return parts
+
+
+def fingerprint(value: object, is_users: Callable[[type], bool]) -> int:
+    """Return a hash of a value's contents, which is comparable only within this process."""
+    return hash(tuple(map(_summarise, list_parts(value, is_users))))
+
+
+def _list_children(value: Any, is_users: Callable[[type], bool]) -> Iterable[object]:
+    kind = type(value)
+    if issubclass(kind, dict):
+        return itertools.chain.from_iterable(_list_entries(value))
+    for base in _COLLECTIONS:
+        if issubclass(kind, base):
+            return base.__iter__(value)
+    if kind is functools.partial:
+        return value.func, value.args, value.keywords
+    if issubclass(kind, type | ModuleType):
+        return ()
+    if kind is SimpleNamespace or is_users(kind):
+        return _list_attributes(value)
+    if kind.__module__ in ("networkx.classes.graph", "networkx.classes.digraph"):
+        return [vars(value).get(table) for table in ("graph", "_node", "_adj")]
+    return ()
+
+
+def _list_entries(table: dict[Any, Any]) -> list[tuple[object, object]]:
+    """Return the first entries of a dict, without those that merely reading a ``defaultdict`` adds."""
+    entries = list(itertools.islice(dict.items(table), MAX_PARTS))
+    if type(table) is defaultdict and table.default_factory in (int, float, list, set, dict):
+        return [(key, item) for key, item in entries if type(item) is not table.default_factory or item]
+    return entries
+
+
+def _list_attributes(instance: object) -> list[object]:
+    """Return the values of an object's attributes, except for those of ``functools.cached_property``."""
+    declared = {name: x for cls in reversed(type(instance).__mro__) for name, x in vars(cls).items()}
+    values = []
+    if type(instance).__dictoffset__:
+        for name, value in list(object.__getattribute__(instance, "__dict__").items()):
+            if type(declared.get(name)) is not functools.cached_property:
+                values.append(value)
+    for slot in declared.values():
+        if type(slot) is MemberDescriptorType and slot.__name__ != "__dict__":
+            try:
+                values.append(slot.__get__(instance))
+            except AttributeError:  # the slot is empty
+                values.append(None)
+    return values
+
+
+def _summarise(part: Any) -> Hashable:
+    """Describe one part of a value, without what it holds."""
+    kind = type(part)
+    if kind in (str, bytes, bool) or part is None:
+        return kind, part
+    if kind is int:
+        return hex(part)  # -1 and -2 have the same hash
+    if kind in (float, complex, itertools.count) or issubclass(kind, np.number | np.bool_):
+        return repr(part)
+    if kind is bytearray:
+        return len(part), bytes(part[:MAX_ARRAY_ENTRIES])
+    if issubclass(kind, np.ndarray):
+        array = np.asarray(part)
+        return array.shape, array.flat[:: array.size // MAX_ARRAY_ENTRIES + 1].tobytes()
+    if kind in _GENERATORS:
+        return summarise_generator(part)
+    if kind is defaultdict:
+        return kind
+    for base in (dict, *_COLLECTIONS):
+        if issubclass(kind, base):
+            return kind, base.__len__(part)
+    return id(part)
+
+
+def summarise_generator(generator: Any) -> Hashable:
+    """Describe the state of a random generator, or of the module ``random`` or ``numpy.random``."""
+    if hasattr(generator, "getstate"):
+        return generator.getstate()[1:]  # type: ignore[no-any-return]
+    is_legacy = hasattr(generator, "get_state")
+    state = generator.get_state(legacy=False) if is_legacy else generator.bit_generator.state
+    return fingerprint(state, lambda cls: False)

@@ -1,0 +1,217 @@
+"""Find the variables outside an agent's own objects that its code mentions, without running that code."""
+
+from __future__ import annotations
+
+import dis
+import functools
+import sys
+from dataclasses import dataclass
+from types import CodeType, FunctionType, MethodType, ModuleType
+from typing import TYPE_CHECKING, Any
+
+from vicinal.node._shared_state.contents import list_parts
+from vicinal.node.protocol._user_code import is_user_file
+from vicinal.node.protocol.imports import import_object
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator, Mapping
+    from types import CellType
+
+
+_GLOBAL_ACCESSES = frozenset(("LOAD_GLOBAL", "STORE_GLOBAL", "DELETE_GLOBAL", "LOAD_NAME"))
+_CACHED_FUNCTION = type(functools.cache(len))
+
+
+@dataclass(frozen=True, slots=True)
+class Variable:
+    """A module's variable or a class attribute.
+
+    Attributes:
+        module: the module's name.
+        path: the names that lead from the module to the variable, such as ("Vertex", "count").
+        owner: the class, for a class attribute.
+    """
+
+    module: str
+    path: tuple[str, ...]
+    value: object
+    owner: type | None = None
+
+    @property
+    def label(self) -> str:
+        """The variable's name as a script would write it."""
+        return ".".join((self.module, *self.path)).removeprefix("__main__.")
+
+
+class AgentCode:
+    """The user's functions that agents can reach from their entry points, and the names that those mention.
+
+    Args:
+        paths: the entry points, each a function or class as ``module:name``.
+    """
+
+    def __init__(self, paths: Iterable[str]) -> None:
+        self._packages = set[str]()
+        self._functions: dict[FunctionType, None] = {}
+        # Each reached class, and whether all of its methods count or only those that are mentioned.
+        self._classes: dict[type, bool] = {}
+        self._modules: dict[str, ModuleType] = {}
+        self._globals: dict[str, tuple[dict[str, Any], set[str]]] = {}  # module -> namespace, mentioned names
+        self._attributes = {"protocol", "__init__"}
+        self._own_classes: dict[type, bool] = {}
+        entry_points = []
+        for path in paths:
+            self._packages.add(path.partition(":")[0].partition(".")[0])
+            try:
+                entry_points.append(import_object(path))
+            except ValueError:
+                continue  # the agents report this when they start
+        for entry_point in entry_points:
+            self._add_entry_point(entry_point)
+        self._follow_mentions()
+
+    def is_users_class(self, cls: type) -> bool:
+        """Return whether a class is defined in the user's code."""
+        if cls not in self._own_classes:
+            self._own_classes[cls] = self._is_users_module(cls.__module__)
+        return self._own_classes[cls]
+
+    def list_variables(self) -> Iterator[Variable]:
+        """Yield the mentioned variables of modules and classes that exist now."""
+        for module, (namespace, names) in list(self._globals.items()):
+            yield from _select_variables(module, namespace, names)
+        for module, loaded in list(self._modules.items()):
+            yield from _select_variables(module, vars(loaded), self._attributes)
+        for cls in list(self._classes):
+            for name in sorted(self._attributes & vars(cls).keys()):
+                yield Variable(cls.__module__, (*cls.__qualname__.split("."), name), vars(cls)[name], cls)
+
+    def list_function_state(self) -> Iterator[tuple[str, object]]:
+        """Yield the label and value of what functions keep between calls: defaults, closures, attributes."""
+        for function in list(self._functions):
+            code = function.__code__
+            name = Variable(function.__module__, (code.co_qualname,), function).label
+            positional = reversed(code.co_varnames[: code.co_argcount])
+            defaults = dict(zip(positional, reversed(function.__defaults__ or ()), strict=False))
+            for parameter, value in (defaults | (function.__kwdefaults__ or {})).items():
+                yield f"the default of {parameter} in {name}", value
+            for variable, cell in zip(code.co_freevars, function.__closure__ or (), strict=True):
+                yield f"{variable} in the closure of {name}", _read_cell(cell)
+            for attribute in sorted(self._attributes & vars(function).keys()):
+                yield f"{name}.{attribute}", vars(function)[attribute]
+
+    def _is_users_module(self, name: object) -> bool:
+        if not isinstance(name, str):
+            return False
+        if name.partition(".")[0] in self._packages:
+            return True
+        module = sys.modules.get(name)
+        file = vars(module).get("__file__") if type(module) is ModuleType else None
+        return isinstance(file, str) and is_user_file(file)
+
+    def _add_entry_point(self, entry_point: object) -> None:
+        # Of a mechanism with a protocol of its own, agents run that method. The runner calls the others.
+        protocol = getattr(entry_point, "protocol", None)
+        if isinstance(entry_point, type) and self._is_users_module(getattr(protocol, "__module__", None)):
+            self._add_class(entry_point, all_methods=False)
+        else:
+            self._add(entry_point)
+
+    def _follow_mentions(self) -> None:
+        """Add what the known code mentions, until that adds nothing."""
+        followed: dict[int, object] = {}  # the values keep their ids in use
+        while True:
+            values = [variable.value for variable in self.list_variables()]
+            values += [value for _, value in self.list_function_state()]
+            for cls, all_methods in self._classes.items():
+                if all_methods:
+                    values += [value for value in vars(cls).values() if _list_wrapped(value) is not None]
+            new_values = {id(value): value for value in values if id(value) not in followed}
+            if not new_values:
+                return
+            followed |= new_values
+            for value in new_values.values():
+                for part in list_parts(value, self.is_users_class):
+                    self._add(part)
+
+    def _add(self, value: Any) -> None:
+        kind = type(value)
+        if kind is FunctionType and self._is_users_module(value.__module__):
+            self._add_function(value)
+        if (wrapped := _list_wrapped(value)) is not None:
+            for inner in wrapped:
+                self._add(inner)
+        elif kind is ModuleType:
+            if self._is_users_module(value.__name__):
+                self._modules[value.__name__] = value
+        else:
+            cls = value if issubclass(kind, type) else kind
+            if self.is_users_class(cls):
+                self._add_class(cls, all_methods=True)
+
+    def _add_class(self, cls: type, *, all_methods: bool) -> None:
+        for base in filter(self.is_users_class, cls.__mro__):
+            self._classes.setdefault(base, all_methods)
+
+    def _add_function(self, function: FunctionType) -> None:
+        if function in self._functions:
+            return
+        self._functions[function] = None
+        mentions = _list_mentions(function.__code__)
+        self._attributes |= mentions.attributes
+        # A decorator of a library gives its wrapper the user's module name, but keeps its own globals.
+        namespace = function.__globals__
+        if self._is_users_module(module := namespace.get("__name__", "")):
+            self._globals.setdefault(module, (namespace, set()))[1].update(mentions.globals)
+        for name in mentions.imports & sys.modules.keys():
+            self._add(sys.modules[name])
+
+
+@dataclass(frozen=True, slots=True)
+class _Mentions:
+    """The names in a function, and in the functions nested in it."""
+
+    globals: set[str]
+    attributes: set[str]
+    imports: set[str]
+
+
+@functools.lru_cache(maxsize=1024)
+def _list_mentions(code: CodeType) -> _Mentions:
+    mentions = _Mentions(set(), set(), set())
+    codes = [code]
+    for each in codes:
+        codes.extend(constant for constant in each.co_consts if isinstance(constant, CodeType))
+        for instruction in dis.get_instructions(each):
+            if instruction.opname in _GLOBAL_ACCESSES:
+                mentions.globals.add(instruction.argval)
+            elif instruction.opname == "IMPORT_NAME":
+                mentions.imports.add(instruction.argval)
+            elif instruction.opcode in dis.hasname:
+                mentions.attributes.add(instruction.argval)
+    return mentions
+
+
+def _select_variables(module: str, namespace: Mapping[str, object], names: set[str]) -> list[Variable]:
+    return [Variable(module, (name,), namespace[name]) for name in sorted(names & namespace.keys())]
+
+
+def _list_wrapped(value: Any) -> list[object] | None:
+    """Return what a function, method or property calls on, or None if the value is none of these."""
+    kind = type(value)
+    if kind in (FunctionType, _CACHED_FUNCTION):
+        return [vars(value).get("__wrapped__")]
+    if kind in (staticmethod, classmethod):
+        return [value.__func__]
+    if kind is MethodType:
+        return [value.__func__, value.__self__]
+    if kind is property:
+        return [value.fget, value.fset]
+    return [value.func] if kind is functools.cached_property else None
+
+
+def _read_cell(cell: CellType) -> object:
+    try:
+        return cell.cell_contents
+    except ValueError:  # the variable is not assigned yet
+        return None

@@ -1,0 +1,95 @@
+"""Watch the state that agents share because they run in one process, and name what they change."""
+
+from __future__ import annotations
+
+import random
+from types import ModuleType
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from vicinal.node._shared_state.contents import fingerprint, summarise_generator
+from vicinal.node._shared_state.variables import AgentCode
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+# The state is compared at each of this many first polls, and then whenever their number has doubled.
+EARLY_POLLS = 8
+MAX_NAMED_VARIABLES = 5
+
+_GLOBAL_GENERATORS = {"random": random, "np.random": np.random}
+# (entry points, label) -> the fingerprint with which an earlier run left a variable that it had changed. A
+# repeated run may write the same values again, and would then seem to change nothing.
+_left_behind: dict[tuple[tuple[str, ...], str], int] = {}
+
+
+class SharedStateWatch:
+    """The variables that the agents' code mentions and the global random generators, from now on.
+
+    Args:
+        paths: the user's functions and classes that the agents run, as ``module:name``.
+    """
+
+    def __init__(self, paths: Sequence[str]) -> None:
+        self._paths = tuple(paths)
+        self._code = AgentCode(paths)
+        self._initial = self._take_fingerprints()
+        self._changed: set[str] = set()
+        self._polls = 0
+
+    def poll(self) -> None:
+        """Look for changes now and then. Call this often during the run, because a change may be undone by
+        its end.
+        """
+        self._polls += 1
+        if self._polls <= EARLY_POLLS or self._polls.bit_count() == 1:
+            self._compare()
+
+    def finish(self) -> dict[str, str]:
+        """Look for changes a last time. Return a notice for each kind of state that has changed."""
+        final = self._compare()
+        for label, value in final.items():
+            key = self._paths, label
+            if value != self._initial.get(label):
+                _left_behind[key] = value
+            elif label not in _GLOBAL_GENERATORS and _left_behind.get(key) == value:
+                self._changed.add(label)
+        notices = {}
+        if variables := sorted(self._changed - _GLOBAL_GENERATORS.keys()):
+            notices["shared variables"] = _describe_variables(variables)
+        if generators := sorted(self._changed & _GLOBAL_GENERATORS.keys()):
+            notices["shared generators"] = _describe_generators(generators)
+        return notices
+
+    def _compare(self) -> dict[str, int]:
+        current = self._take_fingerprints()
+        self._changed.update(label for label, _ in current.items() ^ self._initial.items())
+        return current
+
+    def _take_fingerprints(self) -> dict[str, int]:
+        values = {variable.label: variable.value for variable in self._code.list_variables()}
+        values.update(self._code.list_function_state())
+        fingerprints = {
+            label: fingerprint(value, self._code.is_users_class)
+            for label, value in values.items()
+            if type(value) is not ModuleType  # importing a submodule adds it to its package
+        }
+        return fingerprints | {name: hash(summarise_generator(x)) for name, x in _GLOBAL_GENERATORS.items()}
+
+
+def _describe_variables(labels: Sequence[str]) -> str:
+    names = ", ".join(labels[:MAX_NAMED_VARIABLES])
+    if len(labels) > MAX_NAMED_VARIABLES:
+        names += f" and {len(labels) - MAX_NAMED_VARIABLES} more"
+    return (
+        f"the agents changed {names}, which they share here but not in separate processes, so the result may "
+        "differ there; keep an agent's state in its local variables, and use functools.cache for a cache"
+    )
+
+
+def _describe_generators(modules: Sequence[str]) -> str:
+    return (
+        f"the agents used the global generator of {' and of '.join(modules)}, which they share here but not "
+        "in separate processes, so the result may differ there; give each agent a seeded generator of its own"
+    )
