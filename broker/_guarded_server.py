@@ -6,12 +6,12 @@ import asyncio
 import contextlib
 import os
 import shutil
-import signal
 import sys
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from vicinal.broker import _temp_directory as place
+from vicinal.broker._system import children
 from vicinal.broker._system.portability import is_posix
 from vicinal.broker.transport import BrokerError
 
@@ -80,8 +80,8 @@ class GuardedServer:
                     stdin=end,
                     stdout=asyncio.subprocess.PIPE,
                     env={**environment, **os.environ},
-                    # Use a new session so that Ctrl-C reaches only the runner, which stops the broker last.
-                    start_new_session=True,
+                    # Ctrl-C must reach only the runner, which stops the broker last.
+                    **children.SHIELD_FROM_CTRL_C,
                 )
             )
             try:
@@ -150,9 +150,8 @@ class GuardedServer:
 
 
 def _kill(pid: int) -> None:
-    with contextlib.suppress(ProcessLookupError):
-        if pid:
-            os.kill(pid, signal.SIGKILL)
+    if pid:
+        children.send_signal(pid, children.SIGKILL)
 
 
 # This process holds one pipe to each guard process, and a guard stops its broker when that pipe closes. A

@@ -6,12 +6,11 @@ is enough, and a full disk then cannot stop the run.
 
 from __future__ import annotations
 
-import os
 import shutil
 import tempfile
 from pathlib import Path
 
-from vicinal.broker._system.portability import NEEDS_POSIX, is_posix
+from vicinal.broker._system.portability import is_posix
 from vicinal.broker.transport import BrokerError
 
 # The preferred folder for the broker's files: Linux's in-memory file system, which is limited to half of the
@@ -29,10 +28,8 @@ def create_private_directory(avoid: Path | None = None) -> Path:
     Args:
         avoid: a folder that failed before, which is tried last.
     Raises:
-        BrokerError: on Windows, or if no folder is usable. The text gives the reason for each folder.
+        BrokerError: if no folder is usable. The text gives the reason for each folder.
     """
-    if not is_posix():
-        raise BrokerError(f"starting a broker {NEEDS_POSIX}")
     wrong = []
     for place in sorted(_candidate_folders(), key=lambda place: place == avoid):
         try:
@@ -47,7 +44,7 @@ def create_private_directory(avoid: Path | None = None) -> Path:
 
 
 def _candidate_folders() -> list[Path]:
-    places = [RAM_DIRECTORY] if RAM_DIRECTORY.is_dir() else []
+    places = [RAM_DIRECTORY] if is_posix() and RAM_DIRECTORY.is_dir() else []
     try:
         return [*places, Path(tempfile.gettempdir())]
     except OSError as error:  # gettempdir found no writable folder
@@ -63,8 +60,7 @@ def _try_create_directory(place: Path) -> Path:
         probe = directory / "probe"
         probe.write_bytes(bytes(4096))
         probe.unlink()
-        room = os.statvfs(directory)
-        if (free := room.f_bavail * room.f_frsize) < MIN_FREE_BYTES:
+        if (free := shutil.disk_usage(directory).free) < MIN_FREE_BYTES:
             raise OSError(f"{free / 1e6:.1f} MB free")
     except OSError:
         shutil.rmtree(directory, ignore_errors=True)

@@ -2,7 +2,7 @@
 
 The default is the ``nats-server`` binary that pip installs with vicinal; a local Mosquitto also works. The
 server admits only the users of this run. It runs under a guard process (``broker/guard.py``), so it cannot
-outlive its owner. POSIX only.
+outlive its owner.
 """
 
 from __future__ import annotations
@@ -20,6 +20,7 @@ from typing import TYPE_CHECKING, Any, Literal, Self
 from vicinal.broker import access, mqtt
 from vicinal.broker._guarded_server import GuardedServer
 from vicinal.broker._system.installation import install_command
+from vicinal.broker._system.portability import NEEDS_POSIX, O_BINARY, is_posix
 from vicinal.broker._system.processors import count_usable_processors
 from vicinal.broker.cluster import LEADER_ELECTED_TEXT
 from vicinal.broker.transport import Address, BrokerError, BrokerRefused, BrokerUnreachable
@@ -98,6 +99,8 @@ class EmbeddedBroker:
             BrokerError: if the program is missing, exits at once or does not answer within ``timeout``
                 seconds. The text includes the end of the server's log.
         """
+        if self._server == "mosquitto" and not is_posix():
+            raise BrokerError(f"an embedded Mosquitto {NEEDS_POSIX}; use nats")
         binary = find_server(self._server)
         for attempts_left in reversed(range(_MAX_START_ATTEMPTS)):
             address = Address(self._host, find_free_port(self._host, self._port))
@@ -110,7 +113,7 @@ class EmbeddedBroker:
                 await run.start(self._write_config(binary, run), GOMAXPROCS=choose_gomaxprocs())
                 await self._wait_until_ready(run, timeout)
             except BaseException as error:
-                taken = isinstance(error, BrokerError) and "address already in use" in run.log.lower()
+                taken = isinstance(error, BrokerError) and _says_port_is_taken(run.log)
                 await run.stop_and_clean_up()
                 if taken and self._port:
                     raise _port_in_use_error(run.address) from None
@@ -312,7 +315,8 @@ def find_server(server: Server) -> str:
 def find_free_port(host: str, port: int) -> int:
     """Check that a port is free and return it. Port 0 selects any free port."""
     with socket.socket(socket.AF_INET6 if ":" in host else socket.AF_INET) as sock:
-        sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        if is_posix():  # on Windows, the option would let this socket take a port that is in use
+            sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         try:
             sock.bind((host, port))
         except OSError as error:
@@ -320,6 +324,11 @@ def find_free_port(host: str, port: int) -> int:
                 raise _port_in_use_error(Address(host, port)) from None
             raise BrokerError(f"cannot listen on {host}, port {port}: {error.strerror}") from None
         return int(sock.getsockname()[1])
+
+
+def _says_port_is_taken(log: str) -> bool:
+    posix, windows = "address already in use", "only one usage of each socket address"
+    return posix in log.lower() or windows in log.lower()
 
 
 def _port_in_use_error(address: Address) -> PortInUse:
@@ -336,7 +345,7 @@ def _write_tls_files(identity: TlsCredentials, directory: Path) -> tuple[str, st
 
 def _write_private_file(path: Path, text: str) -> None:
     # Create the file with mode 0600, so that it is never readable by other users.
-    with open(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb") as file:
+    with open(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL | O_BINARY, 0o600), "wb") as file:
         file.write(os.fsencode(text))  # keep paths in the file system's encoding
 
 

@@ -245,6 +245,7 @@ class _MqttStreamProtocol(MQTTProtocol):  # type: ignore[misc]  # gmqtt ships no
         )
 
     def data_received(self, data: bytes) -> None:
+        data = bytes(data)  # Windows' loop passes a bytearray
         self._connection._last_data_in = time.monotonic()
         if self._held:  # this data was read before pause_reading took effect
             self._incomplete += data

@@ -1,7 +1,7 @@
 """A guard process that stops a broker server when its owner dies. The owner is the process that launched
 the guard.
 
-The guard uses only the standard library, so that it starts in 15 ms.
+The guard uses only the standard library, so that it starts quickly.
 
     python -I -S guard.py DIRECTORY COMMAND...
 
@@ -19,10 +19,11 @@ from __future__ import annotations
 
 import contextlib
 import os
-import select
+import queue
 import signal
+import subprocess
 import sys
-import time
+import threading
 
 # Seconds between SIGTERM and SIGKILL when stopping the server.
 KILL_GRACE_SECONDS = 3.0
@@ -41,6 +42,9 @@ _STORE_FAILURE_MARKERS = (
 # consumer's files. The first fragment alone would also match unrelated failures.
 _CONSUMER_FAILURE_MARKERS = b"[WRN] Consumer create failed for ", b": error creating store for consumer: "
 _MAX_LINE_BYTES = 100_000  # the maximum number of bytes buffered per log line
+_O_BINARY: int = getattr(os, "O_BINARY", 0)  # without it, Windows translates line ends
+# Seconds to wait for the end of the log after the server has exited. A child of it may hold the pipe open.
+_LAST_OUTPUT_SECONDS = 1.0
 
 
 class ServerLog:
@@ -57,17 +61,10 @@ class ServerLog:
         self._rest = b""
         self.source, self.sink = os.pipe()
         self.over = False
-        os.set_blocking(self.source, False)
 
     def read_chunk(self) -> bool:
-        """Process one chunk of the server's output, and return whether any output was available.
-
-        Reading only one chunk keeps a noisy server from blocking the guard's other work.
-        """
-        try:
-            text = os.read(self.source, 65536)
-        except BlockingIOError:
-            return False
+        """Wait for one chunk of the server's output and process it. Return False at the output's end."""
+        text = os.read(self.source, 65536)
         self.over = not text
         self._append_to_log(text)
         *lines, self._rest = (self._rest + text).split(b"\n")
@@ -85,7 +82,7 @@ class ServerLog:
             if self._size > LOG_LIMIT:
                 os.replace(self._path, f"{self._path}.before")
                 self._size = 0
-            file = os.open(self._path, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600)
+            file = os.open(self._path, os.O_WRONLY | os.O_CREAT | os.O_APPEND | _O_BINARY, 0o600)
             try:
                 self._size += os.write(file, text)
             finally:
@@ -94,39 +91,61 @@ class ServerLog:
 
 def main(directory: str, command: list[str]) -> None:
     """Start the server, monitor it and the owning process, and clean up afterwards."""
-    wake, waker = os.pipe()
-    os.set_blocking(wake, False)
-    os.set_blocking(waker, False)
-    signal.set_wakeup_fd(waker)
-    for number in (signal.SIGCHLD, signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
-        signal.signal(number, _ignore_signal)
-    pid = 0
+    # Threads do the waiting, because Windows can select neither pipes nor signals. Unlike an event, this
+    # queue may be used in a signal handler.
+    reasons_to_stop: queue.SimpleQueue[str] = queue.SimpleQueue()
+    for name in ("SIGTERM", "SIGINT", "SIGHUP"):
+        if hasattr(signal, name):
+            signal.signal(getattr(signal, name), lambda number, frame: reasons_to_stop.put("signal"))
     try:
         log = ServerLog(os.path.join(directory, "log"))
         _disable_wakeup_preemption()
-        pid = _start_server(command, log.sink)
-        os.close(log.sink)
-        _report_to_owner(f"pid {pid}")
-        while pid:
-            ready, _, _ = select.select([0, wake] if log.over else [0, wake, log.source], [], [])
-            if log.source in ready:
-                log.read_chunk()
-            asked = 0 in ready or bool(set(_read_pending_signals(wake)) - {signal.SIGCHLD})
-            code = _stop_server(pid, wake, log) if asked else _poll_server_exit(pid)
-            if code is not None:
-                pid = 0
-                while log.read_chunk():
-                    pass
-                _report_to_owner(f"exit {code}")
-        while os.read(0, 64):  # keep the log readable until the owner closes standard input
-            pass
+        server = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log.sink, stderr=log.sink)
+        try:
+            os.close(log.sink)
+            _report_to_owner(f"pid {server.pid}")
+            _supervise(server, log, reasons_to_stop)
+        finally:
+            server.kill()
+            server.wait()
     except OSError as error:
         _report_to_owner(f"error {command[0]}: {error.strerror}")
     finally:
-        if pid:
-            os.kill(pid, signal.SIGKILL)
-            os.waitpid(pid, 0)
         _remove_directory(directory)
+
+
+def _supervise(
+    server: subprocess.Popen[bytes], log: ServerLog, reasons_to_stop: queue.SimpleQueue[str]
+) -> None:
+    """Stop the server at the first reason, and return when the owner no longer needs the log."""
+
+    def copy_log() -> None:
+        while log.read_chunk():
+            pass
+
+    def wait_for_owner() -> None:
+        with contextlib.suppress(OSError):  # a broken pipe also means that the owner has gone
+            while os.read(0, 64):
+                pass
+        reasons_to_stop.put("owner")
+
+    def wait_for_server() -> None:
+        code = server.wait()
+        log_thread.join(_LAST_OUTPUT_SECONDS)
+        _report_to_owner(f"exit {code}")
+        reasons_to_stop.put("exit")
+
+    log_thread = threading.Thread(target=copy_log, daemon=True)
+    owner_thread = threading.Thread(target=wait_for_owner, daemon=True)
+    server_thread = threading.Thread(target=wait_for_server, daemon=True)
+    for thread in (log_thread, owner_thread, server_thread):
+        thread.start()
+    reasons_to_stop.get()
+    server.terminate()
+    server_thread.join(KILL_GRACE_SECONDS)
+    server.kill()
+    server_thread.join()
+    owner_thread.join()
 
 
 def _disable_wakeup_preemption() -> None:
@@ -144,49 +163,8 @@ def _disable_wakeup_preemption() -> None:
                 os.sched_setscheduler(0, os.SCHED_BATCH, os.sched_param(0))
 
 
-def _start_server(command: list[str], output: int) -> int:
-    return os.posix_spawn(
-        command[0],
-        command,
-        os.environ,
-        file_actions=[
-            (os.POSIX_SPAWN_OPEN, 0, os.devnull, os.O_RDONLY, 0),
-            (os.POSIX_SPAWN_DUP2, output, 1),
-            (os.POSIX_SPAWN_DUP2, output, 2),
-        ],
-    )
-
-
-def _stop_server(pid: int, wake: int, log: ServerLog) -> int:
-    os.kill(pid, signal.SIGTERM)
-    end = time.monotonic() + KILL_GRACE_SECONDS
-    while (code := _poll_server_exit(pid)) is None:
-        listened = [wake] if log.over else [wake, log.source]
-        ready, _, _ = select.select(listened, [], [], max(0.0, end - time.monotonic()))
-        if time.monotonic() >= end:
-            os.kill(pid, signal.SIGKILL)
-            end += KILL_GRACE_SECONDS
-        # Keep draining the pipe, or a server that logs a lot during shutdown would block.
-        if log.source in ready:
-            log.read_chunk()
-        _read_pending_signals(wake)
-    return code
-
-
-def _poll_server_exit(pid: int) -> int | None:
-    done, status = os.waitpid(pid, os.WNOHANG)
-    return os.waitstatus_to_exitcode(status) if done else None
-
-
-def _read_pending_signals(wake: int) -> bytes:
-    try:
-        return os.read(wake, 64)
-    except BlockingIOError:
-        return b""
-
-
 def _report_to_owner(line: str) -> None:
-    with contextlib.suppress(BrokenPipeError):  # the owning process has already died
+    with contextlib.suppress(OSError):  # the owning process has already died
         os.write(1, f"{line}\n".encode())
 
 
@@ -201,12 +179,6 @@ def _remove_directory(directory: str) -> None:
                 os.rmdir(os.path.join(path, name))
     with contextlib.suppress(OSError):
         os.rmdir(directory)
-
-
-def _ignore_signal(number: int, frame: object) -> None:
-    """Handle a signal by doing nothing. The handler exists because Python reports a signal through
-    ``signal.set_wakeup_fd`` only if it has a handler.
-    """
 
 
 if __name__ == "__main__":

@@ -8,6 +8,7 @@ fork and exit there; all messages are JSON lines. When the runner closes CONTROL
 terminates every host by process id and removes the temporary folders. It never sees an agent's configuration,
 which the runner sends over the host's own socket.
 
+``python -m vicinal.node spawn`` does the same job without forking; see ``_process/spawn_server.py``.
 ``python -m vicinal.node --part FILE`` instead runs a single host; see ``vicinal.node._process.standalone``.
 """
 
@@ -203,8 +204,12 @@ def _send_to_runner(control: socket.socket, message: dict[str, object]) -> None:
 
 
 if __name__ == "__main__":
+    if sys.argv[1:] == ["spawn"]:
+        from vicinal.node._process import spawn_server
+
+        spawn_server.main(_preload_modules, SHUTDOWN_GRACE_SECONDS)
     if not is_posix():
-        sys.stderr.write(f"vicinal: running agents as processes {NEEDS_POSIX}\n")
+        sys.stderr.write(f"vicinal: an agent without a runner {NEEDS_POSIX}, because signals control it\n")
         sys.exit(2)
     if sys.argv[1:2] != [] and sys.argv[1].startswith("-"):
         if "--faults" in sys.argv:

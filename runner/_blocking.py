@@ -4,13 +4,16 @@ from __future__ import annotations
 
 import asyncio
 import contextvars
-from concurrent.futures import Future, ThreadPoolExecutor
+import sys
+from concurrent.futures import Future, ThreadPoolExecutor, wait
 from typing import TYPE_CHECKING, TypeVar
 
 if TYPE_CHECKING:
     from collections.abc import Coroutine
 
 T = TypeVar("T")
+# On Windows, an interrupt does not end a wait for a thread, so wake up this often.
+_INTERRUPT_POLL_SECONDS = 0.2
 
 
 def run_blocking(coroutine: Coroutine[object, None, T]) -> T:
@@ -24,7 +27,7 @@ def run_blocking(coroutine: Coroutine[object, None, T]) -> T:
         async def collect() -> None:
             results.append(await coroutine)
 
-        asyncio.run(collect())
+        _run_in_new_loop(collect())
         return results[0]
     interrupted: Future[None] = Future()
 
@@ -38,10 +41,21 @@ def run_blocking(coroutine: Coroutine[object, None, T]) -> T:
     context = contextvars.copy_context()
     with ThreadPoolExecutor(1, "vicinal") as executor:
         try:
-            return executor.submit(lambda: context.run(asyncio.run, supervise())).result()
+            running = executor.submit(lambda: context.run(_run_in_new_loop, supervise()))
+            while not running.done():
+                wait([running], _INTERRUPT_POLL_SECONDS)
+            return running.result()
         except BaseException:
             interrupted.cancel()
             raise
+
+
+def _run_in_new_loop(coroutine: Coroutine[object, None, T]) -> T:
+    if sys.platform == "win32":
+        # Jupyter selects the selector loop, which has no subprocesses and at most 512 sockets.
+        with asyncio.Runner(loop_factory=asyncio.ProactorEventLoop) as runner:
+            return runner.run(coroutine)
+    return asyncio.run(coroutine)
 
 
 def _in_event_loop() -> bool:

@@ -195,7 +195,7 @@ class _ProxyEndpoint(asyncio.Protocol):
     def data_received(self, data: bytes) -> None:
         out: list[bytes] = []
         try:
-            for packet in self._splitter.feed(data):
+            for packet in self._splitter.feed(bytes(data)):  # Windows' loop passes a bytearray
                 self._apply_fault_model(packet, out)
         except MalformedPacketStream:
             self._proxy.counts["broken"] += 1

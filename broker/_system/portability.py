@@ -6,6 +6,7 @@ import contextlib
 import errno
 import os
 import sys
+import time
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -15,6 +16,9 @@ if TYPE_CHECKING:
 # Pass this flag to ``os.open`` for binary data. Without it, Windows translates line ends.
 O_BINARY: int = getattr(os, "O_BINARY", 0)
 NEEDS_POSIX = "needs Linux or macOS (on Windows, use WSL)"
+# Seconds for which Windows may refuse to replace a file, because a reader or a virus scanner has it open.
+_REPLACE_TIMEOUT = 2.0
+_REPLACE_RETRY_SECONDS = 0.01
 
 
 def is_posix() -> bool:
@@ -25,6 +29,29 @@ def is_posix() -> bool:
 def limit_pool_size(workers: int) -> int:
     """Cap the size of a process pool. On Windows, ``ProcessPoolExecutor`` accepts at most 61 workers."""
     return workers if is_posix() else min(workers, 61)
+
+
+def current_owner() -> tuple[int, int]:
+    """Return the ids of this process's user and group. Windows has none, so return root's there."""
+    return (os.getuid(), os.getgid()) if is_posix() else (0, 0)
+
+
+def change_owner(file: Path | int, owner: tuple[int, int]) -> None:
+    """Give a path or an open file to a user and a group. Do nothing on Windows."""
+    if is_posix():
+        os.chown(file, *owner)
+
+
+def replace_file(source: Path, target: Path) -> None:
+    """Rename a file as ``os.replace`` does. On Windows, wait a little for programs that have either open."""
+    deadline = time.monotonic() + _REPLACE_TIMEOUT
+    while True:
+        try:
+            return os.replace(source, target)
+        except PermissionError:
+            if is_posix() or time.monotonic() > deadline:
+                raise
+        time.sleep(_REPLACE_RETRY_SECONDS)
 
 
 def sync_directory(path: Path) -> None:

@@ -15,6 +15,7 @@ import gc
 import json
 import os
 import signal
+import socket
 import traceback
 from typing import TYPE_CHECKING, Any, cast
 
@@ -25,7 +26,6 @@ from vicinal.node._process.host import Host
 from vicinal.node.protocol.errors import AgentError
 
 if TYPE_CHECKING:
-    import socket
     from collections.abc import Callable, Coroutine
 
     from vicinal.node._process.start_message import StartMessage
@@ -35,24 +35,39 @@ if TYPE_CHECKING:
 MAX_UNSENT_BYTES = 1 << 20
 # The longest control message, in bytes. A start message for 10,000 agents fits.
 MAX_CONTROL_MESSAGE_BYTES = 64 * 1024 * 1024
+# Seconds that a spawned host waits for the runner to read its last message.
+_HAND_OVER_SECONDS = 10.0
 
 
 async def _serve_runner(control: socket.socket) -> int:
     """Wait for the start message, run the agents and report to the runner. Return the exit code."""
     reader, writer = await asyncio.open_connection(sock=control, limit=MAX_CONTROL_MESSAGE_BYTES)
+    has_sent_all = False
 
     def send_to_runner(message: dict[str, object]) -> None:
         # Drop progress reports if the runner stops reading, so that the buffer stays bounded.
         full = writer.transport.get_write_buffer_size() > MAX_UNSENT_BYTES and message["type"] == "progress"
-        if not writer.is_closing() and not full:
+        if not (has_sent_all or writer.is_closing() or full):
             writer.write(json.dumps(message, default=_encode_numpy).encode() + b"\n")
 
     async def runner_has_gone() -> None:
         with contextlib.suppress(ConnectionError):  # a broken socket also means that the runner has exited
             while line := await reader.readline():
                 message = json.loads(line)
-                if host is not None:
+                if host is not None and not has_sent_all:
                     _obey_runner(host, message)
+
+    async def send_last_message(message: dict[str, object]) -> None:
+        nonlocal has_sent_all
+        send_to_runner(message)
+        if control.family != socket.AF_INET:
+            await writer.drain()
+            return
+        # Let the runner close first. Otherwise a TCP reset may destroy the messages that it has not yet read.
+        has_sent_all = True
+        with contextlib.suppress(OSError):  # the runner has exited
+            writer.write_eof()
+        await asyncio.wait({runner_gone}, timeout=_HAND_OVER_SECONDS)
 
     start: dict[str, Any] = {}
     # Skip any messages that the runner sent to all processes before this process's start message.
@@ -68,20 +83,19 @@ async def _serve_runner(control: socket.socket) -> int:
     try:
         host = Host(cast("StartMessage", start), send_to_runner)
         # On SIGTERM the agents announce their departure, so that neighbours do not wait for them.
-        asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, host.remove_agents)
+        with contextlib.suppress(NotImplementedError):  # Windows has no such signal
+            asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, host.remove_agents)
         playing = asyncio.create_task(host.run_agents(), name="play")
         await asyncio.wait({playing, runner_gone}, return_when=asyncio.FIRST_COMPLETED)
         if not playing.done():
             return 1
         playing.result()
-        send_to_runner({"type": "bye"})
-        await writer.drain()
+        await send_last_message({"type": "bye"})
         return 0
     except Exception as error:
         # This is the process's top level: send every error to the runner, which reports it.
-        send_to_runner(_describe_failure(error, names))
         with contextlib.suppress(ConnectionError):
-            await writer.drain()
+            await send_last_message(_describe_failure(error, names))
         return 1
     finally:
         for task in (playing, runner_gone):

@@ -27,7 +27,7 @@ from vicinal.runner._agents.trace import TraceEvent
 from vicinal.runner._blocking import run_blocking
 from vicinal.runner._judge.components import MembershipLog
 from vicinal.runner._launch.broker_run import LaunchSettings, run_processes
-from vicinal.runner._launch.platform_support import require_fork_support
+from vicinal.runner._launch.platform_support import require_process_support
 from vicinal.runner._record.message_diagram import merge_deliveries
 from vicinal.runner.testing import RUN
 from vicinal.topologies.faults import DRIFT_NEEDS_SIMULATION, require_no_holds
@@ -92,8 +92,8 @@ def launch(
     function = _import_path_for_processes(agent)
     if hosts is not None and not (isinstance(hosts, int) and 1 <= hosts <= len(setup.configs)):
         raise ValueError(f"hosts: got {hosts!r}; expected 1 to {len(setup.configs)}, the number of agents")
-    require_fork_support()
     loaded = _describe_as_scenario(setup, function, operator.index(seed), table if faults else None)
+    require_process_support(loaded, embedded=True)
     roll = MembershipLog()
     root = find_import_root(function)
     folders = sys.path if root is None or str(root) in sys.path else [*sys.path, str(root)]

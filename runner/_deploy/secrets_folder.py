@@ -8,6 +8,7 @@ import tempfile
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from vicinal.broker._system.portability import O_BINARY, change_owner, is_posix
 from vicinal.runner._deploy.project_writer import foreign_file_error, list_files
 from vicinal.runner.errors import UserError
 
@@ -19,6 +20,8 @@ SECRETS_FOLDER = "secrets"
 INDEX_FILE = ".generated"
 # Versions before 0.6 wrote no index, but always these files.
 _FORMER_FILES = {"recorder.json", "scenario.json", "broker-key.pem"}
+# On Windows, a read-only file is no more private, and cannot be deleted by the next generation.
+_SECRET_MODE = 0o400 if is_posix() else 0o600
 
 
 def refuse_foreign_secrets(out: Path, command: str) -> None:
@@ -55,10 +58,10 @@ def write_private_files(folder: Path, files: Mapping[str, bytes], owner: tuple[i
     for name, content in files.items():
         for parent in reversed(Path(name).parents[:-1]):
             (folder / parent).mkdir(exist_ok=True)
-            os.chown(folder / parent, *owner)
+            change_owner(folder / parent, owner)
         # Restrict the file's mode before writing the secret.
-        handle = os.open(folder / name, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o400)
+        handle = os.open(folder / name, os.O_WRONLY | os.O_CREAT | os.O_EXCL | O_BINARY, _SECRET_MODE)
         with os.fdopen(handle, "wb") as file:
-            os.fchown(handle, *owner)
+            change_owner(handle, owner)
             file.write(content)
-    os.chown(folder, *owner)
+    change_owner(folder, owner)

@@ -9,6 +9,7 @@ from importlib import metadata
 from pathlib import Path
 
 from vicinal.broker._system.installation import install_command, install_extra_command
+from vicinal.broker._system.portability import is_posix
 from vicinal.broker.embedded import find_server
 from vicinal.broker.transport import BrokerError
 from vicinal.runner._doctor.diagnosis import Diagnosis
@@ -18,6 +19,7 @@ MIN_PYTHON = (3, 11)
 _REQUIREMENT = re.compile(r"(?P<name>[A-Za-z0-9._-]+)\s*(?P<bounds>[^;]*?)\s*(?:;\s*(?P<marker>.*))?\Z")
 _BOUND = re.compile(r"(>=|<=|==|!=|<|>)\s*([0-9][^,\s]*)")
 _EXTRA = re.compile(r"extra\s*==\s*['\"]([^'\"]+)['\"]")
+_ENVIRONMENT_CONDITION = re.compile(r"(sys_platform|python_version)\s*([<>=!]+)\s*['\"]([^'\"]+)['\"]")
 # The optional extras to report on, with their purposes. Development extras are omitted.
 EXTRAS = {
     "plot": "figures",
@@ -33,6 +35,8 @@ EXTRAS = {
     "ocpp": "chargers over OCPP",
     "fast": "a faster event loop",
 }
+# The extras whose purpose Windows cannot serve.
+_POSIX_EXTRAS = ("dask", "ocpp")
 
 
 def check_python_version() -> Diagnosis:
@@ -57,12 +61,27 @@ def check_packages() -> list[Diagnosis]:
     for requirement in needed:
         parts = _REQUIREMENT.match(requirement)
         assert parts is not None, requirement
+        if not _applies_here(parts["marker"] or ""):
+            continue
         extra = _EXTRA.search(parts["marker"] or "")
+        if extra is not None and extra[1] in _POSIX_EXTRAS and not is_posix():
+            continue
         if extra is None or extra[1] in EXTRAS:
             finding = check_package(parts["name"], parts["bounds"], extra[1] if extra else None)
             if finding not in findings:  # a package can belong to several extras
                 findings.append(finding)
     return findings
+
+
+def _applies_here(marker: str) -> bool:
+    """Return whether this system and Python meet all conditions in a requirement's marker."""
+    python = f"{sys.version_info.major}.{sys.version_info.minor}"
+    return all(
+        version_satisfies(python, operator + value)
+        if name == "python_version"
+        else (sys.platform == value) == (operator == "==")
+        for name, operator, value in _ENVIRONMENT_CONDITION.findall(marker)
+    )
 
 
 def check_package(name: str, bounds: str, extra: str | None = None) -> Diagnosis:
@@ -115,7 +134,7 @@ def check_optional_programs() -> list[Diagnosis]:
     except BrokerError:
         mosquitto = Diagnosis("mosquitto", "absent", "not found", 'for broker.server = "mosquitto"')
     return [
-        mosquitto,
+        *([mosquitto] if is_posix() else []),
         _check_program("docker", ("docker",), "to run projects from `vicinal compose`"),
         _check_program("chromium", ("chromium", "chromium-browser", "google-chrome"), "to test the page"),
     ]

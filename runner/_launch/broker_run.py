@@ -16,7 +16,7 @@ from vicinal.broker.mqtt import adapter_module_name
 from vicinal.broker.transport import BrokerError
 from vicinal.node.protocol.imports import DEFAULT_PROTOCOL
 from vicinal.runner._judge.components import MembershipLog
-from vicinal.runner._launch import open_files
+from vicinal.runner._launch import open_files, platform_support
 from vicinal.runner._launch.async_timing import AsyncRunTimer
 from vicinal.runner._launch.broker_users import connection_credentials, create_broker_grants
 from vicinal.runner._launch.external_broker import check_broker_features, delete_retained_messages
@@ -110,6 +110,8 @@ async def run_processes(
         UserError: if the broker cannot be used as configured.
         RunFailed: naming the agent and the cause.
     """
+    platform_support.require_process_support(loaded, embedded=settings.broker is None)
+    platform_support.require_subprocess_loop()
     launched_at = time.monotonic()
     layout = _plan_layout(loaded, tag_with_launch_id(parts), settings)
     embedded_connections = layout.connection_count if settings.broker is None else 0
@@ -212,11 +214,11 @@ class _Launch:
         self.state.moved = time.monotonic()
 
     async def start_broker_and_hosts(self) -> None:
-        """Start the embedded broker, if it is needed, and meanwhile let the fork server do its imports."""
+        """Start the embedded broker, if it is needed, and meanwhile let the launcher do its imports."""
         stack, settings = self._stack, self._settings
         stack.push_async_callback(self._hosts.close)
         starting = asyncio.create_task(self._hosts.start(), name="hosts")
-        # During clean-up, let the fork server finish starting first. Only then may ``close`` stop it.
+        # During clean-up, let the launcher finish starting first. Only then may ``close`` stop it.
         stack.push_async_callback(asyncio.wait, {starting})
         if settings.broker is None:
             self._address = await self._start_embedded_broker()
@@ -284,7 +286,7 @@ class _Launch:
             **forward_acknowledgements(self._hosts, self._layout.shares),
         )
         self._stack.push_async_callback(self._recorder.stop)
-        starting = start_recorder(self._recorder, self.state, HEAD_START)
+        starting = start_recorder(self._recorder, self._hosts, self.state, HEAD_START)
         self._recorder_start = self._start_task(starting, "recorder-start")
 
     def supervise_hosts(self) -> None:
@@ -305,11 +307,11 @@ class _Launch:
         """Send the start messages, except to hosts that join late, and begin to inject faults."""
         state, injector = self.state, self._injector
         late_hosts = injector.late_hosts if injector is not None else frozenset()
-        state.began = time.monotonic()
-        # Running agents would compete for the CPU with the remaining forks.
+        # Running agents would compete for the CPU with the hosts that are still starting.
         forked = self._start_task(self._hosts.all_forked.wait(), "forked")
         either: set[asyncio.Future[Any]] = {forked, state.outcome}
         await asyncio.wait(either, return_when=asyncio.FIRST_COMPLETED)
+        state.began = state.moved = time.monotonic()
         for host in range(len(self._layout.shares)):
             if host not in late_hosts:
                 self._hosts.send(host, self._build_start_message(host, 0))

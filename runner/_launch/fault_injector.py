@@ -12,14 +12,15 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import math
-import os
 import shutil
 import signal
 import time
 from typing import TYPE_CHECKING, Any, Protocol, assert_never
 
 from vicinal.broker._faults.proxy import FaultInjectingProxy
+from vicinal.broker._system import children
 from vicinal.runner._launch.link_faults import LinkFaultModel, has_message_faults
+from vicinal.runner._launch.platform_support import uses_fork
 from vicinal.runner._launch.workload import workload_of
 from vicinal.runner._virtual.link_faults import build_outage
 from vicinal.runner.errors import UserError
@@ -107,7 +108,7 @@ class FaultInjector:
         stores: Mapping[str, Path],
         warn: Callable[[str], None],
         happens: Callable[[AnyEvent], None] = lambda event: None,
-        kill: Callable[[int, int], None] = os.kill,
+        kill: Callable[[int, int], None] = children.send_signal,
     ) -> None:
         faults = loaded.spec.faults
         assert faults is not None
@@ -132,6 +133,7 @@ class FaultInjector:
         self._back_at: dict[int, float] = {}  # The earliest restart time of each killed process, by index.
         # For each killed process, this lists the agents that must lose their saved state before it restarts.
         self._to_forget: dict[int, set[str]] = {}
+        self._restarted: set[int] = set()  # the hosts whose latest restart was allowed to go ahead
         self._broker_back_at = 0.0
         self._broker_keeps = True
         self._doomed: set[int] = set()
@@ -218,10 +220,12 @@ class FaultInjector:
         """Wait until a killed agent process is due to restart. Then delete the saved state of those of its
         agents that a state-loss (``amnesia``) fault has hit.
         """
+        self._restarted.discard(host)
         for agent in await self.wait_for_host_restart(host):
             # Delete the agent's saved state in a thread, because the directory may be large.
             if agent in self._stores:
                 await asyncio.to_thread(shutil.rmtree, self._stores[agent], ignore_errors=True)
+        self._restarted.add(host)
 
     async def wait_for_host_restart(self, host: int) -> set[str]:
         """Wait until a killed agent process is due to restart. Return the ids of its agents that must lose
@@ -290,11 +294,14 @@ class FaultInjector:
 
     def _kill(self, agent: str, down: float, *, forget: bool) -> None:
         host = self._host_of[agent]
+        if host in self._restarted and self._pid(host) is None:
+            self._spawn(self._kill_once_started(agent, down, forget=forget), f"kill-{host}")
+            return
         if down == math.inf:
             self._doomed.add(host)
             if (pid := self._pid(host)) is not None:
                 # When the process exits, the runner's exit handler marks its agents as permanently lost.
-                self._signal(pid, signal.SIGKILL)
+                self._signal(pid, children.SIGKILL)
             else:
                 for other in self._shares[host]:
                     self._lose(other, died=True)
@@ -303,11 +310,18 @@ class FaultInjector:
         if forget:
             self._to_forget.setdefault(host, set()).add(agent)
         if (pid := self._pid(host)) is not None:
-            self._signal(pid, signal.SIGKILL)
+            self._signal(pid, children.SIGKILL)
+
+    async def _kill_once_started(self, agent: str, down: float, *, forget: bool) -> None:
+        """Kill a process that is being restarted, as soon as its id is known."""
+        host = self._host_of[agent]
+        while host in self._restarted and self._pid(host) is None:  # noqa: ASYNC110  # no event to await
+            await asyncio.sleep(POLL_SECONDS)
+        self._kill(agent, down, forget=forget)
 
     async def _make_agents_leave(self, host: int, agents: list[str]) -> None:
         """Make the given agents leave the run permanently. They all run in the process ``host``. Send SIGTERM
-        if that process is running and has no other agents, and a control message otherwise.
+        if that process is forked, runs and has no other agents, and a control message otherwise.
 
         If the host is down, wait for its restart first.
         """
@@ -318,10 +332,10 @@ class FaultInjector:
             pid, again = self._pid(host), True
         if pid is None:
             return
-        if again or set(agents) != set(self._shares[host]):
+        if again or not uses_fork() or set(agents) != set(self._shares[host]):
             # Ask the agents to leave with a control message, which has two advantages over SIGTERM. It can
             # address only some of a process's agents. It also waits in the socket if the process has just
-            # restarted and cannot handle signals yet.
+            # restarted and cannot handle signals yet, which takes a spawned process long.
             self._hosts.send(host, {"type": "leave", "agents": agents})
         else:
             self._signal(pid, signal.SIGTERM)
@@ -331,8 +345,7 @@ class FaultInjector:
         self._broker_back_at = max(self._broker_back_at, time.monotonic() + event.down)
         self._broker_keeps = self._broker_keeps and not event.forget
         if self._broker.running:
-            with contextlib.suppress(ProcessLookupError):  # the broker has just exited
-                os.kill(self._broker.pid, signal.SIGKILL)
+            children.send_signal(self._broker.pid, children.SIGKILL)
 
     async def _pause(self, host: int, lasts: float) -> None:
         pid = self._pid(host)
@@ -361,7 +374,7 @@ class FaultInjector:
     def _pid(self, host: int) -> int | None:
         return self._hosts.pids.get(host) if self._hosts is not None else None
 
-    def _signal(self, pid: int, number: signal.Signals) -> None:
+    def _signal(self, pid: int, number: int) -> None:
         with contextlib.suppress(ProcessLookupError):  # the process has just exited
             self._kill_process(pid, number)
 

@@ -7,32 +7,22 @@ so that both import in parallel. This module must therefore import nothing heavy
 
 from __future__ import annotations
 
-import asyncio
 import contextlib
 import json
-import os
 import socket
 import subprocess
 import sys
 from typing import TYPE_CHECKING
 
+from vicinal.runner._launch import launcher
 from vicinal.runner._launch.platform_support import require_fork_support
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
 
-# The environment variables that limit BLAS threads in agent processes. Agents' arrays are small, so extra
-# threads would only compete for the cores.
-_THREAD_COUNT_VARIABLES = (
-    "OMP_NUM_THREADS",
-    "OPENBLAS_NUM_THREADS",
-    "MKL_NUM_THREADS",
-    "VECLIB_MAXIMUM_THREADS",
-)
 # The maximum number of file descriptors in one message to the fork server. It matches the number that the
 # server reads at once.
 _SOCKETS_PER_MESSAGE = 64
-_POLL_SECONDS = 0.005
 
 _prestarted: list[ForkServer] = []
 
@@ -47,10 +37,8 @@ class ForkServer:
 
     def __init__(self) -> None:
         require_fork_support()
-        # Hide the user's working directory from agents: it may contain scenario files with all private
-        # utilities.
-        environment = {name: value for name, value in os.environ.items() if name not in ("PWD", "OLDPWD")}
         self._lines: list[socket.socket] = []
+        self._in_flight: dict[int, socket.socket] = {}
         self.control, theirs = socket.socketpair()
         with theirs:
             self.process = subprocess.Popen(
@@ -60,7 +48,7 @@ class ForkServer:
                 pass_fds=[theirs.fileno()],
                 cwd="/",
                 stdin=subprocess.DEVNULL,
-                env=environment | dict.fromkeys(_THREAD_COUNT_VARIABLES, "1"),
+                env=launcher.build_agent_environment(),
                 # With a new session, Ctrl-C reaches only the runner, which then stops the agent processes.
                 start_new_session=True,
             )
@@ -87,32 +75,39 @@ class ForkServer:
         return self._lines
 
     def fork(self, hosts: Mapping[int, socket.socket]) -> None:
-        """Ask the fork server to create one agent process for each control socket. Then close this process's
-        copies of the sockets.
+        """Ask the fork server to create one agent process for each control socket.
+
+        This process's copies of the sockets stay open until ``release_socket``, because macOS may shut a
+        socket down if only an unread message refers to it.
         """
+        self._in_flight.update(hosts)
         every = list(hosts.items())
-        try:
-            for first in range(0, len(every), _SOCKETS_PER_MESSAGE):
-                some = every[first : first + _SOCKETS_PER_MESSAGE]
-                numbers = "".join(f"{host}\n" for host, _ in some).encode()
-                # Ignore a broken connection, because the task that reads this socket reports the fork
-                # server's exit.
-                with contextlib.suppress(ConnectionError):
-                    socket.send_fds(self.control, [numbers], [line.fileno() for _, line in some])
-        finally:
-            for line in hosts.values():
-                line.close()
+        for first in range(0, len(every), _SOCKETS_PER_MESSAGE):
+            some = every[first : first + _SOCKETS_PER_MESSAGE]
+            numbers = "".join(f"{host}\n" for host, _ in some).encode()
+            # Ignore a broken connection, because the task that reads this socket reports the fork server's
+            # exit.
+            with contextlib.suppress(ConnectionError):
+                socket.send_fds(self.control, [numbers], [line.fileno() for _, line in some])
+
+    def release_socket(self, host: int) -> None:
+        """Close this process's copy of a host's socket, after the server has reported the fork."""
+        self._in_flight.pop(host).close()
+
+    def release_all_sockets(self) -> None:
+        """Close the copies of the sockets whose fork is of no more interest."""
+        for host in list(self._in_flight):
+            self.release_socket(host)
 
     async def wait(self) -> int:
         """Wait for the server to exit and return its exit code."""
-        while (code := self.process.poll()) is None:  # noqa: ASYNC110  # started before the event loop
-            await asyncio.sleep(_POLL_SECONDS)
-        return code
+        return await launcher.wait_for_exit(self.process)
 
     def stop_unused(self) -> None:
         """Stop a fork server that no run has used, and any host processes that it has already forked."""
         for line in (*self._lines, self.control):
             line.close()
+        self.release_all_sockets()
         # Kill the fork server only if it has no child processes. Otherwise it must stay alive to reap them.
         if not self._lines:
             self.process.kill()

@@ -5,24 +5,24 @@ with them.
 from __future__ import annotations
 
 import asyncio
-import contextlib
-import json
-import os
-import signal
-import socket
 from typing import TYPE_CHECKING, Any
 
 import networkx as nx
 
-from vicinal.runner._launch import fork_server
+from vicinal.broker._system import children
+from vicinal.node._process.spawn_server import READY_MESSAGE
+from vicinal.runner._launch import launcher
+from vicinal.runner._launch.fork_launcher import ForkLauncher
+from vicinal.runner._launch.platform_support import uses_fork
+from vicinal.runner._launch.spawn_launcher import SpawnLauncher
 
 if TYPE_CHECKING:
-    from collections.abc import AsyncIterator, Callable, Sequence
+    import socket
+    from collections.abc import Callable, Sequence
 
 # Seconds to wait for the agent processes to exit after their control sockets are closed. Their parent, the
-# fork server, kills any that remain before this time is up.
+# launcher's server, kills any that remain before this time is up.
 LEAVE_TIMEOUT = 6.0
-_LINE_LIMIT = 16 * 1024 * 1024
 # This limits the bytes queued for a paused agent process. Above the limit, the runner drops telemetry
 # acknowledgements for that process. Nothing is lost: its agents retransmit the telemetry, and the recorder
 # acknowledges it again.
@@ -32,20 +32,20 @@ ControlMessage = dict[str, Any]
 
 
 class HostProcesses:
-    """The processes that run the agents (hosts), and the fork server that creates them. The runner
-    controls each process through a socket.
+    """The processes that run the agents (hosts), and the launcher that creates them. The runner controls
+    each process through a socket.
 
     Args:
         count: number of hosts.
         on_message: called with (host, message) for every line that a host sends.
         on_end: called with (host, exit code) when a host exits. The code is negative for a signal.
-        on_lost: called with a reason if the fork server exits unexpectedly.
-        played: modules that the fork server preloads for the agents.
-        temporary: folders that the fork server removes when it exits, even if the runner was killed.
+        on_lost: called with a reason if the launcher's server exits unexpectedly.
+        played: modules to import before the agents start.
+        temporary: folders that the launcher's server removes when it exits, even if the runner was killed.
 
     Attributes:
         pids: host -> process id, for running hosts.
-        all_forked: set once every host has been forked.
+        all_forked: set once every host is ready for its start message, or has exited.
     """
 
     def __init__(
@@ -65,37 +65,35 @@ class HostProcesses:
         self._on_message = on_message
         self._on_end = on_end
         self._on_lost = on_lost
-        self._server: fork_server.ForkServer | None = None
-        self._writers: list[asyncio.StreamWriter] = []
-        self._readers: list[asyncio.Task[None]] = []
+        self._launcher: launcher.Launcher | None = None
+        self._following: asyncio.Task[None] | None = None
+        self._writers: dict[int, asyncio.StreamWriter] = {}
+        self._readers: dict[int, asyncio.Task[None]] = {}
+        self._unsent: dict[int, list[bytes]] = {}  # the messages for hosts that have yet to connect
+        self._starting = set(range(count))
         self._closing = False
 
     async def start(self) -> None:
-        """Start the fork server and have it create the agent processes. Each then waits for the runner to
-        send its configuration.
+        """Have the agent processes created. Each then waits for the runner to send its configuration.
+
+        Raises:
+            UserError: if this system cannot use the chosen launcher.
         """
-        self._server = fork_server.acquire_fork_server()
-        self._server.configure(self._played, self._temporary)
-        # Give asyncio a duplicate of the fork server's socket. The original is still needed for passing file
-        # descriptors, which asyncio streams cannot do.
-        for index, mine in enumerate(
-            [self._server.control.dup(), *self._server.control_sockets(self._count)]
-        ):
-            reader, writer = await asyncio.open_connection(sock=mine, limit=_LINE_LIMIT)
-            self._writers.append(writer)
-            listen = self._listen_to_server(reader) if index == 0 else self._listen(index - 1, reader)
-            self._readers.append(asyncio.create_task(listen, name=f"host-{index - 1}"))
+        create_launcher = ForkLauncher if uses_fork() else SpawnLauncher
+        self._launcher = create_launcher(self, self._played, self._temporary)
+        self._unsent = {host: [] for host in range(self._count)}
+        try:
+            await self._launcher.start_hosts(range(self._count))
+        finally:
+            self._following = asyncio.create_task(self._follow_server(self._launcher), name="launcher")
 
     async def restart(self, host: int) -> None:
-        """Fork a replacement for a host process that has exited. The new process waits for a start
-        message.
-        """
-        assert self._server is not None
-        mine, theirs = socket.socketpair()
-        self._server.fork({host: theirs})
-        self._writers[1 + host].close()
-        reader, self._writers[1 + host] = await asyncio.open_connection(sock=mine, limit=_LINE_LIMIT)
-        self._readers[1 + host] = asyncio.create_task(self._listen(host, reader), name=f"host-{host}")
+        """Replace a host process that has exited. The new process waits for a start message."""
+        assert self._launcher is not None
+        if host in self._writers:
+            self._writers.pop(host).close()
+        self._unsent[host] = []
+        await self._launcher.start_hosts([host])
 
     def send(self, host: int, message: ControlMessage, *, if_room: bool = False) -> None:
         """Send a message to a host, unless the host has exited.
@@ -105,81 +103,100 @@ class HostProcesses:
             message: JSON-serialisable data.
             if_room: drop the message if more than ``MAX_SEND_BUFFER`` bytes are already buffered.
         """
-        writer = self._writers[1 + host]
+        writer = self._writers.get(host)
+        if writer is None:
+            if host in self._unsent and not if_room:
+                self._unsent[host].append(launcher.encode_message(message))
+            return
         if writer.is_closing() or (if_room and writer.transport.get_write_buffer_size() > MAX_SEND_BUFFER):
             return
-        writer.write(json.dumps(message).encode() + b"\n")
+        writer.write(launcher.encode_message(message))
 
     async def close(self) -> None:
         """Stop the agent processes by closing their control sockets, and wait until every process has ended.
 
         Safe to call twice.
         """
-        if self._closing:
+        if self._closing or self._launcher is None:
             return
         self._closing = True
-        for writer in self._writers[1:] + self._writers[:1]:
+        for writer in self._writers.values():
             writer.close()
-        if self._server is not None:
-            with contextlib.suppress(OSError):  # The fork server may already have exited.
-                # Signal EOF with shutdown(). close() alone would not, because a duplicate of the socket is
-                # open.
-                self._server.control.shutdown(socket.SHUT_WR)
-            self._server.control.close()
-            try:
-                async with asyncio.timeout(LEAVE_TIMEOUT):
-                    await self._server.wait()
-            except TimeoutError:
-                self._kill()
-                await self._server.wait()
-        for task in self._readers:
-            task.cancel()
-        await asyncio.gather(
-            *self._readers, *(w.wait_closed() for w in self._writers), return_exceptions=True
-        )
-
-    def _kill(self) -> None:
-        for pid in (*self.pids.values(), self._server.process.pid if self._server else 0):
-            if pid:
-                with contextlib.suppress(ProcessLookupError):
-                    os.kill(pid, signal.SIGKILL)
-
-    async def _listen(self, host: int, reader: asyncio.StreamReader) -> None:
+        self._launcher.dismiss_server()
         try:
-            async for message in _read_messages(reader):
-                self._on_message(host, message)
+            async with asyncio.timeout(LEAVE_TIMEOUT):
+                await launcher.wait_for_exit(self._launcher.process)
+        except TimeoutError:
+            self._kill_hosts()
+            self._launcher.process.kill()
+            await launcher.wait_for_exit(self._launcher.process)
+        if self._following is not None:
+            self._following.cancel()
+            await asyncio.gather(self._following, return_exceptions=True)
+        await self._launcher.close()
+        for task in self._readers.values():
+            task.cancel()
+        closing = [writer.wait_closed() for writer in self._writers.values()]
+        await asyncio.gather(*self._readers.values(), *closing, return_exceptions=True)
+
+    # -- the launcher's news (``HostObserver``) --------------------------------------------------------
+
+    async def adopt_connection(self, host: int, control: socket.socket) -> None:
+        reader, writer = await launcher.open_streams(control)
+        self._writers[host] = writer
+        self._readers[host] = asyncio.create_task(self._listen(host, reader, writer), name=f"host-{host}")
+        unsent = self._unsent.pop(host, [])
+        if self._closing:
+            writer.close()
+        elif unsent:
+            writer.write(b"".join(unsent))
+
+    def note_start(self, host: int, pid: int, *, ready: bool) -> None:
+        self.pids[host] = pid
+        if ready:
+            self._stop_awaiting(host)
+
+    async def note_exit(self, host: int, code: int) -> None:
+        self.pids.pop(host, None)
+        self._unsent.pop(host, None)
+        if host in self._readers:
+            # Read the host's remaining messages before reporting its exit.
+            await asyncio.wait({self._readers[host]}, timeout=1.0)
+        if not self._closing:
+            self._on_end(host, code)
+        self._stop_awaiting(host)
+
+    def _stop_awaiting(self, host: int) -> None:
+        self._starting.discard(host)
+        if not self._starting:
+            self.all_forked.set()
+
+    def _kill_hosts(self) -> None:
+        for pid in self.pids.values():
+            children.send_signal(pid, children.SIGKILL)
+
+    async def _listen(self, host: int, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        try:
+            async for message in launcher.read_messages(reader):
+                if message == READY_MESSAGE:
+                    self._stop_awaiting(host)
+                else:
+                    self._on_message(host, message)
         except Exception as error:
             # Report a failing callback or invalid JSON, which would otherwise end this task silently.
             self._on_lost(f"cannot read from host {host}: {type(error).__name__}: {error}")
             raise
+        writer.close()  # a spawned host waits for this before it exits
 
-    async def _listen_to_server(self, reader: asyncio.StreamReader) -> None:
-        async for message in _read_messages(reader):
-            if message["type"] == "forked":
-                self.pids[message["host"]] = message["pid"]
-                if len(self.pids) == self._count:
-                    self.all_forked.set()
-            else:
-                self.pids.pop(message["host"], None)
-                # Read the host's remaining messages before reporting its exit.
-                await asyncio.wait({self._readers[1 + message["host"]]}, timeout=1.0)
-                self._on_end(message["host"], message["code"])
-        if not self._closing:
-            assert self._server is not None
-            code = await self._server.wait()
-            if code or self.pids:
-                self._kill()
-                pid = self._server.process.pid
-                self._on_lost(f"the fork server of the agents (process {pid}) ended with code {code}")
-
-
-async def _read_messages(reader: asyncio.StreamReader) -> AsyncIterator[ControlMessage]:
-    try:
-        while line := await reader.readline():
-            if line.endswith(b"\n"):  # a process that was killed may leave half a line
-                yield json.loads(line)
-    except ConnectionError:
-        pass  # treat a broken connection as end of file
+    async def _follow_server(self, hosts_launcher: launcher.Launcher) -> None:
+        await hosts_launcher.follow_server()
+        if self._closing:
+            return
+        code = await launcher.wait_for_exit(hosts_launcher.process)
+        if code or self.pids or self._starting:
+            self._kill_hosts()
+            server = f"the {hosts_launcher.name} of the agents (process {hosts_launcher.process.pid})"
+            self._on_lost(f"{server} ended with code {code}")
 
 
 def assign_agents_to_hosts(

@@ -1,10 +1,10 @@
-"""Raise the operating system's limit on open files for large runs. Most shells set it to 1024."""
+"""Raise the limit on open files for large runs. Most shells set it to 1024, and Windows has none."""
 
 from __future__ import annotations
 
 import os
 
-from vicinal.runner._launch.platform_support import require_fork_support
+from vicinal.broker._system.portability import is_posix
 from vicinal.runner.errors import UserError
 
 # The number of file descriptors reserved in every run, regardless of its size. They serve libraries, the
@@ -34,7 +34,8 @@ def raise_open_file_limit(connections: int, processes: int) -> None:
     Raises:
         UserError: if the hard limit is too low.
     """
-    require_fork_support()
+    if not is_posix():
+        return
     import resource
 
     wanted = required_open_files(connections, processes)
@@ -53,7 +54,8 @@ def reserve_open_files(count: int) -> int:
     """Raise the soft limit on open files so that ``count`` more files can be opened. Return how many more
     can actually be opened, which is fewer if the hard limit is too low.
     """
-    require_fork_support()
+    if not is_posix():
+        return count
     import resource
 
     used = len(os.listdir("/dev/fd"))

@@ -16,8 +16,11 @@ if TYPE_CHECKING:
     from vicinal.runner._record.recorder_process import RecorderProcess
 
 
-async def start_recorder(scribe: RecorderProcess, launched: LaunchState, timeout: float) -> None:
+async def start_recorder(
+    scribe: RecorderProcess, hosts: HostProcesses, launched: LaunchState, timeout: float
+) -> None:
     """Start the recorder after the agents, so that its imports do not slow down their start."""
+    await hosts.all_forked.wait()
     with suppress(TimeoutError):
         async with asyncio.timeout(timeout):
             await launched.all_heard.wait()

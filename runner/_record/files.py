@@ -9,6 +9,7 @@ import shutil
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from vicinal.broker._system.portability import replace_file
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
@@ -27,7 +28,7 @@ def replace_atomically(path: str | os.PathLike[str]) -> Iterator[Path]:
     temporary = path.absolute().with_name(f".{path.name}.tmp")
     try:
         yield temporary
-        os.replace(temporary, path)
+        replace_file(temporary, path)
     except BaseException:
         with contextlib.suppress(OSError):  # do not mask the original exception
             temporary.unlink()

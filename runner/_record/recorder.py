@@ -41,6 +41,7 @@ from dataclasses import MISSING, dataclass, fields
 from typing import TYPE_CHECKING, Any
 
 from vicinal.broker import topics
+from vicinal.broker._system import children
 from vicinal.broker.codec import Malformed
 from vicinal.broker.transport import Address, BrokerError
 from vicinal.node._process.connection import ReconnectingConnection
@@ -271,7 +272,8 @@ async def record_telemetry(
         report({"event": "failed", "error": str(error)})
         return False
     loop = asyncio.get_running_loop()
-    loop.add_signal_handler(signal.SIGTERM, session.request_shutdown, "terminated")
+    with contextlib.suppress(NotImplementedError):  # Windows has no such signal
+        loop.add_signal_handler(signal.SIGTERM, session.request_shutdown, "terminated")
     try:
         async with asyncio.TaskGroup() as group:
             others = [
@@ -284,7 +286,8 @@ async def record_telemetry(
     except* RecordError as errors:
         session.error = str(errors.exceptions[0])
     finally:
-        loop.remove_signal_handler(signal.SIGTERM)
+        with contextlib.suppress(NotImplementedError):
+            loop.remove_signal_handler(signal.SIGTERM)
         await session.connection.close()
     if session.error is not None:
         report({"event": "failed", "error": session.error})
@@ -304,14 +307,6 @@ async def record_telemetry(
     return True
 
 
-async def _standard_input() -> asyncio.StreamReader:
-    reader = asyncio.StreamReader(limit=_LINE_LIMIT)
-    await asyncio.get_running_loop().connect_read_pipe(
-        lambda: asyncio.StreamReaderProtocol(reader), sys.stdin
-    )
-    return reader
-
-
 def _to_stdout(event: Mapping[str, object]) -> None:
     # Write unbuffered, because flushing Python's buffer at exit would fail on a closed pipe. Ignore write
     # errors: if the runner is gone, stdin closes too, and the recorder then saves its data and exits.
@@ -325,7 +320,7 @@ async def _main() -> bool:
     if not (stat.S_ISFIFO(kind) or stat.S_ISSOCK(kind)):
         _to_stdout({"event": "failed", "error": "no pipe on stdin; expected one, with a configuration"})
         return False
-    stdin = await _standard_input()
+    stdin = await children.open_standard_input(_LINE_LIMIT)
     try:
         config = RecorderConfig.from_json(await stdin.readline())
     except ValueError as error:
@@ -339,7 +334,7 @@ async def _main() -> bool:
 def main() -> int:
     """Run the recorder process and return its exit code."""
     signal.signal(signal.SIGINT, signal.SIG_IGN)
-    return 0 if asyncio.run(_main()) else 1
+    return 0 if asyncio.run(_main()) else children.FAILURE_EXIT_CODE
 
 
 if __name__ == "__main__":

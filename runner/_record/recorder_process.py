@@ -8,6 +8,8 @@ import json
 import sys
 from typing import TYPE_CHECKING, Any
 
+from vicinal.broker._system import children
+
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
 
@@ -128,8 +130,8 @@ class RecorderProcess:
             "vicinal.runner._record.recorder",
             stdin=asyncio.subprocess.PIPE,
             stdout=asyncio.subprocess.PIPE,
-            start_new_session=True,
             limit=_LINE_LIMIT,
+            **children.SHIELD_FROM_CTRL_C,
         )
         assert self._process.stdin is not None
         # A broken pipe means that the recorder has exited. The supervising task (`_live`) reports that.
@@ -191,4 +193,4 @@ class RecorderProcess:
                     self._warn(f"the recorder failed: {event['error']}; the run continues unrecorded")
                 case "closed":
                     self._closed = event
-        return await self._process.wait()
+        return children.normalise_exit_code(await self._process.wait())

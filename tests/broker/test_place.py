@@ -33,6 +33,7 @@ def free(monkeypatch):
 
     class Room:
         f_frsize = 1
+        f_blocks = f_bfree = 0
 
         def __init__(self, left):
             self.f_bavail = left

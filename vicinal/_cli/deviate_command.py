@@ -9,7 +9,6 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from vicinal.runner import _load_scenario as given
-from vicinal.runner._launch.platform_support import require_posix
 from vicinal.runner.errors import RunFailed, UserError
 
 if TYPE_CHECKING:
@@ -152,8 +151,6 @@ def main(arguments: argparse.Namespace) -> int:
     Raises:
         UserError: if the scenario, an agent, the strategy or a size is invalid.
     """
-    if arguments.over == "broker":
-        require_posix("--over broker")
     from vicinal.node.protocol.imports import extend_import_path
 
     loaded = given.load_user_scenario(arguments.scenario, arguments.overrides, arguments.seed)

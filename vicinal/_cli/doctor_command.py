@@ -8,13 +8,13 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from vicinal.broker._system.installation import install_command
-from vicinal.broker._system.portability import NEEDS_POSIX, is_posix
-from vicinal.runner._doctor.diagnosis import Diagnosis
+from vicinal.broker._system.portability import is_posix
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
     import argparse
 
+    from vicinal.runner._doctor.diagnosis import Diagnosis
     from vicinal.topologies import LoadedScenario
 
 DESCRIPTION = """\
@@ -89,18 +89,6 @@ def run_diagnostics(runs: Path, hosts: int | None, loaded: LoadedScenario | None
     broker = loaded.spec.broker if loaded is not None else None
     if hosts is not None and not 1 <= hosts <= agents:
         raise UserError(f"hosts = {hosts}: expected 1 to {agents}, the number of agents")
-    if not is_posix():
-        return [
-            software_checks.check_python_version(),
-            *software_checks.check_packages(),
-            Diagnosis(
-                "processes",
-                "absent",
-                f"running agents as processes {NEEDS_POSIX}",
-                "use --virtual or --lockstep",
-            ),
-            machine_checks.check_folder_writable("run directories", runs, "--out or --runs"),
-        ]
     count = agents if hosts is None else hosts
     shared = broker is not None and broker.connections == "host"
     own = broker is None or broker.url is None  # external brokers are not checked
@@ -119,8 +107,9 @@ def run_diagnostics(runs: Path, hosts: int | None, loaded: LoadedScenario | None
             if own
             else []
         ),
-        machine_checks.check_open_file_limit(count if shared else agents, count),
+        *([machine_checks.check_open_file_limit(count if shared else agents, count)] if is_posix() else []),
         machine_checks.check_process_limit(count),
+        machine_checks.check_launcher(count, loaded),
         machine_checks.check_folder_writable("run directories", runs, "--out or --runs"),
         machine_checks.check_folder_writable("stores of agents", stores, "TMPDIR"),
         machine_checks.check_disk_sync_time(stores),

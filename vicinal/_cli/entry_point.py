@@ -45,7 +45,6 @@ from vicinal._cli.parser import MAIN_EXAMPLES, GroupedCommandsFormatter, Suggest
 from vicinal._cli.scenario_arguments import add_scenario_arguments, scenario_from_arguments
 from vicinal._cli.standing import agent_command, ledger_command, network_command, settle_command
 from vicinal.broker._system.memory import is_out_of_memory, release_frames
-from vicinal.runner._launch.platform_support import require_posix
 from vicinal.runner._record.code_consent import stored_code_policy
 from vicinal.runner._record.run_folder import is_run_directory, resolve_newest_run
 from vicinal.runner.errors import Interrupted, RunFailed, UserError
@@ -338,12 +337,10 @@ one."""
 
 
 def _run_compose(arguments: argparse.Namespace) -> int:
-    require_posix("vicinal compose")
     return compose.write_compose_project(scenario_from_arguments(arguments), arguments)
 
 
 def _run_deploy(arguments: argparse.Namespace) -> int:
-    require_posix("vicinal deploy")
     return deploy.write_kubernetes_manifests(scenario_from_arguments(arguments), arguments)
 
 
@@ -358,8 +355,6 @@ def _resolve_newest_run(path: Path) -> Path:
 
 
 def _run_check(arguments: argparse.Namespace) -> int:
-    if arguments.probe:
-        require_posix("--probe")
     arguments.run = _resolve_newest_run(arguments.run)
     return check.main(arguments)
 

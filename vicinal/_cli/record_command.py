@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from vicinal._cli.exit_handling import await_until_signal
 from vicinal._cli.run_command import make_warning_printer, print_run_result
 from vicinal._cli.scenario_arguments import scenario_from_arguments
-from vicinal.runner._launch.platform_support import require_posix
+from vicinal.runner._launch.platform_support import require_client_support
 
 if TYPE_CHECKING:
     import argparse
@@ -80,7 +80,6 @@ def main(arguments: argparse.Namespace) -> int:
         UserError: if the scenario, access file or directory is invalid.
         RunFailed: if the run does not finish.
     """
-    require_posix("vicinal record")
     from rich.console import Console
 
     from vicinal.runner._deploy.observe import ObserveOptions, RecorderAccess, record_external_run
@@ -88,6 +87,7 @@ def main(arguments: argparse.Namespace) -> int:
 
     loaded = scenario_from_arguments(arguments)
     access = RecorderAccess.read(arguments.access)
+    require_client_support(access.client)
     errors = Console(stderr=True, emoji=False)
     warn = make_warning_printer(errors)
     closing_notices: list[str] = []

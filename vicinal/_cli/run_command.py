@@ -15,7 +15,7 @@ from vicinal._cli import standard_streams
 from vicinal._cli.exit_handling import EXIT_FAILED, EXIT_OK, await_until_signal, print_error
 from vicinal._cli.scenario_arguments import scenario_from_arguments
 from vicinal.runner._launch import fork_server, open_files
-from vicinal.runner._launch.platform_support import require_fork_support, require_posix
+from vicinal.runner._launch.platform_support import require_worker_support, uses_fork
 from vicinal.runner._show.page.port import DEFAULT_PAGE_PORT
 from vicinal.runner.errors import UserError
 
@@ -122,10 +122,8 @@ def main(arguments: argparse.Namespace) -> int:
         from vicinal._cli.standing import study_command
 
         return study_command.main(arguments)
-    if not (arguments.virtual or arguments.lockstep):
-        require_fork_support()
-    if arguments.page:
-        require_posix("--page", "open the run with `vicinal page` instead")
+    if arguments.workers:
+        require_worker_support()
     if arguments.more:
         if arguments.page:
             raise UserError("--page: expected one scenario; vicinal page RUNS shows several runs")
@@ -135,7 +133,7 @@ def main(arguments: argparse.Namespace) -> int:
     if not arguments.quiet:  # give feedback before the slow imports needed to load a scenario
         sys.stderr.write(f"starting: {arguments.scenario}\n")
         sys.stderr.flush()
-    forks = not (arguments.virtual or arguments.lockstep or arguments.workers)
+    forks = not (arguments.virtual or arguments.lockstep or arguments.workers) and uses_fork()
     with fork_server.prestart_fork_server() if forks else contextlib.nullcontext() as server:
         from vicinal.runner import _limits
 

@@ -59,7 +59,7 @@ class AgentTasks:
         _started.add(self)
         loop.set_task_factory(_create_task)
         loop.set_exception_handler(_handle_loop_exception)
-        if threading.current_thread() is threading.main_thread():
+        if threading.current_thread() is threading.main_thread() and hasattr(signal, "setitimer"):
             signal.signal(signal.SIGVTALRM, _interrupt_long_step)
             self.step_seconds = self._step_timeout or limits.MAX_STEP_CPU_SECONDS
         context = contextvars.copy_context()
@@ -116,11 +116,13 @@ class _WatchedCoroutine(Coroutine[Any, Any, Any]):
     def _step(self, resume: Callable[[Any], Any], value: object) -> Any:
         # The timer counts CPU time, so neither a pause nor a busy machine sets it off.
         seconds = self.owner.step_seconds
-        signal.setitimer(signal.ITIMER_VIRTUAL, seconds, seconds)
+        if seconds:
+            signal.setitimer(signal.ITIMER_VIRTUAL, seconds, seconds)
         try:
             awaited = resume(value)
         finally:
-            signal.setitimer(signal.ITIMER_VIRTUAL, 0)
+            if seconds:
+                signal.setitimer(signal.ITIMER_VIRTUAL, 0)
         self._steps = self._steps + 1 if awaited is None else 0  # `asyncio.sleep(0)` yields None
         return awaited
 

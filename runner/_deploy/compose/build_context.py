@@ -43,7 +43,9 @@ class BuildContext:
     @classmethod
     def collect(cls, requirements: str) -> BuildContext:
         """Return the context for the installed vicinal and the user's requirements."""
-        files = {name: (Path(__file__).with_name("image") / name).read_bytes() for name in _SHIPPED_FILES}
+        # Read them as text, because Git may have given them Windows' line ends.
+        shipped = Path(__file__).with_name("image")
+        files = {name: (shipped / name).read_text("utf-8").encode() for name in _SHIPPED_FILES}
         wheel_name, wheel = pack_installed_vicinal()
         files[wheel_name] = wheel
         files["vicinal-version.txt"] = f"vicinal=={version('vicinal')}\n".encode()

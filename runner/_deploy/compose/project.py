@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from importlib.metadata import version
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from vicinal.broker._system.portability import change_owner, current_owner
 from vicinal.runner import _limits
 from vicinal.runner._deploy.compose import build_context, self_contained, setup_settings
 from vicinal.runner._deploy.compose.build_context import BuildContext
@@ -130,7 +130,7 @@ def write_project(
     run = directory.new_run_id(str(loaded.spec.name))
     files = generate_all_secrets(loaded, plan, run, wishes.days)
     text = dump_yaml(_build_document(plan, wishes, context), _COMMENT.format(name=loaded.spec.name))
-    owner = (os.getuid(), os.getgid()) if os.getuid() else (NON_ROOT_UID, NON_ROOT_UID)
+    owner = current_owner() if current_owner()[0] else (NON_ROOT_UID, NON_ROOT_UID)
     public_files = _collect_public_files(wishes, plan, text, user=f"{owner[0]}:{owner[1]}", run=run)
     try:
         public_files.refuse_foreign_files(out)
@@ -141,7 +141,7 @@ def write_project(
         replace_secrets_directory(out, files, owner)
         runs = out / "runs"
         runs.mkdir(mode=0o700, exist_ok=True)
-        os.chown(runs, *owner)
+        change_owner(runs, owner)
         if _is_self_contained(out):
             (out / setup_settings.SETUP_FILE).unlink(missing_ok=True)
         public_files.write(out)
@@ -182,7 +182,7 @@ def write_self_contained_project(
         _refuse_foreign_folders(out)
         build_context.refuse_foreign_context(out, context)
         public_files.write(out)
-        (out / setup_settings.SETUP_FILE).write_text(settings.to_json(), "utf-8")
+        (out / setup_settings.SETUP_FILE).write_text(settings.to_json(), "utf-8", newline="\n")
         build_context.replace_context(out, context)
     except OSError as error:
         raise UserError(f"{error.filename or out}: {error.strerror}") from None

@@ -24,6 +24,7 @@ from vicinal.runner._launch.broker_users import connection_credentials, create_b
 from vicinal.runner._launch.external_broker import check_broker_features, delete_retained_messages
 from vicinal.runner._launch.host_groups import plan_host_groups
 from vicinal.runner._launch.host_processes import assign_agents_to_hosts
+from vicinal.runner._launch.platform_support import require_worker_support
 from vicinal.runner._launch.restart_broker import supervise_broker
 from vicinal.runner._launch.start_message import build_start_message, tag_with_launch_id
 from vicinal.runner._launch.workload import workload_of
@@ -59,6 +60,7 @@ async def run_on_workers(
         UserError: if the options are invalid or the workers cannot be used.
         RunFailed: if the run does not finish.
     """
+    require_worker_support()
     refuse_masked_sums(loaded, "--workers", "keys and results would cross the network")
     if loaded._has_async_agents:
         raise UserError("--workers: async agents need a durable store; use `vicinal compose` or `deploy`")

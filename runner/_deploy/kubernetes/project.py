@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import os
 import re
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from vicinal.broker._system.portability import current_owner
 from vicinal.runner._deploy.compose.plan import (
     BROKER,
     NATS_USERS_FILE,
@@ -133,7 +133,7 @@ def write_deployment(
         public_files.refuse_foreign_files(out)
         refuse_foreign_secrets(out, "deploy")
         out.mkdir(parents=True, exist_ok=True)
-        replace_secrets_directory(out, files, (os.getuid(), os.getgid()))
+        replace_secrets_directory(out, files, current_owner())
         public_files.write(out)
     except OSError as error:
         raise UserError(f"{error.filename or out}: {error.strerror}") from None

@@ -11,12 +11,12 @@ import asyncio
 import contextlib
 import importlib.util
 import signal
-import socket
-import subprocess
 import sys
+import time
 from pathlib import Path
 from typing import TYPE_CHECKING, Self
 
+from vicinal.broker._system import children
 from vicinal.runner._show.page import scene
 from vicinal.runner._show.page.run_follower import RunFollower
 from vicinal.runner._show.page.server import (
@@ -28,9 +28,10 @@ from vicinal.runner._show.page.server import (
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
+    import socket
     from types import TracebackType
 
-# Seconds between two checks of whether the run has started.
+# Seconds between two checks of whether the run has started, or the subprocess has exited.
 POLL_SECONDS = 0.05
 
 
@@ -53,8 +54,8 @@ class PageProcess:
 
     def __enter__(self) -> Self:
         with self._socket as sock:
-            command = [sys.executable, "-P", "-m", __name__, str(sock.fileno()), str(self._run_dir)]
-            self._process = subprocess.Popen(command, stdin=subprocess.PIPE, pass_fds=[sock.fileno()])
+            command = [sys.executable, "-P", "-m", __name__, str(self._run_dir)]
+            self._process = children.start_with_socket(command, sock)
         return self
 
     def serve_until_interrupt(self) -> None:
@@ -62,7 +63,8 @@ class PageProcess:
         # Print inside this block, because the user may press Ctrl-C as soon as the URL appears.
         with contextlib.suppress(KeyboardInterrupt):
             sys.stderr.write(f"page: {self.url} is served until Ctrl-C\n")
-            self._process.wait()
+            while self._process.poll() is None:  # on Windows, Ctrl-C would not interrupt ``wait``
+                time.sleep(POLL_SECONDS)
 
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
@@ -74,10 +76,9 @@ class PageProcess:
 
 async def _serve_when_run_starts(sock: socket.socket, run_dir: Path) -> None:
     """Wait for the run to start, then serve its web page until standard input closes."""
-    over = asyncio.Event()
-    asyncio.get_running_loop().add_reader(sys.stdin.fileno(), over.set)
+    stdin = await children.open_standard_input()
     serving = asyncio.create_task(_wait_for_run_start(sock, run_dir), name="page")
-    waiting = asyncio.create_task(over.wait(), name="page-over")
+    waiting = asyncio.create_task(stdin.read(), name="page-over")
     await asyncio.wait([serving, waiting], return_when=asyncio.FIRST_COMPLETED)
     for task in (serving, waiting):
         task.cancel()
@@ -100,7 +101,7 @@ def main(descriptor: str, run_dir: str) -> int:
     """Run the server subprocess. It ignores Ctrl-C, because the parent decides when it stops."""
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     try:
-        with socket.socket(fileno=int(descriptor)) as sock:
+        with children.receive_socket(descriptor) as sock:
             asyncio.run(_serve_when_run_starts(sock, Path(run_dir)))
     except UserError as error:
         sys.stderr.write(f"vicinal: page: {error}\n")
@@ -109,4 +110,4 @@ def main(descriptor: str, run_dir: str) -> int:
 
 
 if __name__ == "__main__":
-    sys.exit(main(*sys.argv[1:]))
+    sys.exit(main(descriptor=sys.argv[2], run_dir=sys.argv[1]))

@@ -9,10 +9,10 @@ import sys
 import pytest
 
 from tests.broker.conftest import Client
-from tests.runner.launch.conftest import _adoption, _no_process_outlives_its_test, spy
+from tests.runner.launch.conftest import _adoption, _no_process_outlives_its_test, launcher, spy
 from tests.runner.launch.stage import strike_in_rounds
 
-__all__ = ["Client", "_adoption", "_no_process_outlives_its_test", "spy"]
+__all__ = ["Client", "_adoption", "_no_process_outlives_its_test", "launcher", "spy"]
 
 
 @pytest.fixture(autouse=True)

@@ -56,6 +56,7 @@ async def disturbed(scenario: str, *overrides: str) -> tuple[Any, list[str]]:
         return outcome(await live.result()), live.warnings
 
 
+@pytest.mark.usefixtures("launcher")
 async def test_kills_pauses_and_state_loss_do_not_change_the_result(spy: Spy, tmp_path: Path, made):
     kinds = (
         {"kind": "crash", "at": 0, "agents": ["a00"], "down": 0.2},  # crashes before joining

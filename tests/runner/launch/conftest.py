@@ -55,6 +55,13 @@ def _no_process_outlives_its_test(_adoption: None) -> Iterator[None]:
     _leave_none(before)
 
 
+@pytest.fixture(params=["fork", "spawn"])
+def launcher(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> str:
+    """Run the test with each launcher. Request this before any fixture that starts a run."""
+    monkeypatch.setenv("VICINAL_START", request.param)
+    return str(request.param)
+
+
 @pytest.fixture
 def vicinal(tmp_path: Path) -> Iterator[Commands]:
     """Start ``vicinal`` as a user would, in ``tmp_path``."""

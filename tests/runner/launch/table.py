@@ -95,7 +95,7 @@ def by_role() -> dict[str, list[int]]:
     """Map each role, such as ``broker``, to the sorted pids of the tests' processes in that role.
 
     Processes that run ``vicinal.node`` have two roles: the parent is the ``fork-server``, and each child that
-    it forks is a ``host``.
+    it forks is a ``host``. The spawn server also has the role ``fork-server``.
     """
     every = family()
     roles: dict[str, list[int]] = {}

@@ -71,6 +71,7 @@ def assert_readable(out):
     assert len(kept) > ROWS
 
 
+@pytest.mark.usefixtures("launcher")
 def test_ctrl_c_ends_everything_in_order(endless):
     command, out, _ = endless
     command.press_ctrl_c()
@@ -117,6 +118,7 @@ def test_killed_runner_takes_everything_with_it(endless):
     assert_readable(out)
 
 
+@pytest.mark.usefixtures("launcher")
 def test_killed_runner_leaves_no_stores_and_its_links_cannot_be_cut(vicinal, tmp_path, monkeypatch, capsys):
     out, temporary = tmp_path / "run", tmp_path / "temporary"
     temporary.mkdir()
@@ -155,6 +157,18 @@ def test_runner_killed_while_the_processes_start(vicinal, tmp_path, role):
     assert command.wait().err == ""
 
 
+@pytest.mark.parametrize("role", ["fork-server", "host"])
+@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGKILL])
+def test_runner_ended_while_processes_are_spawned(vicinal, tmp_path, monkeypatch, role, number):
+    monkeypatch.setenv("VICINAL_START", "spawn")
+    command = vicinal.start("run", "star-9", "--quiet", "--hosts=2", "--out", tmp_path / "run", *ENDLESS)
+    command.until(lambda: table.by_role().get(role), f"there is a {role}")
+    os.kill(command.pid, number)
+    assert_all_end(command)
+    said = "vicinal: ended by SIGINT; every process has been stopped\n" if number == signal.SIGINT else ""
+    assert command.wait().err == said
+
+
 def test_refused_run_ends_its_preforked_processes(vicinal, tmp_path):
     finished = vicinal("run", "star-9", "--quiet", "--out", tmp_path)
     assert finished.code == 2
@@ -183,6 +197,7 @@ def test_nohup_is_respected(vicinal, tmp_path):
     assert (finished.code, finished.err) == (0, "")
 
 
+@pytest.mark.usefixtures("launcher")
 def test_killed_agent_is_named_with_the_signal(endless):
     command, out, roles = endless
     # Agent processes are forked in the order of the agents' ids, so the fifth one runs a04.
@@ -204,12 +219,12 @@ def test_killed_broker_is_named(endless):
     assert_readable(out)
 
 
-def test_killed_fork_server_ends_everything(endless):
+def test_killed_server_of_the_launcher_ends_everything(launcher, endless):
     command, out, roles = endless
     os.kill(roles["fork-server"][0], signal.SIGKILL)
     finished = command.wait(command.few_seconds)
     assert finished.code == 1
-    assert re.search(r"fork server .* ended with code -9", message(finished))
+    assert re.search(rf"{launcher} server .* ended with code -9", message(finished))
     assert_all_end(command)
     assert_readable(out)
 
@@ -282,6 +297,7 @@ async def test_missing_protocol_is_named(broken):
         await broken("absent")
 
 
+@pytest.mark.usefixtures("launcher")
 async def test_nothing_is_printed_by_agents_that_are_ended(broken, capfd):
     with pytest.raises(RunFailed):
         await broken("raises_at_once")

@@ -20,6 +20,7 @@ EVENTS = (
 )
 
 
+@pytest.mark.usefixtures("launcher")
 def test_remaining_agents_find_their_own_optimum(monkeypatch, tmp_path):
     strike_in_rounds(monkeypatch)
     # Agent c crashes at once and agent a joins late, so agents d, e and f start on their own. Agent e then

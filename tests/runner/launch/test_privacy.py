@@ -150,6 +150,7 @@ async def test_no_agent_is_started_with_private_data_or_has_it_open(spy, scenari
                 assert not any(secret.inside(target.read_bytes()) for secret in secrets.values()), target
 
 
+@pytest.mark.usefixtures("launcher")
 async def test_no_two_agents_share_a_socket(spy, scenario):
     # Private inputs reach each agent process over a socket. No other agent process may hold that socket, and
     # neither may the fork server that created the processes.

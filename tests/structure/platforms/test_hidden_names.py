@@ -93,20 +93,15 @@ def test_supported_commands_succeed(python, system, commands):
 
 def test_windows_refuses_the_rest_in_one_line(python, tmp_path):
     commands = [
-        "run star-9",
-        "run star-9 --virtual --page",
         "run star-9 --workers local",
-        "compose star-9 --out project",
-        "deploy kubernetes star-9 --out project",
-        "record star-9 --access access.json",
-        "check run --probe",
-        "deviate star-9 --agent a02 --strategy shift --over broker",
-        "reproduce chapter4 --over broker",
+        "network digest network.toml",
     ]
     results = json.loads(python("windows", "-c", COMMANDS, *commands))
     results["node"] = 2, python("windows", "-m", "vicinal.node", "--part", "part.json", code=2)
     for line, (code, errors) in results.items():
-        assert (code, errors.count("\n"), "needs Linux or macOS" in errors) == (2, 1, True), (line, errors)
+        (error,) = [text for text in errors.splitlines() if not text.startswith("starting: ")]
+        assert code == 2, line
+        assert "needs Linux or macOS (on Windows, use WSL), because " in error
     assert list(tmp_path.iterdir()) == []
 
 

@@ -15,7 +15,6 @@ from vicinal._cli.simulate_command import MAX_JOBS
 from vicinal.interface import plugins
 from vicinal.interface.reproduction import ReproduceOptions
 from vicinal.interface.suggestions import did_you_mean
-from vicinal.runner._launch.platform_support import require_posix
 from vicinal.runner._record import directory
 from vicinal.runner._record.parquet import RecordError
 from vicinal.runner._show.figures.canvas import warn_unless_matplotlib
@@ -47,8 +46,6 @@ def main(arguments: argparse.Namespace) -> int:
         UserError: if the options are invalid or incompatible.
         RunFailed: if a run fails.
     """
-    if arguments.over == "broker":
-        require_posix("--over broker")
     from rich.console import Console
 
     name = arguments.what

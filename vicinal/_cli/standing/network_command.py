@@ -124,7 +124,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def main(arguments: argparse.Namespace) -> int:
     """Run one action of ``vicinal network``."""
-    require_posix("vicinal network")
+    require_posix("vicinal network", reason="it relies on the owners of files and on SIGHUP")
     from vicinal._standing.operator import broker_supervisor, create_folder, membership_changes, renewal
 
     if arguments.action == "init":

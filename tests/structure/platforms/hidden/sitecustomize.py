@@ -19,7 +19,7 @@ LINUX = {
     socket: "TCP_KEEPIDLE TCP_QUICKACK TCP_USER_TIMEOUT SO_PEERCRED",
 }
 POSIX = {
-    os: "fork register_at_fork getuid geteuid getgid chown fchown fchmod statvfs killpg setsid sysconf "
+    os: "fork register_at_fork getuid geteuid getgid chown fchown fchmod killpg setsid sysconf "
     "posix_spawn pread pwrite getloadavg mkfifo O_DIRECTORY O_NOFOLLOW",
     signal: "SIGKILL SIGHUP SIGSTOP SIGCONT SIGCHLD SIGPIPE SIGALRM SIGUSR1 SIGQUIT alarm setitimer "
     "pthread_sigmask",
@@ -47,6 +47,7 @@ def refuse_signal_handler(*arguments):
 
 hide(LINUX)
 if os.environ["PRETEND_SYSTEM"] == "windows":
+    # ``os.statvfs`` stays, because ``shutil.disk_usage`` needs it here.
     # Import asyncio first, because it selects its POSIX implementation by sys.platform.
     importlib.import_module("asyncio").SelectorEventLoop.add_signal_handler = refuse_signal_handler
     sys.modules.update(dict.fromkeys(("resource", "fcntl", "termios", "pwd", "grp", "uvloop")))

@@ -1,0 +1,101 @@
+"""What the two ways of starting the agents' processes (hosts) have in common.
+
+A launcher owns a server process, which is the parent of the hosts and ends them if the runner is killed. The
+fork server is faster and needs less memory. The spawn server works on every system.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import os
+from typing import TYPE_CHECKING, Any, Protocol
+
+if TYPE_CHECKING:
+    import socket
+    import subprocess
+    from collections.abc import AsyncIterator, Sequence
+
+# The environment variables that limit BLAS threads in agent processes. Agents' arrays are small, so extra
+# threads would only compete for the cores.
+_THREAD_COUNT_VARIABLES = (
+    "OMP_NUM_THREADS",
+    "OPENBLAS_NUM_THREADS",
+    "MKL_NUM_THREADS",
+    "VECLIB_MAXIMUM_THREADS",
+)
+_LINE_LIMIT = 16 * 1024 * 1024
+_POLL_SECONDS = 0.005
+
+ControlMessage = dict[str, Any]
+
+
+class HostObserver(Protocol):
+    """The receiver of a launcher's news. A host may exit before any of the other steps."""
+
+    async def adopt_connection(self, host: int, control: socket.socket) -> None:
+        """Take over the runner's end of a new host's control connection."""
+
+    def note_start(self, host: int, pid: int, *, ready: bool) -> None:
+        """Note that a host exists. Unless it is ``ready``, it will report when it has done its imports."""
+
+    async def note_exit(self, host: int, code: int) -> None:
+        """Note that a host has exited. The code is negative for a signal."""
+
+
+class Launcher(Protocol):
+    """A way of starting hosts. It serves one run, and its server exists from its creation on.
+
+    Attributes:
+        name: the server's name in messages.
+        process: the server.
+    """
+
+    name: str
+    process: subprocess.Popen[bytes]
+
+    async def start_hosts(self, hosts: Sequence[int]) -> None:
+        """Ask for a process for each host: first for all of them, and later for those that have exited."""
+
+    async def follow_server(self) -> None:
+        """Pass on the server's news until it has gone."""
+
+    def dismiss_server(self) -> None:
+        """Make the server end its hosts and exit."""
+
+    async def close(self) -> None:
+        """Release the sockets and tasks, once the server has exited."""
+
+
+def build_agent_environment() -> dict[str, str]:
+    """Return the environment variables of the agents' processes."""
+    # Hide the user's working directory from agents: it may contain scenario files with all private utilities.
+    environment = {name: value for name, value in os.environ.items() if name not in ("PWD", "OLDPWD")}
+    return environment | dict.fromkeys(_THREAD_COUNT_VARIABLES, "1")
+
+
+async def wait_for_exit(process: subprocess.Popen[bytes], poll_seconds: float = _POLL_SECONDS) -> int:
+    """Wait for a process that the event loop has not started, and return its exit code."""
+    while (code := process.poll()) is None:  # noqa: ASYNC110  # no event to await
+        await asyncio.sleep(poll_seconds)
+    return code
+
+
+async def open_streams(control: socket.socket) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
+    """Return the streams of a control connection."""
+    return await asyncio.open_connection(sock=control, limit=_LINE_LIMIT)
+
+
+def encode_message(message: ControlMessage) -> bytes:
+    """Return a control message as a line."""
+    return json.dumps(message).encode() + b"\n"
+
+
+async def read_messages(reader: asyncio.StreamReader) -> AsyncIterator[ControlMessage]:
+    """Yield the control messages that arrive, until the connection ends."""
+    try:
+        while line := await reader.readline():
+            if line.endswith(b"\n"):  # a process that was killed may leave half a line
+                yield json.loads(line)
+    except ConnectionError:
+        pass  # treat a broken connection as end of file
