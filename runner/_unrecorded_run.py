@@ -81,7 +81,7 @@ def _run_agents(
             )
         from vicinal.runner._virtual.lockstep import run_scenario_in_lockstep
 
-        reports, seconds = run_scenario_in_lockstep(parts, record_in, stopped=stopped)
+        reports, seconds = run_scenario_in_lockstep(parts, record_in, stopped=stopped, warn=warn)
     elif loaded._has_async_agents:
         from vicinal.runner._async_runs.virtual_run import run_async_agents_virtually
 

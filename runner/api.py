@@ -29,6 +29,7 @@ from vicinal.runner._judge.result_defaults import fill_report_defaults
 from vicinal.runner._judge.verdict_summary import list_gap_notices
 from vicinal.runner._launch.platform_support import require_fork_support
 from vicinal.runner._record import directory, downsampling, final_reports, message_diagram, parquet
+from vicinal.runner._record.send_logs import take_reported_logs
 from vicinal.runner._record.sorted_scan import count_rows
 from vicinal.runner._show.python_progress import show_run_progress
 from vicinal.runner.errors import Interrupted, RunFailed, UserError
@@ -82,7 +83,8 @@ class Options:
         hosts: the number of processes that share the agents; by default one per agent.
         virtual: run in this process, over the virtual network, in virtual time. A run in rounds without
             faults switches to lockstep from ``LOCKSTEP_FROM`` agents on.
-        lockstep: step all agents in turn in this process, without a network. The outcome is the same.
+        lockstep: step all agents in turn in this process, without a network. The outcome is the same;
+            for your own protocol, set ``synchrony.exact`` to be sure of that.
         plot: save the convergence plot, if the scenario enables it and matplotlib is installed.
         watch: called with (agent, progress) during the run.
         warn: called with each notice about the input or the execution; by default they are logged as warnings
@@ -346,6 +348,10 @@ def evaluate_and_save_run(
     warn = chosen.warn
     if not isinstance(warn, _NoticeCollector):
         warn = _NoticeCollector(warn, list(loaded.notes))
+    costs_in = run_dir if loaded.spec.record.every else None
+    ended = replace(
+        ended, reports=take_reported_logs(ended.reports, ended.roll.departure_times, costs_in, warn)
+    )
     deliveries = message_diagram.merge_deliveries(ended.reports.values())
     if deliveries:
         kept = {i: {k: x for k, x in report.items() if k != "recent"} for i, report in ended.reports.items()}

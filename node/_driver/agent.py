@@ -60,7 +60,7 @@ from vicinal.node._driver.traffic import MessageCounters
 from vicinal.node.protocol._declarations import ResultWithBypassedEdges
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable, Mapping, Sequence
 
     from vicinal.node._driver.synchroniser import Synchroniser
     from vicinal.node.protocol import Protocol
@@ -82,6 +82,16 @@ class Publish(Interface):
     def __call__(self, topic: str, payload: bytes, *, retain: bool = False) -> None: ...
 
 
+class Simulator(Interface):
+    """The services of virtual time, in which a step lasts as long as its ``Say.takes``."""
+
+    def unix_time(self) -> float:
+        """Return the Unix time at which the simulation began, plus the virtual seconds since."""
+
+    def call_later(self, seconds: float, action: Callable[[], None]) -> None:
+        """Call ``action`` after these seconds or, if the agent is paused then, when it goes on."""
+
+
 class AgentDriver:
     """The driver that runs one agent's protocol on a network.
 
@@ -99,6 +109,7 @@ class AgentDriver:
         agents_in_process: the number of agents that share this process. Many of them slow each other down,
             so timeouts and the heartbeat interval are multiplied by a ``timeout_factor``.
         ask: subscribes to topics again, so that the broker resends their retained messages.
+        simulator: the source of virtual time, or None.
     Attributes:
         state: ``joining``, then ``playing``, then ``lingering`` while a neighbour may still need the last
             message, then ``gone``.
@@ -123,6 +134,7 @@ class AgentDriver:
         snapshot_every: int = SNAPSHOT_INTERVAL_ROUNDS,
         agents_in_process: int = 1,
         ask: Callable[[Sequence[str]], None] = lambda names: None,
+        simulator: Simulator | None = None,
     ) -> None:
         self.id: AgentId = config.agent
         self.run = config.run
@@ -133,6 +145,7 @@ class AgentDriver:
         self._factory = factory
         self._publish = publish
         self._snapshot_every = snapshot_every
+        self._simulator = simulator
 
         self.state = JOINING
         self.has_quit = False
@@ -152,7 +165,7 @@ class AgentDriver:
         self.neighbours = NeighbourStates(config, clock(), self.timeout_factor, absent)
         # The round of the current epoch from which on this incarnation sends new messages.
         self._first_round = 0 if stored is None else stored.round + len(stored.log)
-        self.telemetry = TelemetryBuffer(config.run, config.agent, self.incarnation, config.record_every)
+        self.telemetry = self._create_telemetry_buffer()
 
         digest = status.digest_with_launch_id(config.digest(), config.seal)
         self.status_publisher = StatusPublisher(self, publish, digest, nonce)
@@ -164,6 +177,10 @@ class AgentDriver:
             # The stored state has a valid checksum but cannot be decoded, so another program wrote it.
             self._mark_state_as_lost()
             self._reset_protocol(0)
+
+    def _create_telemetry_buffer(self) -> TelemetryBuffer:
+        unix_time = None if self._simulator is None else self._simulator.unix_time
+        return TelemetryBuffer(self.run, self.id, self.incarnation, self._config.record_every, unix_time)
 
     def _create_or_recover_protocol(self, stored: StoredState | None) -> None:
         """Create the first protocol instance, and bring it to where the previous incarnation ended."""
@@ -241,6 +258,16 @@ class AgentDriver:
     def rejoins(self) -> bool:
         """Whether an agent that has lost its state starts over alone, without a new epoch."""
         return self._config.rejoins
+
+    @property
+    def reports_early_returns(self) -> bool:
+        """Whether the run fails if a neighbour returns before this agent.
+
+        That is a mistake in a user's protocol. But where agents are missing and may return, a new epoch can
+        still mend it.
+        """
+        may_be_incomplete = self._config.on_down == "continue" and (self.epoch or self.neighbours.absent)
+        return self._config._is_user_protocol and not may_be_incomplete
 
     @property
     def is_running(self) -> bool:
@@ -340,7 +367,7 @@ class AgentDriver:
             # Another process has been running this agent, and the messages that it sent are unknown here.
             # Recover as if the agent had lost its state.
             self._mark_state_as_lost()
-            self.telemetry = TelemetryBuffer(self.run, self.id, self.incarnation, self._config.record_every)
+            self.telemetry = self._create_telemetry_buffer()
             self._reset_protocol(0)
         else:
             self._first_round = self.round
@@ -548,10 +575,40 @@ class AgentDriver:
 
     def _start_protocol(self) -> None:
         """Start the protocol and send its first message."""
+        if self.begin_step(None, (), self._continue_after_first_step):
+            self._complete_first_step()
+
+    def _complete_first_step(self) -> None:
         if self.protocol_instance.step(None):
             self.publish_current_message()
         else:
             self.finish()
+
+    def _continue_after_first_step(self) -> None:
+        self._complete_first_step()
+        self.synchroniser.advance()
+
+    def begin_step(
+        self, messages: Mapping[AgentId, Message] | None, gone: tuple[AgentId, ...], later: Callable[[], None]
+    ) -> bool:
+        """Return whether the caller can step the protocol with these arguments now.
+
+        In virtual time, a step may take time. Then ``later`` is called once it has passed, unless a new epoch
+        has begun. Meanwhile the agent stays in its round, and still answers its neighbours.
+        """
+        if self._simulator is None:
+            return True
+        instance = self.protocol_instance
+        seconds = instance.compute_step(messages, gone)
+        if seconds:
+            instance.is_busy = True
+            self._simulator.call_later(seconds, partial(self._end_step, instance, later))
+        return not seconds
+
+    def _end_step(self, instance: ProtocolInstance, later: Callable[[], None]) -> None:
+        instance.is_busy = False
+        if instance is self.protocol_instance:
+            later()
 
     def publish_current_message(self) -> None:
         """Publish the message that the protocol has just yielded."""

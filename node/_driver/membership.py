@@ -114,6 +114,8 @@ class MembershipHandler:
             if status.state == DONE and agent.state is GONE:
                 agent.status_publisher.answer_status_request()
             neighbours.done.add(src)
+            if agent.reports_early_returns and not status.without:
+                agent.synchroniser.handle_return(src, status.words)
         if status.state == JOIN and agent.state is not JOINING:
             agent.status_publisher.answer_status_request()
         neighbours.greeted.add(src)

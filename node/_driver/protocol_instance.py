@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import math
+from numbers import Real
 from typing import TYPE_CHECKING, Any
 
 from vicinal.broker import codec, topics
@@ -9,13 +11,14 @@ from vicinal.node._driver.rejections import RejectionLog
 from vicinal.node._driver.store import ENTRY_LIMIT, StoredState
 from vicinal.node.protocol import Factory, Heard, Protocol, Say
 from vicinal.node.protocol._contract import format_round, require_say
+from vicinal.node.protocol._send_log import SendLog
 from vicinal.node.protocol._user_code import format_user_error_location
 from vicinal.node.protocol._validation import describe_rejection
 from vicinal.node.protocol._wire_format import wire_format_of
 from vicinal.node.protocol.errors import AgentError, ComponentTooSmall
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Container, Mapping
 
     from vicinal.broker.codec import Message
     from vicinal.node.protocol.agent_config import AgentConfig, AgentId
@@ -39,6 +42,7 @@ class LinkTopics:
         since: the round of the current epoch in which this incarnation started.
         exclusive: whether to send to each neighbour separately, so that excluded subscribers receive nothing.
     Attributes:
+        config: the agent's configuration.
         hears: the in-neighbours, ascending.
         peers: the neighbours in either direction, ascending.
         wire: the format of the messages.
@@ -47,12 +51,14 @@ class LinkTopics:
     def __init__(
         self, config: AgentConfig, incarnation: int, since: int = 0, *, exclusive: bool = False
     ) -> None:
+        self.config = config
         self._exclusive = exclusive
         self.hears = tuple(sorted(config.hears))
         self.peers = tuple(sorted({*config.hears, *config.heard_by}))
         self._listeners = frozenset(config.heard_by)
         self._pulse_receivers = tuple(j for j in self.hears if j not in self._listeners)
         self._direct_topics = {j: topics.to(config.run, config.agent, j) for j in self.peers}
+        self._receivers_by_topic = {topic: j for j, topic in self._direct_topics.items()}
         self._broadcast_topic = topics.say(config.run, config.agent)
         self.wire = wire_format_of(config)
         self._prefix = codec.Prefix(config.voice, config.agent, incarnation, since, self.wire)
@@ -87,6 +93,27 @@ class LinkTopics:
             messages.append((self._direct_topics[j], encode(prefix, epoch, round_, kind, None, to.get(j))))
         return messages
 
+    def measure_costs(
+        self, say: Say, outgoing: Outgoing, epoch: int, round_: int, receivers: Container[AgentId]
+    ) -> tuple[int, int]:
+        """Return the messages and the bytes of their bodies, once for each receiver, that ``encode_outgoing``
+        has made of a ``Say``. Direct messages count only if they are for one of ``receivers``.
+        """
+        # A payload has a place for a broadcast and one for a direct message. An empty place takes one byte.
+        empty_size = codec.measure_empty_message(self._prefix, epoch, round_, say.kind)
+        messages = size = 0
+        for topic, payload in outgoing:
+            if topic is self._broadcast_topic:
+                copies = len(self._listeners)
+                bodies = int(say.body is not None)
+            else:
+                j = self._receivers_by_topic[topic]
+                copies = int(j in receivers)
+                bodies = (say.body is not None and j in self._listeners) + (say.to.get(j) is not None)
+            messages += copies * bodies
+            size += copies * (len(payload) - empty_size + bodies)
+        return messages, size
+
 
 class ProtocolInstance:
     """A running protocol. It tracks rounds and encodes messages, but does not publish them.
@@ -109,6 +136,9 @@ class ProtocolInstance:
         recent_messages: the encoded messages that are kept for retransmission, newest last.
         replayed: the number of rounds replayed during recovery.
         replayed_measurements: (round, measurements) for the replayed rounds.
+        send_log: what a user's protocol has sent; None for other protocols.
+        has_computed_step: whether ``compute_step`` has run the protocol ahead of ``step``.
+        is_busy: whether the virtual time that this step takes is still passing.
     """
 
     def __init__(
@@ -131,6 +161,10 @@ class ProtocolInstance:
         self.rejections = RejectionLog()
         self.recent_messages: list[Outgoing] = []
         self.replayed_measurements: list[tuple[int, Mapping[str, float]]] = []
+        self.send_log = SendLog(links.config) if links.config._is_user_protocol else None
+        self.has_computed_step = False
+        self.is_busy = False
+        self._computed_message: Say | None = None
         self._agent = agent
         self._is_asynchronous = asynchronous
         self.switch_neighbours(links)
@@ -166,6 +200,8 @@ class ProtocolInstance:
         """Switch to a different set of neighbours."""
         self._links = links
         self._direct_senders = links.peers if self._is_asynchronous else links.hears
+        if self.send_log is not None:
+            self.send_log.switch_neighbours(links.config)
 
     def update_message_headers(self, links: LinkTopics) -> None:
         """Update the headers of the messages kept for retransmission. Call this when the agent's incarnation
@@ -191,6 +227,51 @@ class ProtocolInstance:
         Raises:
             AgentError: wrapping any error from the protocol, with the agent and round.
         """
+        say = self._computed_message if self.has_computed_step else self._run_protocol(messages, gone)
+        self.has_computed_step = False
+        if say is None:
+            return False
+        if messages is not None:
+            self.round += 1
+        try:
+            outgoing = self._links.encode_outgoing(say, self.epoch, self.round)
+        except (TypeError, ValueError) as error:
+            raise self._wrap_protocol_error(error, messages) from error
+        if (log := self.send_log) is not None:
+            if say.to:
+                log.look_for_stray_message(self.round, say)
+            messages_sent, size = self._links.measure_costs(
+                say, outgoing, self.epoch, self.round, log.receivers
+            )
+            log.add_costs(self.round, messages_sent, size)
+        self._previous_message = self.current_message
+        self.current_message = say
+        if self.recent_messages and not self._is_asynchronous:
+            self.recent_messages = [self.recent_messages[-1], outgoing]
+        else:
+            self.recent_messages = [outgoing]
+        return True
+
+    def compute_step(self, messages: Mapping[AgentId, Message] | None, gone: tuple[AgentId, ...]) -> float:
+        """Run the protocol ahead, and return the seconds that its step takes. The round and the current
+        message stay as they are until ``step`` is called, which takes the same arguments.
+
+        Raises:
+            AgentError: as for ``step``, or if ``Say.takes`` is no duration.
+        """
+        self._computed_message = self._run_protocol(messages, gone)
+        self.has_computed_step = True
+        seconds = getattr(self._computed_message, "takes", 0.0)
+        if not ((type(seconds) is float or isinstance(seconds, Real)) and 0 <= float(seconds) < math.inf):
+            raise self._wrap_protocol_error(
+                ValueError(f"Say(takes={seconds!r:.60}); expected a finite number of seconds >= 0")
+            )
+        return float(seconds)
+
+    def _run_protocol(
+        self, messages: Mapping[AgentId, Message] | None, gone: tuple[AgentId, ...]
+    ) -> Say | None:
+        """Return the protocol's next message, or None if it has finished."""
         try:
             if messages is None:
                 say = next(self._protocol)
@@ -208,29 +289,17 @@ class ProtocolInstance:
                 say = self._protocol.send(Heard(bodies, direct, gone))
             if not isinstance(say, Say):
                 require_say(say, self._protocol)
-            if messages is not None:
-                self.round += 1
         except StopIteration as stop:
             self.result = stop.value
             self.finished = True
-            return False
+            return None
         except ComponentTooSmall as error:
             self.stranded = f"agent {self._agent}: {error}"
             self.finished = True
-            return False
+            return None
         except Exception as error:
             raise self._wrap_protocol_error(error, messages) from error
-        try:
-            outgoing = self._links.encode_outgoing(say, self.epoch, self.round)
-        except (TypeError, ValueError) as error:
-            raise self._wrap_protocol_error(error, messages) from error
-        self._previous_message = self.current_message
-        self.current_message = say
-        if self.recent_messages and not self._is_asynchronous:
-            self.recent_messages = [self.recent_messages[-1], outgoing]
-        else:
-            self.recent_messages = [outgoing]
-        return True
+        return say
 
     def replay_step(self, messages: Mapping[AgentId, Message], gone: tuple[AgentId, ...] = ()) -> None:
         """Advance the protocol by one step, using messages that the agent logged before it restarted."""
@@ -305,8 +374,11 @@ class ProtocolInstance:
         packed_previous = None
         if previous is not None and not self._is_asynchronous:
             packed_previous = self._pack_state((previous.kind, previous.body, dict(previous.to)))
+        sent = None if self.send_log is None else self.send_log.save()
         try:
-            return StoredState(self.epoch, self.round, self._pack_state(say.snapshot), packed_previous)
+            return StoredState(
+                self.epoch, self.round, self._pack_state(say.snapshot), packed_previous, sent=sent
+            )
         except TypeError as error:
             raise self._wrap_protocol_error(error) from error
 
@@ -323,6 +395,8 @@ class ProtocolInstance:
     def _restore(self, stored: StoredState) -> None:
         """Return to the round in which the state was stored, and repeat the messages of that time."""
         self.round = self._saved_round = stored.round
+        if self.send_log is not None and stored.sent is not None:
+            self.send_log.restore(stored.sent)
         if stored.previous is not None:
             kind, body, to = self._unpack_state(stored.previous)
             self._previous_message = Say(body, to=to, kind=kind)

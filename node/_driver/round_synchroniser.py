@@ -19,7 +19,7 @@ from vicinal.broker import codec
 from vicinal.node._driver.retransmission_timer import LargeRetransmissionThrottle, RetransmissionTimer
 from vicinal.node._driver.states import PLAYING
 from vicinal.node._driver.synchroniser import Synchroniser
-from vicinal.node.protocol.errors import ProtocolMisaligned
+from vicinal.node.protocol.errors import ProtocolMisaligned, describe_early_return
 
 if TYPE_CHECKING:
     from collections.abc import Collection
@@ -52,6 +52,8 @@ class RoundSynchroniser(Synchroniser):
         self._asked_at: dict[AgentId, float] = {}
         # Neighbours whose message for this round was sent but has not arrived.
         self._overdue: set[AgentId] = set()
+        # The neighbours that have returned, with their numbers of rounds.
+        self._returned: dict[AgentId, int] = {}
 
     @property
     def deadline(self) -> float:
@@ -67,6 +69,7 @@ class RoundSynchroniser(Synchroniser):
         """Discard the buffered messages of the current and the next round."""
         self._now = {}
         self._next = {}
+        self._returned = {}
 
     def replay_log(self, stored: StoredState) -> None:
         """Feed the rounds logged before a restart to the protocol, without publishing its output."""
@@ -81,6 +84,22 @@ class RoundSynchroniser(Synchroniser):
             self._asked_at.clear()
             self._overdue.clear()
         self._timer.begin_round(now)
+        if self._returned:
+            self._reject_early_returns()
+
+    def handle_return(self, src: AgentId, sent: int) -> None:
+        """Note the number of rounds after which a neighbour has returned.
+
+        Raises:
+            ProtocolMisaligned: if this agent has gone on to another round.
+        """
+        self._returned[src] = sent
+        self._reject_early_returns()
+
+    def _reject_early_returns(self) -> None:
+        rounds_sent = self.agent.protocol_instance.rounds_sent
+        if early := [j for j, rounds in self._returned.items() if rounds < rounds_sent]:
+            raise ProtocolMisaligned(describe_early_return(self._returned[early[0]], early, [self.agent.id]))
 
     def resend_after_interruption(self, now: float) -> None:
         """Retransmit the agent's latest messages after a restart or reconnection, since they may have been
@@ -136,9 +155,7 @@ class RoundSynchroniser(Synchroniser):
     def advance(self) -> None:
         """Step the protocol for as long as a complete round of messages is available."""
         agent = self.agent
-        while (
-            len(self._now) == len(agent.peers) and agent.state is PLAYING and self._validate_round_messages()
-        ):
+        while len(self._now) == len(agent.peers) and agent.state is PLAYING and self._is_step_due():
             complete = self._now
             if agent.recovery_storage.kept:
                 agent.recovery_storage.log_messages([complete[j].raw for j in agent.peers])
@@ -150,6 +167,13 @@ class RoundSynchroniser(Synchroniser):
             agent.publish_current_message()
             if agent.recovery_storage.kept:
                 agent.save_snapshot_if_due()
+
+    def _is_step_due(self) -> bool:
+        """Return whether the round's messages are valid, and any time that their step takes has passed."""
+        instance = self.agent.protocol_instance
+        if instance.has_computed_step:
+            return not instance.is_busy
+        return self._validate_round_messages() and self.agent.begin_step(self._now, (), self.advance)
 
     def _validate_round_messages(self) -> bool:
         """Drop this round's invalid messages, and return whether a message from every neighbour remains.

@@ -23,6 +23,8 @@ if TYPE_CHECKING:
 
 # The file format version. Version 2, which lacks the hash of the agent's inputs, can still be read.
 VERSION = 3
+# The version of a snapshot file that also holds ``StoredState.sent``.
+_VERSION_WITH_SENT = 4
 _LOG_VERSION = 2
 # Each file entry begins with its length and its CRC-32.
 _ENTRY_HEADER = struct.Struct("<II")
@@ -52,6 +54,7 @@ class StoredState:
         absent: the neighbours excluded from the computation.
         log: the payloads received since the snapshot, one tuple per round. In asynchronous mode, one tuple
             per tick with the payloads that were new at that tick.
+        sent: for a user's protocol, what it had sent until the snapshot (``SendLog.save``), or None.
     """
 
     epoch: int = 0
@@ -62,6 +65,7 @@ class StoredState:
     newest: tuple[bytes, ...] = ()
     absent: tuple[str, ...] = ()
     log: list[tuple[bytes, ...]] = field(default_factory=list)
+    sent: bytes | None = None
 
 
 class Store(Protocol):
@@ -152,15 +156,15 @@ class DiskStore:
         self._write_record_file("life", (incarnation,))
         snapshot = self._read_record_file("snapshot")
         if self._inputs is not None and snapshot and snapshot[-1] is None:
-            self._write_record_file("snapshot", (*snapshot[:-1], self._inputs))
+            self._write_snapshot_file((*snapshot[:-1], self._inputs))
 
     def reset(self, saved: StoredState) -> None:
         """Replace the stored state atomically: a crash leaves either the old state or the new one."""
         # The header of the message log names the snapshot that the log continues. If a crash leaves the old
         # log beside the new snapshot, the old log is therefore ignored.
         where, words = (saved.epoch, saved.round), (saved.snapshot, saved.previous)
-        self._write_record_file(
-            "snapshot", (*where, *words, saved.telemetry, saved.newest, saved.absent, self._inputs)
+        self._write_snapshot_file(
+            (*where, *words, saved.telemetry, saved.newest, saved.absent, saved.sent, self._inputs)
         )
         self._open_log(saved, fresh=True)
 
@@ -209,13 +213,14 @@ class DiskStore:
                 (bytes() | None) as telemetry,
                 tuple() as newest,
                 tuple() as absent,
+                (bytes() | None) as sent,
                 (str() | None) as inputs,
             ) if all(type(n) is bytes for n in newest) and all(type(j) is str for j in absent):
                 if None not in (inputs, self._inputs) and inputs != self._inputs:
                     # The saved state is unusable because the agent's inputs have changed. Replaying it would
                     # not reproduce the messages that the neighbours received.
                     return None
-                return StoredState(epoch, round_, snapshot, previous, telemetry, newest, absent)
+                return StoredState(epoch, round_, snapshot, previous, telemetry, newest, absent, sent=sent)
             case _:
                 return None
 
@@ -231,21 +236,32 @@ class DiskStore:
         if len(entries) != 1 or len(entries[0]) != 3:
             return None
         version, identity, content = entries[0]
-        if version not in (2, VERSION) or identity != self.identity:
+        if version not in (2, VERSION, _VERSION_WITH_SENT) or identity != self.identity:
             raise StoreMismatch(
                 f"{self.directory / name} holds version {version!r} of {identity!r}, "
                 f"expected version {VERSION} of {self.identity!r}; the store was not used or changed"
             )
         if type(content) is not tuple:
             return None
-        return (*content, None) if version == 2 and name == "snapshot" else content
+        if name != "snapshot" or version == _VERSION_WITH_SENT:
+            return content
+        # Give the snapshots of earlier versions the last two fields, `sent` and the hash of the inputs.
+        return (*content, None, None) if version == 2 else (*content[:-1], None, *content[-1:])
 
-    def _write_record_file(self, name: str, content: tuple[object, ...]) -> None:
+    def _write_snapshot_file(self, content: tuple[object, ...]) -> None:
+        """Write the snapshot in the oldest version that can hold it."""
+        *state, sent, inputs = content
+        if sent is None:
+            self._write_record_file("snapshot", (*state, inputs))
+        else:
+            self._write_record_file("snapshot", content, _VERSION_WITH_SENT)
+
+    def _write_record_file(self, name: str, content: tuple[object, ...], version: int = VERSION) -> None:
         """Atomically replace the named file with one checksummed record that holds ``content``."""
         path, temporary = self.directory / name, self.directory / f"{name}.new"
         fd = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | O_BINARY, 0o600)
         try:
-            _write_all(fd, _encode_entry((VERSION, self.identity, content)))
+            _write_all(fd, _encode_entry((version, self.identity, content)))
             os.fsync(fd)
         finally:
             os.close(fd)

@@ -72,6 +72,10 @@ class Synchroniser(abc.ABC):
         """Handle a neighbour's report of how many messages it has sent."""
         return
 
+    def handle_return(self, src: AgentId, sent: int) -> None:
+        """Handle a neighbour's report that it has returned after sending this many messages."""
+        return
+
     def handle_retransmit_request(self, newest: Message) -> None:
         """Handle a neighbour's request to retransmit this agent's message. ``newest`` is the neighbour's
         own latest message. The neighbour wants this agent's message of the same round.

@@ -23,7 +23,7 @@ from vicinal.broker.codec import Malformed
 from vicinal.node.protocol._measurement_names import select_finite_measurements
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Callable, Mapping
 
 VERSION = 2
 # The buffer size for unacknowledged batches, in bytes. On overflow the oldest batch is dropped and counted,
@@ -71,6 +71,7 @@ class TelemetryBuffer:
         run, agent: the ids of the run and the agent.
         incarnation: the agent's incarnation number.
         every: rounds between two recorded rows; 0 records nothing.
+        unix_time: returns the time of a row; by default the system's.
     Attributes:
         topic: the topic on which batches are published.
         latest: the newest value of every column, for progress displays.
@@ -78,7 +79,10 @@ class TelemetryBuffer:
         dropped: the number of rows lost to buffer overflow.
     """
 
-    def __init__(self, run: str, agent: str, incarnation: int, every: int) -> None:
+    def __init__(
+        self, run: str, agent: str, incarnation: int, every: int, unix_time: Callable[[], float] | None = None
+    ) -> None:
+        self._unix_time = unix_time or time.time
         self.topic = topics.telemetry(run, agent)
         self._agent = agent
         self.latest: dict[str, float] = {}
@@ -132,7 +136,7 @@ class TelemetryBuffer:
         if index < self._recorded:
             return  # This measurement was recreated during crash recovery, and the recorder already has it.
         self._rounds.append(round_)
-        self._times.append(time.time() if at is None else at)
+        self._times.append(self._unix_time() if at is None else at)
         self._rows.append(tuple(record.values()))
 
     def __len__(self) -> int:

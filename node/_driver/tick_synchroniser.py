@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import math
 import random
+from functools import partial
 from typing import TYPE_CHECKING
 
 from vicinal.broker import codec
@@ -176,11 +177,19 @@ class TickSynchroniser(Synchroniser):
         self._schedule_next_tick(now)
         if not agent.is_running:
             return self.retransmit_needed_messages()
+        if agent.protocol_instance.is_busy:
+            return None
         gone, self._gone = self._gone, ()
         if agent.recovery_storage:
             news = [self._newest[j].raw for j in sorted(self._unlogged)]
             agent.recovery_storage.log_messages([codec.pack(gone), *news])
         self._unlogged = set()
+        complete_step = partial(self._complete_step, gone)
+        if agent.begin_step(self._newest, gone, complete_step):
+            complete_step()
+
+    def _complete_step(self, gone: tuple[AgentId, ...]) -> None:
+        agent = self.agent
         if not agent.protocol_instance.step(self._newest, gone):
             return agent.finish()
         agent.publish_current_message()

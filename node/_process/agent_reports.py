@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, cast
 
+from vicinal.broker import codec
 from vicinal.node.protocol.plain_data import to_plain_data
 
 if TYPE_CHECKING:
@@ -15,7 +16,13 @@ if TYPE_CHECKING:
         ProgressReport,
         ReportedResult,
     )
+    from vicinal.node.protocol._send_log import SendLog
     from vicinal.node.protocol.agent_config import AgentConfig
+
+# Room for the envelope of a published report.
+_REPORT_MARGIN_BYTES = 64
+# Costs of this length are always reported. A report that has no room for them is hardly meant for a broker.
+_SHORT_COSTS_BYTES = 256
 
 
 def build_progress_report(agent: AgentDriver) -> ProgressReport:
@@ -88,6 +95,28 @@ def build_final_report(agent: AgentDriver) -> FinalReport:
         "not_durable": agent.recovery_storage.failure,
         **agent_counters(agent),
     }
+
+
+def add_send_log(report: FinalReport, log: SendLog) -> FinalReport:
+    """Return a final report with the keys ``stray_message`` and ``costs``, where the log has them.
+
+    The costs are None if they would make the report too long for a broker.
+    """
+    extended: dict[str, object] = dict(report)
+    if log.stray_message is not None:
+        extended["stray_message"] = log.stray_message
+    if log.has_costs:
+        costs = log.pack_costs()
+        room = codec.SIZE_LIMIT - _REPORT_MARGIN_BYTES - _measure_report(report)
+        extended["costs"] = costs if len(costs) <= max(room, _SHORT_COSTS_BYTES) else None
+    return cast("FinalReport", extended)
+
+
+def _measure_report(report: FinalReport) -> int:
+    try:
+        return len(codec.pack(report))
+    except (TypeError, ValueError):
+        return 0  # such a result, with a huge integer for example, travels only as JSON, without a limit
 
 
 def plain_result_and_size(result: object) -> ReportedResult:

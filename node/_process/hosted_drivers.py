@@ -13,6 +13,7 @@ from typing import Protocol as Interface
 
 from vicinal.node._driver.telemetry import TelemetryBuffer
 from vicinal.node._process.agent_reports import (
+    add_send_log,
     agent_counters,
     build_final_report,
     build_progress_report,
@@ -100,7 +101,9 @@ class SingleAgent:
 
     def final_report(self, agent: AgentId) -> FinalReport:
         """Return the finished agent's result, active neighbours and message counters."""
-        return build_final_report(self.driver)
+        report = build_final_report(self.driver)
+        log = self.driver.protocol_instance.send_log
+        return report if log is None else add_send_log(report, log)
 
 
 class HostGroup:

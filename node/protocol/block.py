@@ -9,7 +9,7 @@ and results. ``vicinal.node.protocol.lockstep`` runs a block that holds the whol
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Generator, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Generator, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, TypeVar
 
@@ -18,10 +18,11 @@ from vicinal.node.protocol._contract import format_round, require_generator, req
 from vicinal.node.protocol._declarations import TwoWaySay
 from vicinal.node.protocol._validation import as_decoded_by_receiver, describe_rejection, format_body
 from vicinal.node.protocol.agent_config import AgentId
-from vicinal.node.protocol.errors import AgentError, ProtocolMisaligned
+from vicinal.node.protocol.errors import AgentError, ProtocolMisaligned, describe_early_return
 from vicinal.node.protocol.protocol import Heard, Protocol, Say
 
 if TYPE_CHECKING:
+    from vicinal.node.protocol._lockstep_wire import LockstepWire
     from vicinal.node.protocol.numbers import Flags, Vector
 
 # A function that returns one round's measurements for a group of agents. It maps the name of each measured
@@ -50,6 +51,7 @@ class BlockMessages:
     # rounds. If no agent has measurements, pass the built-in ``dict``.
     _measure: MeasureAgents | None = None
     _wire: WireFormat = STANDARD_FORMAT  # the format in which the messages would be transmitted
+    _is_checked: bool = False  # whether the block itself refuses exactly what a network would
 
 
 class MemberMessages(Mapping[AgentId, Say]):
@@ -103,6 +105,7 @@ def step_protocols_in_turn(
     validate: bool = False,
     wire: WireFormat = STANDARD_FORMAT,
     _spot_check: bool = False,
+    _codec: LockstepWire | None = None,
 ) -> Block:
     """Step the protocols one after another until all of them return in the same round.
 
@@ -113,13 +116,17 @@ def step_protocols_in_turn(
         wire: the format in which the network would transmit them.
         _spot_check: without ``validate``, whether to check that one member's broadcast in each round can be
             transmitted. The members take turns, so numbers that are no longer finite soon end the run.
+        _codec: encodes, checks and counts every message of a user's protocol.
     Raises:
         ProtocolMisaligned: if members send different kinds in a round, or return in different rounds.
         AgentError: if a validator rejects a message or raises.
         Exception: any error from a protocol, with a note that names the agent, round and kind.
     """
     members = [(i, tuple(sorted(hears[i]))) for i in sorted(protocols)]
-    says = _start_protocols(protocols)
+    says, results = _start_protocols(protocols)
+    if results:
+        return results
+    is_exact = _codec is not None and _codec.exact
     yielded_in = dict.fromkeys(protocols, 0)  # the round in which each agent's protocol last yielded
     changed = set(protocols)  # agents whose message differs from the previous round's
     decoded: dict[AgentId, Any] = {}  # each agent's broadcast as a receiver would decode it
@@ -127,14 +134,19 @@ def step_protocols_in_turn(
     while True:
         kind = _common_kind(says, round_)
         direct = _direct_messages(says)
-        outside = yield BlockMessages(kind, says, direct.keys(), _wire=wire)
-        bodies = {i: say.body for i, say in says.items()}
-        if validate:
-            for i in sorted(changed):
-                decoded[i] = _simulate_transmission(says[i], bodies[i], i, round_, wire)
-        elif _spot_check:
-            i = members[round_ % len(members)][0]
-            _simulate_transmission(says[i], bodies[i], i, round_, wire)
+        outside = yield BlockMessages(kind, says, direct.keys(), _wire=wire, _is_checked=is_exact)
+        if _codec is not None:
+            bodies, direct = _codec.transmit(round_, kind, says)
+            validate = any(say.accepts is not None or say.accepts_told is not None for say in says.values())
+            to_decode: Iterable[AgentId] = says if validate else ()
+        else:
+            bodies = {i: say.body for i, say in says.items()}
+            to_decode = sorted(changed) if validate else ()
+            if _spot_check and not validate:
+                i = members[round_ % len(members)][0]
+                _simulate_transmission(says[i], bodies[i], i, round_, wire)
+        for i in to_decode:
+            decoded[i] = _simulate_transmission(says[i], bodies[i], i, round_, wire)
         if outside:
             bodies.update((i, say.body) for i, say in outside.items())
             direct.update(_direct_messages(outside))
@@ -143,7 +155,6 @@ def step_protocols_in_turn(
         # This loop runs for every agent in every round, so its steps are not functions of their own.
         next_says: dict[AgentId, Say] = {}
         next_changed: set[AgentId] = set()
-        results: dict[AgentId, Any] = {}
         accepted: dict[AgentId, object] = {}  # sender -> the validator that last accepted its broadcast
         for i, neighbours in members:
             say = says[i]
@@ -152,6 +163,8 @@ def step_protocols_in_turn(
                 next_says[i] = say
                 continue
             heard = Heard({j: bodies[j] for j in neighbours}, skipped=skipped)
+            if _codec is not None and _codec.mutable_payloads:
+                _codec.decode_for_receiver(heard)
             if direct:
                 heard.told = _messages_addressed_to(i, neighbours, direct)
             if validate:
@@ -178,18 +191,28 @@ def step_protocols_in_turn(
         changed = next_changed
 
 
-def _start_protocols(protocols: Mapping[AgentId, Protocol]) -> dict[AgentId, Say]:
-    """Start the protocols in the order of their agents, and return their first messages."""
+def _start_protocols(protocols: Mapping[AgentId, Protocol]) -> tuple[dict[AgentId, Say], dict[AgentId, Any]]:
+    """Start the protocols in the order of their agents. Return their first messages, and the results of
+    those that returned without one.
+
+    Raises:
+        ProtocolMisaligned: if only some of them returned.
+    """
     says = {}
+    results = {}
     for i in sorted(protocols):
         try:
             require_generator(protocols[i])
             says[i] = next(protocols[i])
             require_say(says[i], protocols[i])
+        except StopIteration as stop:
+            results[i] = stop.value
         except Exception as error:
             error.add_note(format_round(i, 0))
             raise
-    return says
+    if results and says:
+        raise ProtocolMisaligned(describe_early_return(0, results, says))
+    return says, results
 
 
 def _common_kind(says: Mapping[AgentId, Say], round_: int) -> str:
@@ -223,7 +246,7 @@ def _explain_partial_return(
     next_says: Mapping[AgentId, Say],
 ) -> str:
     """Describe a round after which some agents have returned, while the others sent ``next_says``."""
-    text = f"round {round_}: {sorted(returned)} returned, {sorted(next_says)} did not"
+    text = describe_early_return(round_ + 1, returned, next_says)
     if all(isinstance(says[i], TwoWaySay) and isinstance(say, TwoWaySay) for i, say in next_says.items()):
         text += "; tree_sum and convergecast need edges in both directions"
     return text

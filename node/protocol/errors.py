@@ -2,6 +2,11 @@
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
 
 class AgentError(Exception):
     """An agent cannot continue. The text names the agent, the round and the cause."""
@@ -16,6 +21,12 @@ class ComponentTooSmall(AgentError):
 
 class ProtocolMisaligned(AgentError):
     """Neighbours ran different protocols in the same round. This is a protocol bug, not a network fault."""
+
+
+def describe_early_return(rounds: int, returned: Iterable[str], others: Iterable[str]) -> str:
+    """Say that some agents returned after this many rounds, while others sent another message."""
+    when = f"round {rounds - 1}" if rounds else "before round 0"
+    return f"{when}: {sorted(returned)} returned, {sorted(others)} did not; all must return in the same round"
 
 
 class DuplicateAgent(AgentError):

@@ -158,6 +158,7 @@ def _run_main_after_setup(plan: AsynchronousPlan[T], resume: tuple[Any, int, Any
             report=said.report,
             record=said.record,
             snapshot=None if said.snapshot is None else (packed, ticks, said.snapshot),
+            takes=said.takes,
         )
         if isinstance(heard.verdict, StopDecision):
             stopped = heard.verdict.round

@@ -100,7 +100,7 @@ def run_block(block: Block, observe: Callable[[int, BlockMessages], None]) -> Lo
     try:
         messages = next(block)
         while True:
-            if messages.kind not in checked_kinds:
+            if messages.kind not in checked_kinds and not messages._is_checked:
                 checked_kinds.add(messages.kind)
                 _check_encodable(rounds, messages.says, messages._wire)
             observe(rounds, messages)

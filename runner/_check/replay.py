@@ -9,6 +9,7 @@ from __future__ import annotations
 import json
 from typing import TYPE_CHECKING
 
+from vicinal.broker._system.blas_threads import limit_to_one_thread
 from vicinal.interface._default_evaluation import REPLAY_CHECK
 from vicinal.interface.checks import measured
 from vicinal.interface.mechanism import get_protocol_guarantees
@@ -47,7 +48,10 @@ def can_replay_exactly(run: RecordedRun) -> bool:
 
 def check_exact_replay(run: RecordedRun) -> Check:
     """Count the result fields that differ from a replay. See ``can_replay_exactly`` for the conditions."""
-    replayed = lockstep.run_block(block_of(run.whole.game().parts(run.run)), lambda round_, messages: None)
+    with limit_to_one_thread(run.had_one_thread):
+        replayed = lockstep.run_block(
+            block_of(run.whole.game().parts(run.run)), lambda round_, messages: None
+        )
     reported, flaws = run.results, []
     for agent, result in replayed.results.items():
         for name, value in to_plain_data(result).items():

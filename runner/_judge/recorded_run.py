@@ -35,6 +35,9 @@ if TYPE_CHECKING:
     from vicinal.runner._record.parquet import Record
     from vicinal.topologies import LoadedScenario
 
+# These versions gave the agents on a Dask worker as many threads as the worker had.
+_VERSIONS_WITH_THREADED_WORKERS = ("0.1.", "0.2.", "0.3.", "0.4.", "0.5.")
+
 
 @dataclass(frozen=True, slots=True)
 class RecordedRun:
@@ -77,6 +80,14 @@ class RecordedRun:
     def free(self) -> bool:
         """Whether the agents ran asynchronously."""
         return bool(self.loaded.spec.synchrony.mode == "free")
+
+    @property
+    def had_one_thread(self) -> bool:
+        """Whether the agents computed with one BLAS thread."""
+        if self.mode == "workers":
+            version = str(read_meta(self.directory).get("versions", {}).get("vicinal"))
+            return not version.startswith(_VERSIONS_WITH_THREADED_WORKERS)
+        return bool(self.loaded.spec.synchrony.exact) or self.mode not in ("lockstep", "virtual")
 
     @property
     def results(self) -> dict[str, dict[str, Any]]:

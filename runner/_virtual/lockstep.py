@@ -12,13 +12,16 @@ import time
 from collections import Counter
 from typing import TYPE_CHECKING, Any
 
+from vicinal.broker._system.blas_threads import limit_to_one_thread
 from vicinal.interface.registry import block_of, protocol_of
 from vicinal.node._process.agent_reports import simulated_message_counts
 from vicinal.node.protocol import AgentConfig, lockstep
+from vicinal.node.protocol._lockstep_wire import LockstepWire
 from vicinal.node.protocol._user_code import format_user_error_location
 from vicinal.node.protocol.errors import AgentError
 from vicinal.node.protocol.plain_data import to_plain_data
 from vicinal.runner._record.lockstep_recorder import LockstepRecorder
+from vicinal.runner._record.send_logs import save_logged_costs
 from vicinal.runner.errors import Interrupted, RunFailed
 
 if TYPE_CHECKING:
@@ -64,9 +67,11 @@ def _step_agents(
     protocol: ProtocolFactory,
     observe: Callable[[int, BlockMessages], None],
     passed: type[Exception],
+    wire: LockstepWire | None = None,
 ) -> lockstep.LockstepResult:
     try:
-        return lockstep.run_block(block_of(parts, protocol), observe)
+        with limit_to_one_thread(any(config._exact for config in parts.values())):
+            return lockstep.run_block(block_of(parts, protocol, _codec=wire), observe)
     except passed:
         raise
     except AgentError as error:
@@ -101,7 +106,7 @@ def run_scenario_in_lockstep(
         stopped: polled in every round; True interrupts the run.
         thin: whether the record may omit the rounds that ``record.thin`` drops.
         thin_above: the number of values up to which the record stays complete nevertheless.
-        warn: called if the record cannot be written. The run then continues unrecorded.
+        warn: called with each notice, such as that the record cannot be written.
         _merged: called with the record if it was written as one file, which saves reading it back.
     Returns:
         Each agent's final report, and the elapsed seconds.
@@ -136,10 +141,15 @@ def run_scenario_in_lockstep(
             after = time.monotonic()
             report_at = after + max(REPORT_EVERY, REPORT_SHARE * (after - now))
 
+    wire = LockstepWire(parts, exact=parts[first]._exact) if parts[first]._is_user_protocol else None
     try:
-        ended = _step_agents(parts, protocol, observe, Interrupted)
+        ended = _step_agents(parts, protocol, observe, Interrupted, wire)
     finally:
         recorder.close()
+        if wire is not None:
+            save_logged_costs(wire.logs, directory, warn)
+            for notice in wire.list_notices():
+                warn(notice)
     if recorder.merged is not None:
         _merged(recorder.merged)
     seconds = time.monotonic() - began
@@ -156,7 +166,7 @@ def _final_report(part: AgentConfig, ended: lockstep.LockstepResult, private: in
         "stranded": None,
         "neighbours": tuple(sorted({*part.hears, *part.heard_by})),
         "absent": {},
-        "rounds": ended.rounds,
+        "rounds": max(ended.rounds, 1),  # on a network, returning without a message counts as a round
         **simulated_message_counts(part, ended.rounds, private),
         "sent_bytes": 0,
         "received_bytes": 0,

@@ -70,6 +70,7 @@ class SimulatedProcess:
             store=store,
             snapshot_every=world.snapshot_every,
             ask=self.request_retained,
+            simulator=self if world.timed else None,
         )
         self._switchboard = Dispatcher(part.run, [self.agent], wire_format_of(part))
         self.schedule_wake_up()
@@ -79,6 +80,25 @@ class SimulatedProcess:
         """Publish a message if this process is alive and connected."""
         if self.client is not None and self.alive:
             self.client.publish(topic, payload, retain=retain)
+
+    def unix_time(self) -> float:
+        """Return the Unix time at which the simulation began, plus the virtual seconds since."""
+        return self._world.began_at + self._world.network.now
+
+    def call_later(self, seconds: float, action: Callable[[], None]) -> None:
+        """Call ``action`` after these seconds, if this process still lives. A pause postpones it."""
+        self._world.network.call_later(seconds, partial(self._call_unless_paused, action))
+
+    def _call_unless_paused(self, action: Callable[[], None]) -> None:
+        if not self.alive:
+            return
+        now = self._world.network.now
+        if self.missed is not None:
+            return self.call_later(max(TIMER_RESOLUTION, self.paused_until - now), action)
+        action()
+        if self._world.watcher is not None:
+            self._world.watcher.stepped(now, self.agent)
+        self.schedule_wake_up()
 
     def request_retained(self, names: Sequence[str]) -> None:
         """Subscribe again, so that the broker resends the retained messages of these topics."""

@@ -7,16 +7,20 @@ import time
 from itertools import count
 from typing import TYPE_CHECKING, Any, Protocol
 
+from vicinal.broker._system.blas_threads import limit_to_one_thread
 from vicinal.broker.codec import Malformed
 from vicinal.broker.virtual import Fate, Stalled
 from vicinal.interface.registry import protocol_of
 from vicinal.node._driver.store import MemoryStore
 from vicinal.node._process.agent_reports import agent_counters, build_final_report, build_progress_report
+from vicinal.node.protocol._send_log import find_first_stray_message
 from vicinal.node.protocol.errors import AgentError
 from vicinal.runner._record.acknowledgements import AcknowledgedRows
 from vicinal.runner._record.batch import decode_batch
 from vicinal.runner._record.counters import IncarnationCounters
 from vicinal.runner._record.parquet import ChunkWriter, RecordError
+from vicinal.runner._record.send_logs import save_logged_costs
+from vicinal.runner._record.timeline import write_virtual_start
 from vicinal.runner._virtual.link_faults import apply_slowdowns, build_delivery_model
 from vicinal.runner._virtual.world import TIMER_CHECK_SECONDS, SimulatedWorld
 from vicinal.runner.errors import Interrupted, RunFailed
@@ -27,7 +31,9 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from vicinal.node._driver.agent import AgentDriver
+    from vicinal.node._driver.protocol_instance import ProtocolInstance
     from vicinal.node._driver.telemetry import TelemetryBuffer
+    from vicinal.node.protocol._send_log import SendLog
     from vicinal.node.protocol.agent_config import AgentConfig
     from vicinal.runner._judge.components import MembershipLog
     from vicinal.runner._virtual.world import ProtocolFactory
@@ -91,28 +97,42 @@ def run_virtual(
     if faults is not None and fate is None:
         fate = build_delivery_model(faults, events, free=free)
     collector = _ReportCollector()
+
+    def handle_kill(agent: AgentDriver) -> None:
+        is_lost = agent.id in world.lost
+        collector.add_killed(agent, permanently=is_lost)
+        if not is_lost and agent.protocol_instance.send_log is not None:
+            # A replay would measure the last rounds again, but date them after the restart.
+            recorder.collect_telemetry({agent.id: agent}, world.network.now)
+
     world: SimulatedWorld = SimulatedWorld(
         apply_slowdowns(parts, faults) if faults is not None else parts,
         protocol,
         seed,
         fate=fate,
         store=(lambda name: MemoryStore()) if durable and events else None,
-        killed=lambda agent: collector.add_killed(agent, permanently=agent.id in world.lost),
+        killed=handle_kill,
         happens=happens,
     )
     recorder = DirectRecorder(directory, run, parts, warn)
+    recorder.save_start(world.began_at)
     stall_timeout = STALL_TIMEOUT + max_stall_seconds(events) if free else math.inf
     monitor = _RunMonitor(world, recorder, watch, stopped, stall_timeout)
     try:
         world.start(events)
         world.network.call_later(TELEMETRY_EVERY + TIMER_CHECK_SECONDS / 2, monitor.check_periodically)
-        world.run(limit, monitor.is_finished)
+        with limit_to_one_thread(any(config._exact for config in parts.values())):
+            world.run(limit, monitor.is_finished)
     except (AgentError, Stalled) as error:
         raise RunFailed(str(error)) from error
     finally:
         # Save the telemetry even if the run failed or was interrupted.
         recorder.collect_telemetry(world.agents, world.network.now, last=True)
         recorder.close()
+        logs = collector.list_send_logs(world)
+        save_logged_costs(logs, directory, warn)
+        if notice := find_first_stray_message(log.stray_message for log in logs.values()):
+            warn(notice)
     world.count_evidence().report(warn)
     return collector.finish(world, roll), world.network.now
 
@@ -123,14 +143,26 @@ class _ReportCollector:
     def __init__(self) -> None:
         self._counters = IncarnationCounters()
         self._reports: dict[str, dict[str, Any]] = {}
+        self._killed_instances: dict[str, ProtocolInstance] = {}
 
     def add_killed(self, agent: AgentDriver, *, permanently: bool) -> None:
         """Keep the counters of an incarnation that has ended, and its result if it will not restart."""
         self._counters.update_counters(agent.id, agent_counters(agent))
+        if agent.protocol_instance.send_log is not None:
+            self._killed_instances[agent.id] = agent.protocol_instance
         if not permanently:
             self._counters.count_restart(agent.id)
         elif agent.protocol_instance.finished:
             self._reports[agent.id] = dict(build_final_report(agent))
+
+    def list_send_logs(self, world: SimulatedWorld) -> dict[str, SendLog]:
+        """Return what the agents of a user's protocol have sent in their last epoch, by ascending id. One
+        that is down counts only if no new epoch has followed.
+        """
+        instances = {name: agent.protocol_instance for name, agent in world.agents.items()}
+        last_epoch = max((instance.epoch for instance in instances.values()), default=0)
+        down = {name: x for name, x in self._killed_instances.items() if x.epoch >= last_epoch}
+        return {name: x.send_log for name, x in sorted((down | instances).items()) if x.send_log is not None}
 
     def finish(self, world: SimulatedWorld, roll: MembershipLog | None) -> dict[str, dict[str, Any]]:
         """Return the reports at the end of a run, and enter the changes of membership in ``roll``."""
@@ -174,7 +206,9 @@ class _RunMonitor:
 
         These checks use real time, because one virtual second of a large run can take minutes.
         """
-        if next(self._events) % EVENTS_PER_CLOCK_CHECK == 0:
+        events = next(self._events)
+        # Poll more often at first, so that a short run is polled too.
+        if events % EVENTS_PER_CLOCK_CHECK == 0 or events.bit_count() == 1:
             if self._stopped():
                 raise Interrupted("stopped")
             if time.monotonic() - self._last_progress_report > WATCH_EVERY:
@@ -227,7 +261,16 @@ class DirectRecorder:
     ) -> None:
         self._writer = ChunkWriter(directory, run) if directory is not None else None
         self._ledger = AcknowledgedRows(agents)
+        self._directory = directory
         self._warn = warn
+
+    def save_start(self, unix_seconds: float) -> None:
+        """Store the time that the record gives to virtual second 0."""
+        try:
+            if self._directory is not None:
+                write_virtual_start(self._directory, unix_seconds)
+        except OSError as error:
+            self._warn(f"the start of virtual time was not saved, so figures will lack seconds: {error}")
 
     def collect_telemetry(
         self, agents: Mapping[str, RecordedAgent], now: float, *, last: bool = False

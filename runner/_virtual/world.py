@@ -7,6 +7,7 @@ from their stores, but takes no part in the protocol.
 from __future__ import annotations
 
 import math
+import time
 from collections import Counter
 from functools import partial
 from typing import TYPE_CHECKING, Any, assert_never
@@ -69,7 +70,9 @@ class SimulatedWorld:
         make_agent: the driver class. Tests of the simulator substitute faulty drivers.
         happens: called with each fault when it is injected.
         machine: a CPU shared by all agents. With None, computation takes no time.
+        timed: whether ``Say.takes`` has an effect, and measurements are dated in virtual time.
     Attributes:
+        began_at: the Unix time of virtual second 0.
         network: the virtual network; ``network.now`` is the current time.
         lives: agent -> its current incarnation. Dead agents are omitted.
         lost: the agents that have died or left permanently.
@@ -96,7 +99,10 @@ class SimulatedWorld:
         make_agent: Callable[..., AgentDriver] = AgentDriver,
         happens: Callable[[AnyEvent], None] = lambda event: None,
         machine: SimulatedCpu | None = None,
+        timed: bool = True,
     ) -> None:
+        self.timed = timed
+        self.began_at = time.time()
         self.parts = parts
         self.protocol = protocol
         self.snapshot_every = snapshot_every

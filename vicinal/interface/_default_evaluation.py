@@ -5,17 +5,21 @@ mechanism must declare which result fields form its outcome.
 from __future__ import annotations
 
 import json
+from itertools import count
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from vicinal.broker._system.blas_threads import limit_to_one_thread
 from vicinal.interface._claim_checks import CLAIM_CHECKS
 from vicinal.interface._comparison import relative_difference, relative_error
 from vicinal.interface.checks import EFFICIENCY, measured, shown, unchecked
 from vicinal.interface.legend import Quantity
 from vicinal.interface.registry import protocol_of
 from vicinal.node.protocol import lockstep
+from vicinal.node.protocol._lockstep_wire import LockstepWire
 from vicinal.node.protocol._wire_format import wire_format_of
+from vicinal.node.protocol.block import step_protocols_in_turn
 from vicinal.node.protocol.plain_data import to_plain_data
 
 if TYPE_CHECKING:
@@ -129,9 +133,33 @@ def flatten_numbers(value: object) -> list[float] | None:
 def simulate_game(game: Game, protocol: Callable[[AgentConfig], Protocol] = protocol_of) -> Mapping[str, Any]:
     """Simulate a game round by round without a network, and return each agent's result."""
     configs = game.parts(REPLAY_CHECK)
+    exact = next(iter(configs.values()))._exact
+    return _run_in_lockstep(configs, protocol, decodes=exact, has_one_thread=exact)
+
+
+def _replay(recorded: RecordedRun) -> Mapping[str, Any]:
+    """Run the protocol in lockstep, with the messages and the threads of the mode that recorded it."""
+    configs = recorded.loaded.game().parts(REPLAY_CHECK)
+    decodes = bool(recorded.loaded.spec.synchrony.exact) or recorded.mode != "lockstep"
+    return _run_in_lockstep(configs, protocol_of, decodes=decodes, has_one_thread=recorded.had_one_thread)
+
+
+def _run_in_lockstep(
+    configs: Mapping[str, AgentConfig],
+    protocol: Callable[[AgentConfig], Protocol],
+    *,
+    decodes: bool,
+    has_one_thread: bool,
+) -> Mapping[str, Any]:
+    first = next(iter(configs.values()))
     neighbours = {agent: config.in_neighbours for agent, config in configs.items()}
     protocols = {agent: protocol(config) for agent, config in configs.items()}
-    return lockstep.run(protocols, neighbours, wire=wire_format_of(next(iter(configs.values())))).results
+    wire = LockstepWire(configs, exact=True) if decodes and first._is_user_protocol else None
+    block = step_protocols_in_turn(
+        protocols, neighbours, validate=True, wire=wire_format_of(first), _codec=wire
+    )
+    with limit_to_one_thread(has_one_thread):
+        return lockstep.run_block(block, lambda round_, messages: None).results
 
 
 def check_replay(outcome: OutcomeSpec, recorded: RecordedRun) -> Check:
@@ -142,7 +170,7 @@ def check_replay(outcome: OutcomeSpec, recorded: RecordedRun) -> Check:
     if any(result["agents"] != len(results) for result in results.values()):
         return unchecked(REPLAY_CHECK, "an agent that took part left no final report")
     worst, flaw = 0.0, None
-    for agent, result in simulate_game(recorded.loaded.game()).items():
+    for agent, result in _replay(recorded).items():
         expected = _json_round_trip(to_plain_data(result))
         for column in outcome.columns:
             got, due = results[agent].get(column.name), expected[column.name]
@@ -151,8 +179,27 @@ def check_replay(outcome: OutcomeSpec, recorded: RecordedRun) -> Check:
                 float(got != due) if actual is None or wanted is None else relative_difference(actual, wanted)
             )
             if error > max(worst, REPLAY_TOLERANCE):
-                flaw = f"agent {agent} reports {column.name} = {got}; the replay gives {due}"
+                flaw = f"agent {agent} reports {_describe_first_difference(column.name, got, due)}"
             worst = max(worst, error)
     return measured(
         REPLAY_CHECK, worst, REPLAY_TOLERANCE, "relative difference from a replay of the protocol", flaw
     )
+
+
+def _describe_first_difference(name: str, reported: object, replayed: object) -> str:
+    """Name the first entry in which two JSON values differ, and give both of its values."""
+    if isinstance(reported, list | tuple) and isinstance(replayed, list):
+        if len(reported) != len(replayed):
+            return f"{name} with {len(reported)} entries; the replay gives {len(replayed)}"
+        entries: Iterable[tuple[object, object, object]] = zip(count(), reported, replayed, strict=False)
+    elif isinstance(reported, dict) and isinstance(replayed, dict):
+        if unshared := sorted(reported.keys() ^ replayed.keys()):
+            has = "with" if unshared[0] in reported else "without"
+            return f"{name} {has} the key {unshared[0]!r}, unlike the replay"
+        entries = ((key, entry, replayed[key]) for key, entry in reported.items())
+    else:
+        entries = ()
+    for key, reported_entry, replayed_entry in entries:
+        if reported_entry != replayed_entry:
+            return _describe_first_difference(f"{name}[{key!r}]", reported_entry, replayed_entry)
+    return f"{name} = {reported!s:.200}; the replay gives {replayed!s:.200}"

@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import json
+import os
 import shutil
 import signal
 import socket
@@ -23,6 +24,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from vicinal.broker._system.blas_threads import ONE_THREAD_ENVIRONMENT
 from vicinal.broker.cluster import ClusterServer, TlsCredentials
 from vicinal.broker.embedded import EmbeddedBroker
 from vicinal.broker.transport import BrokerError
@@ -103,6 +105,7 @@ def run_agent_process(run: str, message: bytes, files: Mapping[str, bytes], dura
                 stdout=subprocess.DEVNULL,
                 stderr=said,
                 cwd=folder,
+                env=os.environ | ONE_THREAD_ENVIRONMENT,
                 start_new_session=True,  # Ctrl-C in the worker's terminal must reach only the worker
             )
             assert process.stdin is not None

@@ -1,0 +1,179 @@
+"""Put the messages of a user's protocol through the codec in lockstep, where they cross no network."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from vicinal.broker import codec
+from vicinal.node.protocol._contract import format_round
+from vicinal.node.protocol._send_log import SendLog, find_first_stray_message
+from vicinal.node.protocol._validation import as_decoded_by_receiver, format_body
+from vicinal.node.protocol._wire_format import wire_format_of
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from vicinal.node.protocol.agent_config import AgentConfig, AgentId
+    from vicinal.node.protocol.protocol import Heard, Say
+
+# The types that arrive as they were sent, and that no receiver can change, since arrays arrive read-only.
+_ATOMIC_TYPES = frozenset({float, int, str, bytes, bool, type(None), np.ndarray})
+# No header is longer than this, apart from its prefix and its kind.
+_MAX_COUNTER_BYTES = 32
+
+DirectMessages = dict["AgentId", "Mapping[AgentId, Any]"]  # sender -> receiver -> message
+
+
+class LockstepWire:
+    """What a network would do to a run's messages. It encodes and counts each of them.
+
+    Args:
+        configs: agent -> its configuration.
+        exact: whether receivers get the decoded messages, and the run fails where a network would. Otherwise
+            they get the senders' objects, and ``list_notices`` says how a network would differ.
+    Attributes:
+        logs: agent -> what it has sent.
+        mutable_payloads: sender -> its encoded broadcast of this round, if each receiver needs its own copy.
+    """
+
+    def __init__(self, configs: Mapping[AgentId, AgentConfig], *, exact: bool) -> None:
+        self.exact = exact
+        self.logs = {i: SendLog(configs[i]) for i in sorted(configs)}
+        self.mutable_payloads: dict[AgentId, bytes] = {}
+        self._format = wire_format_of(next(iter(configs.values())))
+        self._listener_counts = {i: len(config.heard_by) for i, config in configs.items()}
+        self._prefixes = {
+            i: codec.Prefix(config.voice, i, 0, wire=self._format) for i, config in configs.items()
+        }
+        self._longest_prefix = max(len(prefix.head) for prefix in self._prefixes.values())
+        self._type_notice: str | None = None
+        self._refusal_notice: str | None = None
+
+    def list_notices(self) -> list[str]:
+        """Return one notice for each way in which messages were lost, or would differ on a network."""
+        stray_notice = find_first_stray_message(log.stray_message for log in self.logs.values())
+        return list(filter(None, (stray_notice, self._type_notice, self._refusal_notice)))
+
+    def transmit(
+        self, round_: int, kind: str, says: Mapping[AgentId, Say]
+    ) -> tuple[dict[AgentId, Any], DirectMessages]:
+        """Send one round's messages, and return the broadcasts and the direct messages that arrive.
+
+        Raises:
+            TypeError, ValueError: if a message is refused. A note names the agent and the round.
+        """
+        bodies = {}
+        direct: DirectMessages = {}
+        self.mutable_payloads.clear()
+        longest_header = self._longest_prefix + _MAX_COUNTER_BYTES + len(codec.pack(kind))
+        safe_size = self._format.size_limit - longest_header
+        for i, say in says.items():
+            body = say.body
+            messages = size = 0
+            payload = b""
+            if body is not None:
+                payload, body = self._transmit_body(i, round_, kind, body)
+                messages = self._listener_counts[i]
+                size = messages * len(payload)
+                if len(payload) > safe_size:
+                    self._check_size(i, round_, say, None)
+                if self.exact and type(body) not in _ATOMIC_TYPES:
+                    self.mutable_payloads[i] = payload
+            bodies[i] = body
+            log = self.logs[i]
+            if say.to:
+                log.look_for_stray_message(round_, say)
+                direct[i], direct_size = self._transmit_direct(i, round_, say, safe_size - len(payload))
+                messages += len(direct[i])
+                size += direct_size
+            log.add_costs(round_, messages, size)
+        return bodies, direct
+
+    def decode_for_receiver(self, heard: Heard) -> None:
+        """Give a receiver its own copy of each broadcast in ``mutable_payloads``."""
+        payloads = self.mutable_payloads
+        heard.said = {j: _decode(payloads[j]) if j in payloads else body for j, body in heard.said.items()}
+
+    def _transmit_direct(
+        self, sender: AgentId, round_: int, say: Say, safe_size: int
+    ) -> tuple[dict[AgentId, Any], int]:
+        """Return an agent's direct messages as they arrive, and their total size."""
+        receivers = self.logs[sender].receivers
+        arriving = {}
+        size = 0
+        for j, message in say.to.items():
+            if message is not None and j in receivers:
+                payload, arriving[j] = self._transmit_body(sender, round_, say.kind, message)
+                size += len(payload)
+                if len(payload) > safe_size:
+                    self._check_size(sender, round_, say, message)
+        return arriving, size
+
+    def _transmit_body(self, sender: AgentId, round_: int, kind: str, body: Any) -> tuple[bytes, Any]:
+        """Return a body's encoding, which is empty if it has none, and what its receivers get."""
+        try:
+            payload = codec.encode_body(body, self._format)
+        except (TypeError, ValueError) as error:
+            self._refuse(sender, round_, kind, body, error)
+            return b"", body
+        if self.exact:
+            return payload, _decode(payload)
+        if type(body) not in _ATOMIC_TYPES and self._type_notice is None:
+            self._look_for_changed_type(sender, round_, body)
+        return payload, body
+
+    def _check_size(self, sender: AgentId, round_: int, say: Say, direct_message: object) -> None:
+        """Check the size of a whole message, in which a broadcast and a direct message travel together."""
+        try:
+            codec.encode(self._prefixes[sender], 0, round_, say.kind, say.body, direct_message)
+        except (TypeError, ValueError) as error:
+            body = say.body if direct_message is None else direct_message
+            self._refuse(sender, round_, say.kind, body, error)
+
+    def _refuse(self, sender: AgentId, round_: int, kind: str, body: object, reason: Exception) -> None:
+        """Handle a message that the codec refuses. Without ``exact``, lockstep lets some of them pass."""
+        try:
+            if self.exact:
+                raise reason
+            as_decoded_by_receiver(body, self._format)
+        except (TypeError, ValueError) as error:
+            error.args = (f"{error}; the message is {format_body(body)}",)
+            error.add_note(format_round(sender, round_, kind))
+            raise
+        self._refusal_notice = self._refusal_notice or (
+            f"in round {round_}, agent {sender} sent a message that every mode but lockstep refuses: "
+            f"{reason}. With synchrony.exact = true, lockstep refuses it too"
+        )
+
+    def _look_for_changed_type(self, sender: AgentId, round_: int, body: object) -> None:
+        part = _find_changed_part(body)
+        if part is not None:
+            arriving = type(_decode(codec.encode_body(part, self._format))).__name__
+            self._type_notice = (
+                f"in round {round_}, agent {sender} sent a value of type {type(part).__name__}, which "
+                f"arrives as {arriving} in every mode but lockstep; send {arriving} instead, or set "
+                "synchrony.exact = true"
+            )
+
+
+def _decode(payload: bytes) -> Any:
+    return codec.unpack(payload, len(payload), typed_arrays=True)
+
+
+def _find_changed_part(body: Any) -> object:
+    """Return the first part of a message that arrives with another type, or None if there is none.
+
+    NumPy's scalars do not count, because sound programs send them.
+    """
+    if type(body) is tuple:
+        parts = body
+    elif type(body) is dict:
+        parts = (*body, *body.values())
+    else:
+        return None if isinstance(body, np.generic) else body
+    for part in parts:
+        if type(part) not in _ATOMIC_TYPES and (changed := _find_changed_part(part)) is not None:
+            return changed
+    return None

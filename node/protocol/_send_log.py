@@ -1,0 +1,138 @@
+"""The log of what a user's protocol has sent: the costs of each round, and a message that nobody received.
+
+Every mode fills it by the same rules. A broadcast counts once for each out-neighbour, and a direct message
+once. None is no message, and the bytes are those of the encoded bodies alone.
+"""
+
+from __future__ import annotations
+
+import base64
+import zlib
+from array import array
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from vicinal.broker import codec
+from vicinal.node.protocol._wire_format import wire_format_of
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+    from numpy.typing import NDArray
+
+    from vicinal.node.protocol.agent_config import AgentConfig, AgentId
+    from vicinal.node.protocol.protocol import Say
+
+_MAX_NAMED_NEIGHBOURS = 8
+# The limit on the unpacked costs in an agent's report. It holds 2.8 million changes of the costs.
+_MAX_UNPACKED_BYTES = 1 << 26
+
+
+class SendLog:
+    """What one agent has sent in one epoch.
+
+    Attributes:
+        stray_message: the round and the description of its first message to an agent that does not listen.
+    """
+
+    __slots__ = ("_bytes", "_config", "_messages", "_next_round", "_spans", "receivers", "stray_message")
+
+    def __init__(self, config: AgentConfig) -> None:
+        self.stray_message: tuple[int, str] | None = None
+        # Most protocols have the same costs in many rounds. For each span of such rounds, this holds the
+        # first round, the messages and the bytes.
+        self._spans = array("q")
+        self._next_round = 0
+        self._messages = self._bytes = -1
+        self.switch_neighbours(config)
+
+    def switch_neighbours(self, config: AgentConfig) -> None:
+        """Take the agents that can receive direct messages from this configuration."""
+        self._config = config
+        self.receivers = frozenset((*config.heard_by, *config.hears) if config.free else config.heard_by)
+
+    @property
+    def has_costs(self) -> bool:
+        """Whether the agent runs a protocol function. A mechanism also sends messages of vicinal's own."""
+        return wire_format_of(self._config).is_for_user_code
+
+    def add_costs(self, round_: int, messages: int, size: int) -> None:
+        """Enter the costs of a round. A round that is repeated after a crash counts once."""
+        if round_ < self._next_round:
+            return
+        self._next_round = round_ + 1
+        if size != self._bytes or messages != self._messages:
+            self._messages = messages
+            self._bytes = size
+            self._spans.extend((round_, messages, size))
+
+    def look_for_stray_message(self, round_: int, say: Say) -> None:
+        """Note the first direct message for an agent that does not listen. One that has failed is excused."""
+        if self.stray_message is not None or self.receivers.issuperset(say.to):
+            return
+        for receiver, message in say.to.items():
+            if message is not None and receiver not in self.receivers and receiver not in self._config.absent:
+                self.stray_message = round_, _describe_stray_message(self._config, round_, receiver)
+                return
+
+    def list_costs(self) -> NDArray[np.int64]:
+        """Return a row (round, messages, bytes) for each round."""
+        return _expand_spans(np.array(self._spans, np.int64).reshape(-1, 3), self._next_round)
+
+    def pack_costs(self) -> str:
+        """Return the costs as short text; ``unpack_costs`` is the inverse."""
+        spans = np.array([*self._spans, self._next_round, 0, 0], "<i8").reshape(-1, 3)
+        spans[:, 0] = np.diff(spans[:, 0], prepend=0)  # the differences repeat, so they compress well
+        return base64.b64encode(zlib.compress(spans.tobytes("F"))).decode()
+
+    def save(self) -> bytes:
+        """Encode the log for a snapshot; ``restore`` is the inverse."""
+        return codec.pack((self._next_round, np.array(self._spans, "<i8").tobytes(), self.stray_message))
+
+    def restore(self, state: bytes) -> None:
+        """Return to the state of a snapshot."""
+        self._next_round, spans, self.stray_message = codec.unpack(state, len(state))
+        self._spans = array("q", np.frombuffer(spans, "<i8").tolist())
+
+
+def unpack_costs(packed: object, rounds: int) -> NDArray[np.int64]:
+    """Return the rows of ``SendLog.list_costs`` from the text of ``SendLog.pack_costs``.
+
+    Raises:
+        ValueError: unless the text holds the costs of at most ``rounds`` rounds.
+    """
+    try:
+        data = zlib.decompressobj().decompress(base64.b64decode(str(packed)), _MAX_UNPACKED_BYTES)
+    except zlib.error as error:
+        raise ValueError(str(error)) from None
+    spans = np.frombuffer(data, "<i8").reshape(3, -1).T.copy()
+    if not len(spans) or spans.min() < 0 or sum(spans[:, 0].tolist()) > rounds:
+        raise ValueError(f"not the costs of {rounds} rounds")
+    spans[:, 0] = spans[:, 0].cumsum()
+    return _expand_spans(spans[:-1], int(spans[-1, 0]))
+
+
+def find_first_stray_message(stray_messages: Iterable[tuple[int, str] | None]) -> str | None:
+    """Return the notice for the earliest of the agents' stray messages, or None if they have sent none."""
+    earliest = min(filter(None, stray_messages), key=lambda stray: stray[0], default=None)
+    return None if earliest is None else earliest[1]
+
+
+def _expand_spans(spans: NDArray[np.int64], end: int) -> NDArray[np.int64]:
+    rows = spans.repeat(np.diff(spans[:, 0], append=end), axis=0)
+    rows[:, 0] = np.arange(end - len(rows), end)
+    return rows
+
+
+def _describe_stray_message(config: AgentConfig, round_: int, receiver: AgentId) -> str:
+    listeners = [repr(j) for j in config.heard_by[:_MAX_NAMED_NEIGHBOURS]]
+    if len(config.heard_by) > _MAX_NAMED_NEIGHBOURS:
+        listeners.append("...")
+    text = (
+        f"in round {round_}, agent {config.agent} sent a message to {receiver!r:.80}, which does not listen "
+        f"to it, so the message was lost; send only to its out-neighbours, [{', '.join(listeners)}]"
+    )
+    if receiver in config.hears:
+        return f"{text}. An edge i -> j means that i listens to j, so you may have to reverse the graph"
+    return text if isinstance(receiver, str) else f"{text}. Agents' ids are strings"

@@ -1,0 +1,76 @@
+"""Turn the agents' logs of what they sent into ``costs.parquet``, in whichever mode they ran."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from vicinal.node.protocol._send_log import find_first_stray_message, unpack_costs
+from vicinal.runner._record.costs import Costs, write_costs
+from vicinal.runner._record.parquet import RecordError
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Collection, Mapping
+    from pathlib import Path
+
+    from numpy.typing import ArrayLike
+
+    from vicinal.node.protocol._send_log import SendLog
+    from vicinal.runner._judge.components import Reports
+
+_REPORT_KEYS = ("costs", "stray_message")
+
+
+def save_logged_costs(
+    logs: Mapping[str, SendLog], directory: Path | None, warn: Callable[[str], None]
+) -> None:
+    """Write the costs of a protocol function that ran in this process, unless there is no directory."""
+    if directory is not None and any(log.has_costs for log in logs.values()):
+        _write_rows({agent: log.list_costs() for agent, log in logs.items()}, directory, warn)
+
+
+def take_reported_logs(
+    reports: Reports, departed: Collection[str], directory: Path | None, warn: Callable[[str], None]
+) -> Reports:
+    """Write the costs and give the notice that agents in other processes have reported. Return the reports
+    without these entries, which are not stored twice.
+
+    Args:
+        departed: the agents that have left or died. Their costs count only if no new epoch followed.
+        directory: where to write the costs, or None.
+    """
+    if not any(key in report for report in reports.values() for key in _REPORT_KEYS):
+        return reports
+    if notice := find_first_stray_message(_read_stray_message(reports[agent]) for agent in sorted(reports)):
+        warn(notice)
+    last_epoch = max(report["epoch"] for report in reports.values())
+    counted = {i: x for i, x in reports.items() if i not in departed or x["epoch"] == last_epoch}
+    if directory is not None and any("costs" in report for report in counted.values()):
+        _save_reported_costs(counted, directory, warn)
+    return {i: {k: x for k, x in report.items() if k not in _REPORT_KEYS} for i, report in reports.items()}
+
+
+def _read_stray_message(report: Mapping[str, Any]) -> tuple[int, str] | None:
+    match report.get("stray_message"):
+        case (int(round_), str(notice)):
+            return round_, notice
+    return None
+
+
+def _save_reported_costs(reports: Reports, directory: Path, warn: Callable[[str], None]) -> None:
+    rows = {}
+    for agent, report in reports.items():
+        if report.get("costs") is None:
+            reason = "its report had no room for them; fewer rounds, or --virtual, would give them"
+            return warn(f"the costs were not saved, because those of agent {agent} are missing: {reason}")
+        try:
+            rows[agent] = unpack_costs(report["costs"], report["rounds"])
+        except ValueError as error:
+            return warn(f"the costs were not saved, because those of agent {agent} are malformed: {error}")
+    _write_rows(rows, directory, warn)
+
+
+def _write_rows(rows: Mapping[str, ArrayLike], directory: Path, warn: Callable[[str], None]) -> None:
+    try:
+        write_costs(directory, Costs.from_rows(rows))
+    except RecordError as error:
+        warn(f"the costs were not saved: {error}")

@@ -1,0 +1,203 @@
+"""A user's messages in lockstep and in virtual time: what arrives, and what the run says about it."""
+
+import inspect
+import json
+import random
+from collections import Counter
+from pathlib import Path
+
+import networkx as nx
+import numpy as np
+import pytest
+from threadpoolctl import threadpool_info, threadpool_limits
+
+import vicinal
+from tests.runner.user_module import user_module  # noqa: F401
+from vicinal.interface._default_evaluation import _describe_first_difference
+from vicinal.mechanisms import Say
+from vicinal.runner._judge.recorded_run import load_recorded_run
+from vicinal.runner._record.parquet import read_record
+from vicinal.runner._record.timeline import read_virtual_start
+
+PATH = [("a", "b"), ("b", "c")]
+EXACT = {"synchrony.exact": True}
+MODES = ["lockstep", "virtual"]
+BODIES = {
+    "list": lambda: {"path": [1, 2]},
+    "counter": lambda: Counter("aab"),
+    "huge": lambda: 2**100,
+    "large": lambda: np.zeros(250_000),
+    "sound": lambda: ({"x": np.float64(1)}, np.ones((2, 3), np.float32).T, None, b"", np.int64(1)),
+}
+
+
+@pytest.fixture(autouse=True)
+def in_empty_folder(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+
+@pytest.fixture
+def importable(user_module):  # noqa: F811
+    """Return a function that copies a protocol into a module that the agents' processes can import."""
+    return lambda protocol: getattr(user_module(inspect.getsource(protocol)), protocol.__name__)
+
+
+def run(protocol, mode, graph=PATH, **options):
+    modes = {} if mode == "processes" else {mode: True}
+    return vicinal.run(graph, protocol=protocol, plot=False, **modes, **options)
+
+
+def send_body(config):
+    yield Say()
+    make = BODIES[config.rules["body"]]
+    if config.rules.get("direct"):
+        received = (yield Say(to={j: make() for j in config.out_neighbours})).direct
+    else:
+        received = (yield Say(make())).messages
+    return repr(received)
+
+
+@pytest.mark.parametrize("direct", [False, True])
+@pytest.mark.parametrize(
+    ("body", "change"), [("list", "list, which arrives as tuple"), ("counter", "as dict")]
+)
+def test_lockstep_names_a_type_that_would_change_and_exact_changes_it(body, change, direct):
+    rules = {"body": body, "direct": direct}
+    copied = run(send_body, "lockstep", rules=rules)
+    exact = run(send_body, "lockstep", rules=rules, overrides=EXACT)
+    virtual = run(send_body, "virtual", rules=rules)
+    (notice,) = copied.notices
+    assert notice.startswith("in round 1, agent a sent")
+    assert change in notice
+    assert copied.values != exact.values == virtual.values
+    assert not exact.notices
+    assert copied.bytes == exact.bytes == 0
+
+
+@pytest.mark.parametrize("direct", [False, True])
+@pytest.mark.parametrize("body", ["huge", "large"])
+def test_lockstep_names_a_message_that_a_network_refuses_and_exact_refuses_it(body, direct):
+    rules = {"body": body, "direct": direct}
+    (notice,) = run(send_body, "lockstep", rules=rules).notices
+    assert notice.startswith("in round 1, agent a sent a message that every mode but lockstep refuses")
+    with pytest.raises(vicinal.RunFailed, match="agent a, round 1"):
+        run(send_body, "lockstep", rules=rules, overrides=EXACT)
+
+
+def test_numpy_scalars_and_layouts_get_no_notice():
+    assert not run(send_body, "lockstep", rules={"body": "sound"}).notices
+
+
+def push_along_arrows(config):
+    yield Say()
+    yield Say(to={str((int(config.agent) + 1) % 3): 1.0, "nobody": None})
+
+
+@pytest.mark.parametrize("mode", [*MODES, pytest.param("processes", marks=pytest.mark.processes)])
+def test_a_message_for_an_agent_that_does_not_listen_gets_a_notice(mode, importable):
+    result = run(importable(push_along_arrows), mode, nx.cycle_graph(3, nx.DiGraph))
+    (notice,) = result.notices
+    assert notice.startswith("in round 1, agent 0 sent a message to '1', which does not listen to it")
+    assert "['2']" in notice
+    assert "reverse the graph" in notice
+    assert "stray_message" not in Path(result.run_dir, "accounts.jsonl").read_text()
+
+
+@pytest.mark.parametrize("mode", MODES)
+def test_a_message_for_an_out_neighbour_gets_no_notice(mode):
+    assert not run(push_along_arrows, mode, nx.cycle_graph(3, nx.DiGraph).reverse()).notices
+
+
+def count_rounds(config):
+    for _ in range(config.private):
+        yield Say(1.0, record={"x": 1.0})
+    return 7
+
+
+@pytest.mark.parametrize("mode", [*MODES, pytest.param("processes", marks=pytest.mark.processes)])
+def test_an_agent_that_returns_early_is_named(mode, importable):
+    expected = r"round 1: \['a'\] returned, \['b'.*\] did not; all must return in the same round"
+    with pytest.raises(vicinal.RunFailed, match=expected):
+        run(importable(count_rounds), mode, private={"a": 2, "b": 3, "c": 3})
+
+
+@pytest.mark.parametrize("mode", MODES)
+def test_an_agent_that_alone_returns_without_a_message_is_named(mode):
+    with pytest.raises(vicinal.RunFailed, match=r"before round 0: \['a'\] returned"):
+        run(count_rounds, mode, private={"a": 0, "b": 1, "c": 1})
+
+
+def test_all_agents_may_return_without_a_message():
+    lockstep, virtual = (run(count_rounds, mode, private=dict.fromkeys("abc", 0)) for mode in MODES)
+    assert lockstep.values == virtual.values == dict.fromkeys("abc", 7)
+    assert (lockstep.rounds, lockstep.messages) == (virtual.rounds, virtual.messages)
+
+
+def test_a_virtual_record_follows_virtual_time():
+    result = run(count_rounds, "virtual", private=dict.fromkeys("abc", 5), overrides={"faults.delay": [9, 9]})
+    record = read_record(Path(result.run_dir))
+    seconds = record.time - read_virtual_start(Path(result.run_dir))
+    # Statuses cross the links once before round 0, and round r ends r + 1 crossings later.
+    after_round_0 = record.round > 0
+    np.testing.assert_allclose(seconds[after_round_0], 9 * (record.round[after_round_0] + 2), atol=0.2)
+
+
+def toss(config):
+    yield Say()
+    return random.Random(f"{config.seed}/{config.agent}").random()
+
+
+@pytest.mark.parametrize("mode", MODES)
+def test_a_protocol_reads_the_seed_and_the_replay_has_it_too(mode):
+    result = run(toss, mode, seed=7)
+    assert result.values["a"] == random.Random("7/a").random()
+    assert replay_passes(result)
+
+
+def replay_passes(result):
+    recorded = load_recorded_run(Path(result.run_dir))
+    return {check.name: check.verdict for check in recorded.loaded.family.verify(recorded)}[
+        "replay"
+    ] == "pass"
+
+
+def count_blas_threads(config):
+    yield Say()
+    return max(library["num_threads"] for library in threadpool_info() if library["user_api"] == "blas")
+
+
+@pytest.mark.parametrize("mode", MODES)
+def test_exact_limits_blas_to_one_thread_during_the_run_and_its_replay(mode):
+    with threadpool_limits(2):
+        exact = run(count_blas_threads, mode, overrides=EXACT)
+        assert exact.values["a"] == 1
+        assert replay_passes(exact)
+        assert run(count_blas_threads, mode).values["a"] == 2
+
+
+@pytest.mark.parametrize("mode", MODES)
+def test_a_replay_delivers_what_the_run_delivered(mode):
+    assert replay_passes(run(send_body, mode, rules={"body": "list"}))
+
+
+def test_the_replay_of_a_run_in_processes_has_one_blas_thread():
+    with threadpool_limits(1):
+        result = run(count_blas_threads, "virtual")
+    with threadpool_limits(2):
+        assert not replay_passes(result)
+        stored = Path(result.run_dir, "result.json")
+        stored.write_text(json.dumps(json.loads(stored.read_text()) | {"mode": "processes"}))
+        assert replay_passes(result)
+
+
+@pytest.mark.parametrize(
+    ("reported", "replayed", "expected"),
+    [
+        (1.5, 2.5, "x = 1.5; the replay gives 2.5"),
+        ([[0, 1], [2, 3]], [[0, 1], [4, 5]], "x[1][0] = 2; the replay gives 4"),
+        ({"a": 1, "b": [1]}, {"a": 1, "b": [1, 2]}, "x['b'] with 1 entries; the replay gives 2"),
+        ({"a": 1}, {"a": 1, "b": 2}, "x without the key 'b', unlike the replay"),
+    ],
+)
+def test_a_mismatch_names_the_first_entry_that_differs(reported, replayed, expected):
+    assert _describe_first_difference("x", reported, replayed) == expected
