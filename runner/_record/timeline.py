@@ -52,7 +52,7 @@ def read_virtual_start(directory: Path) -> float | None:
 
 
 @dataclass(frozen=True)
-class RunClock:
+class RecordClock:
     """The clock of a run.
 
     Attributes:
@@ -91,7 +91,9 @@ class RunClock:
         return replace(record, round=np.searchsorted(moments, seconds)), moments
 
 
-def find_run_clock(directory: Path | None, mode: str, tick: float | None, record: Record) -> RunClock | None:
+def find_record_clock(
+    directory: Path | None, mode: str, tick: float | None, record: Record
+) -> RecordClock | None:
     """Return a run's clock. Lockstep has none, and nor has a virtual run in rounds of version 0.5 or earlier.
 
     Real seconds of a protocol count from the first measurement, which leaves out the start of the processes.
@@ -107,11 +109,11 @@ def find_run_clock(directory: Path | None, mode: str, tick: float | None, record
     if mode == "lockstep":
         return None
     if tick:
-        return RunClock("virtual" if mode == "virtual" else "real", tick=tick)
+        return RecordClock("virtual" if mode == "virtual" else "real", tick=tick)
     if mode != "virtual":
-        return RunClock("real", float(record.time.min()) if len(record) else 0.0)
+        return RecordClock("real", float(record.time.min()) if len(record) else 0.0)
     start = None if directory is None else read_virtual_start(directory)
-    return None if start is None else RunClock("virtual", start)
+    return None if start is None else RecordClock("virtual", start)
 
 
 def _select_last_epoch(record: Record) -> Record:

@@ -25,7 +25,8 @@ EXAMPLES = """examples:
   vicinal plot runs/RUN                                       # redraw the run's overview
   vicinal plot runs/RUN --what convergence,prices,taxes --out run.svg
   vicinal plot runs/A runs/B runs/C --out compared.png        # compare runs in one figure
-  vicinal plot runs/A runs/B --what messages                  # error against message count
+  vicinal plot runs/A runs/B --x bytes                        # error against the bytes sent
+  vicinal plot runs/SWEEP --x rounds,seconds                  # the curves of sweep --curves
   vicinal plot runs/RUN --what allocations --agents a00,a07   # two agents only
   vicinal plot runs/RUN --what loads:cable,prices:cable       # one shared limit over the periods
   vicinal plot runs/RUN --what residuals --scale linear
@@ -52,6 +53,13 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         metavar="WHAT,...",
         help="panels to draw: outcome, convergence, messages, graph, rounds_to_tolerance, or a quantity of "
         "the run, such as prices, allocations, taxes, residuals or loads (default: an overview)",
+    )
+    parser.add_argument(
+        "--x",
+        action="append",
+        metavar="AXIS,...",
+        help="horizontal axis of curves: rounds, messages, bytes or seconds; several give a panel each "
+        "(default: rounds, and seconds for async agents)",
     )
     parser.add_argument(
         "--out",
@@ -99,6 +107,7 @@ def main(arguments: argparse.Namespace) -> int:
     out = arguments.out
     if out is None:
         name = re.sub(r"[:/\\]", "-", "-".join(split_comma_options(arguments.what))) or "convergence"
+        name = "-".join([name, *read_axes_option(arguments)])
         out = (runs[0] if len(runs) == 1 else Path()) / f"{stored.stem if stored else name}.{kind}"
     elif not out.suffix:
         out = out.with_name(f"{out.name}.{kind}")
@@ -130,9 +139,10 @@ def _plot_runs(arguments: argparse.Namespace, out: Path, look: FigureStyle) -> N
     for name in what:
         figure.require_drawable_panel(name, runs)
     graph.final_values(runs[0], arguments.nodes)
-    what = what or figure.default_panel_names(runs)
+    x = read_axes_option(arguments)
+    what = what or figure.default_panel_names(runs, x)
     with _report_unwritable(out):
-        figure.draw_and_save_figure(runs, what, out, agents=agents, nodes=arguments.nodes, look=look)
+        figure.draw_and_save_figure(runs, what, out, agents=agents, nodes=arguments.nodes, look=look, x=x)
 
 
 def _find_deviate_output(folders: list[Path]) -> Path | None:
@@ -151,6 +161,8 @@ def _plot_deviation(path: Path, arguments: argparse.Namespace, out: Path, look: 
 
     if arguments.what or arguments.agents:
         raise UserError(f"{path.parent}: vicinal deviate has one figure; leave out --what and --agents")
+    if read_axes_option(arguments):
+        raise UserError(f"{path.parent}: vicinal deviate has one figure; leave out --x")
     try:
         with _report_unwritable(out):
             if path.stem == "equilibria":
@@ -187,6 +199,17 @@ def select_output_format(arguments: argparse.Namespace) -> str:
             f"--format {arguments.format}: {arguments.out} has a different suffix; change it or omit --format"
         )
     return str(arguments.format or suffix or FORMATS[0])
+
+
+def read_axes_option(arguments: argparse.Namespace) -> tuple[str, ...]:
+    """Return the axes named by ``--x``.
+
+    Raises:
+        UserError: if one is unknown.
+    """
+    from vicinal.runner._show.figures.horizontal_axis import parse_axes
+
+    return parse_axes(split_comma_options(getattr(arguments, "x", None)), "--")
 
 
 def split_comma_options(given: list[str] | None) -> list[str]:

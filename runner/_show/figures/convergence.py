@@ -1,4 +1,4 @@
-"""Convergence plots: the error of a run against rounds or against the number of messages."""
+"""Convergence plots: the error of a run along the horizontal axis, or against the messages received."""
 
 from __future__ import annotations
 
@@ -7,7 +7,9 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from vicinal.runner._record.costs import read_costs
 from vicinal.runner._show.figures import series
+from vicinal.runner._show.figures.bands import RunLine, draw_bands
 from vicinal.runner._show.figures.canvas import (
     BLUE,
     DASHES,
@@ -39,6 +41,7 @@ if TYPE_CHECKING:
 
     from vicinal.interface.legend import Quantity
     from vicinal.runner._judge.result import Result
+    from vicinal.runner._record.costs import Costs
     from vicinal.runner._show.figures.plotted_run import PlottedRun
 
 
@@ -66,6 +69,14 @@ def error_per_round(run: PlottedRun) -> ErrorSeries:
         if run.quantities
         else ErrorSeries(np.empty(0, np.int64), np.empty(0))
     )
+
+
+def trace_error_line(run: PlottedRun) -> RunLine:
+    """Return a run's known errors, at their positions on the horizontal axis."""
+    errors = error_per_round(run) if len(run.record) else ErrorSeries(np.empty(0, np.int64), np.empty(0))
+    known = ~np.isnan(errors.values)
+    finite = errors.values[known].clip(max=np.finfo(float).max)
+    return RunLine(run.locate(errors.rounds[known]).astype(float), finite, run.has_failed)
 
 
 def _quantity_errors(run: PlottedRun, quantity: Quantity) -> ErrorSeries:
@@ -100,24 +111,28 @@ def _disagreement_per_round(
     return max_abs_per_row(spreads)
 
 
-def draw_convergence(axes: Axes, run: PlottedRun, inches: float, scale: str = "auto") -> None:
-    """Draw the error curves of one run and a line at its tolerance."""
+def draw_convergence(
+    axes: Axes, run: PlottedRun, inches: float, scale: str = "auto", *, in_rounds: bool = True
+) -> None:
+    """Draw the error curves of one run and a line at its tolerance, and ``in_rounds`` its predicted rate."""
     labels: list[CurveLabel] = []
     curves = list(_error_curves(run))
     # Let only the first non-zero error curve decide whether the y axis is logarithmic. The other curves may
     # be just rounding noise.
     _choose_y_scale(axes, [curve.errors for curve in curves if (curve.errors.values > 0).any()][:1], scale)
     for curve in curves:
-        x, y = _plottable_points(axes, curve.errors)
-        if not x.size:
+        rounds, y = _plottable_points(axes, curve.errors)
+        if not rounds.size:
             continue
+        x = run.locate(rounds)
         axes.plot(x, y, color=curve.colour, linewidth=curve.width, linestyle=curve.dashes)
         labels.append(CurveLabel(float(x[-1]), float(y[-1]), curve.text, curve.colour))
-    labels += _draw_predicted_error(axes, run)
-    _draw_tolerance(axes, run, run.first_round_after_setup)
+    if in_rounds:
+        labels += _draw_predicted_error(axes, run)
+    _draw_tolerance(axes, run, run.first_round_after_setup if in_rounds else 0)
     label_y_axis(
         axes,
-        "distance from the optimum (relative)" if run.quantities[0].relative else _error_axis_label(run),
+        "distance from the optimum (relative)" if run.quantities[0].relative else error_axis_label(run),
         inches,
     )
     _draw_grid(axes)
@@ -130,10 +145,28 @@ def draw_convergence_comparison(
     """Draw one curve per run, showing the largest error over its agents in each round."""
     every = [error_per_round(run) for run in runs]
     _choose_y_scale(axes, every, scale)
-    for k, errors in enumerate(every):
-        draw_styled_run_line(axes, k, *_plottable_points(axes, errors))
+    for k, (run, errors) in enumerate(zip(runs, every, strict=True)):
+        rounds, y = _plottable_points(axes, errors)
+        draw_styled_run_line(axes, k, run.locate(rounds), y)
     _draw_common_tolerance(axes, runs)
-    label_y_axis(axes, _error_axis_label(runs[0]), inches)
+    label_y_axis(axes, error_axis_label(runs[0]), inches)
+    _draw_grid(axes)
+
+
+def draw_error_bands(
+    axes: Axes,
+    inches: float,
+    *,
+    groups: Sequence[Sequence[RunLine]],
+    scale: str,
+    label: str,
+    tolerance: float | None,
+) -> None:
+    """Draw each group's errors as a median with a band, and a line at any tolerance."""
+    draw_bands(axes, groups, scale)
+    if tolerance:
+        _draw_tolerance_line(axes, tolerance, "tolerance", 0)
+    label_y_axis(axes, label, inches)
     _draw_grid(axes)
 
 
@@ -142,26 +175,37 @@ def draw_error_against_messages(
 ) -> None:
     """Plot the largest error against the cumulative number of messages received by all agents.
 
-    The count is exact in synchronous mode, where each link carries one message per round. In asynchronous
-    mode, messages are assumed to be spread evenly over the ticks. Only the last epoch is drawn.
+    If all runs have their costs, it counts what their protocol functions sent. Otherwise it counts one
+    message per link and round, and in asynchronous mode spreads the total evenly over the ticks. Only the
+    last epoch is drawn.
     """
+    stored = [read_costs(run.directory) for run in runs if run.directory is not None]
+    costs = [own for own in stored if own is not None]
+    has_costs = len(costs) == len(runs)
     every = [error_per_round(run) for run in runs]
     _choose_y_scale(axes, every, scale)
     for k, (run, errors) in enumerate(zip(runs, every, strict=True)):
         rounds, y = _plottable_points(axes, errors)
-        x = (rounds + 1) * _messages_per_round(run)
+        x = costs[k].sent_until(rounds)[0] if has_costs else (rounds + 1) * _messages_per_round(run)
         draw_styled_run_line(axes, k, x, y)
     _draw_common_tolerance(axes, runs)
     axes.set_xlim(left=0)
     axes.xaxis.set_major_formatter(lambda value, _: f"{value:,.0f}")
-    axes.set_xlabel("total messages received")
-    label_y_axis(axes, _error_axis_label(runs[0]), inches)
+    axes.set_xlabel("messages sent by all agents" if has_costs else "total messages received")
+    label_y_axis(axes, error_axis_label(runs[0]), inches)
     _draw_grid(axes)
     if len(runs) == 1 and x.size:
-        result = runs[0].result
-        sent = f"{result.messages:,} messages,\n{_format_bytes(result.bytes)} in total,"
-        text = f"{sent}\n{result.retransmissions:,} retransmissions"
+        text = _describe_traffic(runs[0].result, costs[0] if has_costs else None)
         label_curve_ends(axes, [CurveLabel(float(x[-1]), float(y[-1]), text, BLUE)], inches)
+
+
+def _describe_traffic(result: Result, costs: Costs | None) -> str:
+    if costs is not None:
+        return f"{costs.messages.sum():,} messages,\n{_format_bytes(int(costs.bytes.sum()))} in total"
+    if result.mode == "lockstep":  # it counts no bytes
+        return f"{result.messages:,} messages"
+    sent = f"{result.messages:,} messages,\n{_format_bytes(result.bytes)} in total,"
+    return f"{sent}\n{result.retransmissions:,} retransmissions"
 
 
 def _choose_y_scale(axes: Axes, every: Sequence[ErrorSeries], scale: str) -> None:
@@ -202,7 +246,7 @@ def require_comparable_errors(runs: Sequence[PlottedRun]) -> None:
                 f"{run.label}: no convergence data was recorded; this plot needs "
                 "record.every > 0 and a mechanism that records its progress towards a target"
             )
-    kinds = {_error_axis_label(run): run.label for run in runs}
+    kinds = {error_axis_label(run): run.label for run in runs}
     if len(kinds) > 1:
         (one, first), (other, second) = list(kinds.items())[:2]
         raise UserError(
@@ -214,7 +258,7 @@ def _error_curves(run: PlottedRun) -> Iterator[ErrorCurve]:
     """Yield the error curves of one run, thickest first so that overlapping curves stay visible."""
     colours = iter((ORANGE, PURPLE, ORANGE, GREEN))
     rate = _find_observed_rate(run)
-    text = _error_axis_label(run).removesuffix(" (relative)")
+    text = error_axis_label(run).removesuffix(" (relative)")
     yield ErrorCurve(
         error_per_round(run),
         text + (f"\nobserved × {rate:.4f} per round" if rate is not None else ""),
@@ -276,7 +320,10 @@ def _draw_tolerance(axes: Axes, run: PlottedRun, x: float) -> None:
         # given range.
         return
     promised = run.result.numbers.get("guaranteed", True)
-    word = "tolerance" if promised else "tolerance (not guaranteed)"
+    _draw_tolerance_line(axes, tolerance, "tolerance" if promised else "tolerance (not guaranteed)", x)
+
+
+def _draw_tolerance_line(axes: Axes, tolerance: float, word: str, x: float) -> None:
     axes.axhline(tolerance, color="black", linewidth=1.0, linestyle=(0, (5, 3)))
     text = f"{word} {format_scientific(tolerance)}"
     axes.annotate(
@@ -295,7 +342,7 @@ def _draw_common_tolerance(axes: Axes, runs: Sequence[PlottedRun]) -> None:
         _draw_tolerance(axes, runs[0], 0)
 
 
-def _error_axis_label(run: PlottedRun) -> str:
+def error_axis_label(run: PlottedRun) -> str:
     """Return the axis label for the error that ``error_per_round`` computes."""
     if not run.quantities:
         return "nothing"

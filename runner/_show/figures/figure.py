@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from vicinal.interface.suggestions import did_you_mean
-from vicinal.runner._show.figures import convergence, graph, lines, outcome_panels
+from vicinal.runner._show.figures import band_panels, convergence, graph, lines, outcome_panels
 from vicinal.runner._show.figures.canvas import (
     FigureStyle,
     PlotUnavailable,
@@ -20,14 +20,19 @@ from vicinal.runner._show.figures.canvas import (
     require_matplotlib,
     save_figure,
 )
+from vicinal.runner._show.figures.horizontal_axis import (
+    format_horizontal_axis,
+    place_on_axis,
+    require_common_clock,
+)
 from vicinal.runner._show.figures.period_charts import draw_period_chart, list_period_charts
-from vicinal.runner._show.figures.round_axis import share_round_axis
+from vicinal.runner._show.figures.round_axis import mixes_clocks, share_round_axis
 from vicinal.runner._show.figures.rounds_panel import (
     ROUNDS_PANEL,
     counts_rounds_to_tolerance,
     draw_rounds_to_tolerance,
 )
-from vicinal.runner._show.figures.series import series_by_key
+from vicinal.runner._show.figures.series import select_and_place, series_by_key
 from vicinal.runner._show.outcome_text import counts_decisions
 from vicinal.runner.errors import UserError
 
@@ -65,9 +70,10 @@ class FigurePanel:
     Attributes:
         title: the panel's title, or empty if the figure's title is enough.
         inches: the panel's height.
-        rounds: whether the x axis shows rounds.
+        rounds: whether the x axis shows the course of the run, by default in rounds.
         draw: callback that takes the axes and their height in inches.
         curves: whether the height may be scaled. False for graph drawings.
+        x: the axis from ``X_AXES`` that shows that course, or None for the record's own numbering.
     """
 
     title: str
@@ -75,6 +81,7 @@ class FigurePanel:
     rounds: bool
     draw: Callable[[Axes, float], None]
     curves: bool = True
+    x: str | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,6 +92,7 @@ class _PanelOptions:
     nodes: str
     width: float
     scale: str
+    x: str | None = None
 
 
 def overview_panel_names(run: PlottedRun) -> tuple[str, ...]:
@@ -108,8 +116,11 @@ def overview_panel_names(run: PlottedRun) -> tuple[str, ...]:
     return ("convergence", *(() if several else (first.key,)), *links[:1])
 
 
-def default_panel_names(runs: Sequence[PlottedRun]) -> list[str]:
-    """Return the names of the panels to draw when the user names none."""
+def default_panel_names(runs: Sequence[PlottedRun], x: Sequence[str] = ()) -> list[str]:
+    """Return the names of the panels to draw when the user names none. ``x`` and bands ask for curves."""
+    if x or runs[0].in_band:
+        keys = [] if any(map(_shows_convergence, runs)) else _common_curve_keys(runs)
+        return keys or ["convergence"]
     outcome = (
         ["outcome"]
         if any(map(_needs_outcome_panel, runs)) and outcome_panels.list_outcome_panels(runs, ())
@@ -132,8 +143,12 @@ def _comparison_panel_names(runs: Sequence[PlottedRun], outcome: list[str]) -> l
         return (
             ["convergence", ROUNDS_PANEL] if all(map(counts_rounds_to_tolerance, runs)) else ["convergence"]
         )
+    return _common_curve_keys(runs) or ["graph"]
+
+
+def _common_curve_keys(runs: Sequence[PlottedRun]) -> list[str]:
     first, *others = map(_default_curve_keys, runs)
-    return [key for key in first if all(key in keys for keys in others)] or ["graph"]
+    return [key for key in first if all(key in keys for keys in others)]
 
 
 def _needs_outcome_panel(run: PlottedRun) -> bool:
@@ -175,6 +190,7 @@ def draw_and_save_figure(
     agents: Sequence[str] = (),
     nodes: str = graph.DEFAULT_NODE_QUANTITY,
     look: FigureStyle = DEFAULT_STYLE,
+    x: Sequence[str] = (),
 ) -> None:
     """Draw a figure and save it atomically. The suffix of ``path`` selects the format.
 
@@ -184,6 +200,7 @@ def draw_and_save_figure(
         agents: the agents to plot; empty means all.
         nodes: key of the quantity shown on the nodes of a graph.
         look: size and fonts.
+        x: names from ``X_AXES``. Each panel of curves is drawn against each of them.
 
     Raises:
         UserError: if a name is unknown or the runs have no data for it.
@@ -191,7 +208,7 @@ def draw_and_save_figure(
         OSError: if the file cannot be written.
     """
     with require_matplotlib().rc_context(look.rc_params):
-        save_figure(build_figure(runs, what, agents=agents, nodes=nodes, look=look), path, look.dpi)
+        save_figure(build_figure(runs, what, agents=agents, nodes=nodes, look=look, x=x), path, look.dpi)
 
 
 def build_figure(
@@ -201,9 +218,10 @@ def build_figure(
     agents: Sequence[str] = (),
     nodes: str = graph.DEFAULT_NODE_QUANTITY,
     look: FigureStyle = DEFAULT_STYLE,
+    x: Sequence[str] = (),
 ) -> Figure:
     """Return the matplotlib figure without saving it. See ``draw`` for the arguments."""
-    panels = _all_panels(runs, what, _PanelOptions(agents, nodes, look.width, look.scale))
+    panels = _all_panels(runs, what, _PanelOptions(agents, nodes, look.width, look.scale), x)
     if len(panels) > MAX_PANELS:
         raise UserError(f"{len(panels)} panels; expected at most {MAX_PANELS}: leave out some of --what")
     if len(panels) == 1 and panels[0].rounds:
@@ -216,10 +234,8 @@ def build_figure(
         )
         every = list(figure.subplots(len(panels), 1, height_ratios=heights, squeeze=False)[:, 0])
         _draw_panels(every, panels, heights, runs, titles=len(panels) > 1 or look.headline)
-        if len(runs) > 1:
-            _add_legend(
-                figure, every, [run.label for run in runs], loc="outside upper left", ncols=min(3, len(runs))
-            )
+        if names := _list_legend_entries(runs, panels):
+            add_figure_legend(figure, every, names)
         elif look.headline:
             figure.suptitle(_headline(runs[0]), x=0.01, ha="left")
     return figure
@@ -233,6 +249,7 @@ def draw_panel_on_axes(
     agents: Sequence[str] = (),
     nodes: str = graph.DEFAULT_NODE_QUANTITY,
     scale: str = "auto",
+    x: Sequence[str] = (),
 ) -> None:
     """Draw one panel on the caller's axes, keeping their style and size.
 
@@ -240,18 +257,64 @@ def draw_panel_on_axes(
         UserError: as in ``draw``, or if the quantity needs several panels (one per good).
     """
     width, height = axes_size_inches(axes)
-    panels = _all_panels(runs, [what], _PanelOptions(agents, nodes, min(width, height / _BESIDE_BAR), scale))
+    options = _PanelOptions(agents, nodes, min(width, height / _BESIDE_BAR), scale)
+    panels = _all_panels(runs, [what], options, x)
     if len(panels) > 1:
         raise UserError(f"{what}: {len(panels)} panels, one for each good, do not fit on one Axes; omit ax")
     _draw_panels([axes], panels, [height], runs, titles=False)
-    if len(runs) > 1:
-        _add_legend(axes, [axes], [run.label for run in runs])
+    if names := _list_legend_entries(runs, panels):
+        _add_legend(axes, [axes], names)
 
 
-def _all_panels(runs: Sequence[PlottedRun], what: Sequence[str], options: _PanelOptions) -> list[FigurePanel]:
-    if len(runs) > MAX_RUNS:
-        raise UserError(f"{len(runs)} runs; expected at most {MAX_RUNS}: more lines cannot be told apart")
-    return [panel for name in what for panel in _panels_for_name(runs, name, options)]
+def _all_panels(
+    runs: Sequence[PlottedRun], what: Sequence[str], options: _PanelOptions, x: Sequence[str]
+) -> list[FigurePanel]:
+    """Return the panels for the first horizontal axis, and then those with curves for each further one."""
+    count = len(band_panels.group_by_label(runs)) if runs[0].in_band else len(runs)
+    if count > MAX_RUNS:
+        unit = "labels" if runs[0].in_band else "runs"
+        raise UserError(f"{count} {unit}; expected at most {MAX_RUNS}: more lines cannot be told apart")
+    if not x:
+        panels = _panels_on_axis(runs, what, options) if not runs[0].in_band else []
+        axis = _choose_default_axis(runs)
+        if axis is None or (panels and not any(panel.rounds for panel in panels)):
+            return panels
+        x = [axis]
+    panels = []
+    for axis in x:
+        placed = [place_on_axis(run, axis) for run in runs]
+        if axis == "seconds":
+            require_common_clock(runs)
+        is_own_numbering = axis == "rounds" and not runs[0].in_band
+        added = _panels_on_axis(placed, what, replace(options, x=None if is_own_numbering else axis))
+        if not any(panel.rounds for panel in added):
+            raise UserError(f"x {axis}: {', '.join(what)} has no such axis; omit it, or add convergence")
+        panels += [panel for panel in added if panel.rounds or axis == x[0]]
+    return panels
+
+
+def _choose_default_axis(runs: Sequence[PlottedRun]) -> str | None:
+    """Return the axis that the runs share, or None if they can be drawn as their records number them."""
+    ticks = {run.loaded._tick_seconds for run in runs}
+    if runs[0].in_band:
+        return "rounds" if ticks == {None} else "seconds"
+    return "seconds" if len(ticks) > 1 else None
+
+
+def _panels_on_axis(
+    runs: Sequence[PlottedRun], what: Sequence[str], options: _PanelOptions
+) -> list[FigurePanel]:
+    build = _band_panels if runs[0].in_band else _panels_for_name
+    return [replace(panel, x=options.x) for name in what for panel in build(runs, name, options)]
+
+
+def _list_legend_entries(runs: Sequence[PlottedRun], panels: Sequence[FigurePanel]) -> list[str]:
+    """Return the name of each line, or [] for a single run."""
+    if runs[0].in_band:
+        return band_panels.list_legend_entries(runs)
+    if mixes_clocks(runs) and any(panel.rounds for panel in panels):
+        return [f"{run.label} ({'virtual' if run.result.mode == 'virtual' else 'real'} time)" for run in runs]
+    return [run.label for run in runs] if len(runs) > 1 else []
 
 
 def _draw_panels(
@@ -266,7 +329,21 @@ def _draw_panels(
         panel.draw(axes, inches)
         if panel.title and titles:
             axes.set_title(panel.title, parse_math=False)
-    share_round_axis([axes for axes, panel in zip(every, panels, strict=True) if panel.rounds], runs)
+    for x in dict.fromkeys(panel.x for panel in panels if panel.rounds):
+        sharing = [axes for axes, panel in zip(every, panels, strict=True) if panel.rounds and panel.x == x]
+        if x is None:
+            share_round_axis(sharing, runs)
+        elif x == "seconds":
+            format_horizontal_axis(sharing, x, require_common_clock(runs))
+        else:
+            format_horizontal_axis(sharing, x)
+
+
+def add_figure_legend(figure: Figure, every: Sequence[Axes], names: Sequence[str]) -> None:
+    """Put a legend of the panels' lines above them, in as many columns as fit, up to three."""
+    # About 14 characters fit into an inch, and the sample of a line is as wide as nine.
+    fitting = int(14 * figure.get_figwidth() / (max(map(len, names)) + 9))
+    _add_legend(figure, every, names, loc="outside upper left", ncols=max(1, min(3, len(names), fitting)))
 
 
 def _add_legend(where: Any, every: Sequence[Any], names: Sequence[str], **place: Any) -> None:
@@ -322,7 +399,7 @@ def _panels_for_name(runs: Sequence[PlottedRun], name: str, options: _PanelOptio
     if panels := _outcome_panels(runs, name, options.agents):
         return panels
     if name == "convergence":
-        return [_convergence_panel(runs, options.scale)]
+        return [_convergence_panel(runs, options.scale, in_rounds=options.x is None)]
     if name == "messages":
         return [_messages_panel(runs, options.scale)]
     if name == "graph":
@@ -332,7 +409,15 @@ def _panels_for_name(runs: Sequence[PlottedRun], name: str, options: _PanelOptio
     return _period_panels(runs, name, options.agents) or _quantity_panels(runs, name, options)
 
 
-def _convergence_panel(runs: Sequence[PlottedRun], scale: str) -> FigurePanel:
+def _band_panels(runs: Sequence[PlottedRun], name: str, options: _PanelOptions) -> list[FigurePanel]:
+    require_drawable_panel(name, runs)
+    if name == "convergence":
+        return [FigurePanel("", _TALL, True, band_panels.prepare_error_bands(runs, options.scale))]
+    drawings = band_panels.prepare_quantity_bands(runs, name, options.agents, options.scale)
+    return [FigurePanel(title, _FLAT, True, draw) for title, draw in drawings]
+
+
+def _convergence_panel(runs: Sequence[PlottedRun], scale: str, *, in_rounds: bool) -> FigurePanel:
     convergence.require_comparable_errors(runs)
     if len(runs) > 1:
         compare = convergence.draw_convergence_comparison
@@ -342,7 +427,7 @@ def _convergence_panel(runs: Sequence[PlottedRun], scale: str) -> FigurePanel:
     [run] = runs
     needs_title = run.partial_recording_suffix or list_period_charts(run)
     title = f"Convergence{run.partial_recording_suffix}" if needs_title else ""
-    draw = convergence.draw_convergence
+    draw = partial(convergence.draw_convergence, in_rounds=in_rounds)
     return FigurePanel(title, _TALL, True, lambda axes, inches: draw(axes, run, inches, scale))
 
 
@@ -447,7 +532,7 @@ def _series(run: PlottedRun, name: str, agents: Sequence[str]) -> list[QuantityS
         has = [quantity.key for quantity in run.quantities if series_by_key(run, quantity.key)]
         why = f"expected one of {', '.join(has)}, graph" if has else "nothing was recorded; expected graph"
         raise UserError(f"{run.label}: no {name} to draw; {why}")
-    return [series.restrict_to_agents(agents, run.label) for series in found] if agents else found
+    return select_and_place(found, run, agents)
 
 
 def _headline(run: PlottedRun) -> str:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, fields, replace
 from functools import cached_property
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
@@ -17,12 +17,16 @@ from vicinal.runner._judge.result import Result
 from vicinal.runner._record import parquet as record
 from vicinal.runner._record.directory import read_json_object, read_meta, refuse_deviation_output
 from vicinal.runner._record.stored_code import load_for_display
+from vicinal.runner._record.timeline import find_record_clock
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
+    from collections.abc import Callable, Mapping, Sequence
     from pathlib import Path
 
+    from numpy.typing import NDArray
+
+    from vicinal.runner._record.timeline import RecordClock
     from vicinal.topologies import LoadedScenario
 
 
@@ -55,6 +59,9 @@ class PlottedRun:
             the round that produced the outcome (``Mechanism.trim_record_to_outcome``).
         loaded: the scenario and its graph.
         ended: whether the run finished. If not, ``result`` is a placeholder.
+        directory: where the record lies, beside the files of the run's costs and clock.
+        in_band: whether the runs with this label are drawn together, as a median with a band.
+        locate: maps rounds of the record to positions on the horizontal axis; see ``place_on_axis``.
     """
 
     label: str
@@ -62,6 +69,9 @@ class PlottedRun:
     record: record.Record
     loaded: LoadedScenario
     ended: bool = True
+    directory: Path | None = None
+    in_band: bool = False
+    locate: Callable[[record.Integers], NDArray[Any]] = np.asarray
 
     def __post_init__(self) -> None:
         if records_initial_values(self.loaded.spec):
@@ -77,6 +87,16 @@ class PlottedRun:
     def quantities(self) -> list[Quantity]:
         """The quantities that can be plotted. The first one is used to measure convergence."""
         return self.result.quantities if self.ended else _recorded_quantities(self.loaded, self.record)
+
+    @cached_property
+    def clock(self) -> RecordClock | None:
+        """The clock of the record's times, or None if they say nothing about the run."""
+        return find_record_clock(self.directory, self.result.mode, self.loaded._tick_seconds, self.record)
+
+    @property
+    def has_failed(self) -> bool:
+        """Whether the run has no result or failed a check."""
+        return not (self.ended and self.result.has_passed())
 
     @property
     def largest_component(self) -> Component | None:
@@ -154,24 +174,33 @@ def _open_run(directory: Path) -> PlottedRun:
     loaded = load_for_display(directory)
     path = directory / "result.json"
     if path.is_file():
-        return PlottedRun("", results.result_from_json(path, read_json_object(path), loaded), kept, loaded)
+        result = results.result_from_json(path, read_json_object(path), loaded)
+        return PlottedRun("", result, kept, loaded, directory=directory)
     if not len(kept):
         why = "no result.json (the run is in progress or was interrupted)"
         if (directory / "failed.json").is_file():
             failed = str(read_json_object(directory / "failed.json").get("error")).partition("\n")[0]
             why = f"the run failed ({failed})"
         raise UserError(f"{directory}: {why}, and nothing was recorded that could be plotted")
-    return PlottedRun("", _placeholder_result(meta, kept, loaded), kept, loaded, ended=False)
+    result = build_placeholder_result(str(meta.get("run")), _read_mode(meta), kept, loaded)
+    return PlottedRun("", result, kept, loaded, ended=False, directory=directory)
 
 
-def _placeholder_result(meta: Mapping[str, object], kept: record.Record, loaded: LoadedScenario) -> Result:
-    """Build a placeholder result for a run that has not finished."""
+def _read_mode(meta: Mapping[str, Any]) -> str:
+    """Return the execution mode with which a run was started, according to its ``meta.json``."""
+    settings = meta.get("settings") or {}
+    return next((mode for mode in ("lockstep", "virtual") if settings.get(mode)), "processes")
+
+
+def build_placeholder_result(run_id: str, mode: str, kept: record.Record, loaded: LoadedScenario) -> Result:
+    """Build a placeholder result for a run that has recorded something, but has not finished."""
     rounds = int(kept.round.max()) + 1
     whole = Component(loaded.agents, (), int(kept.epoch.max()), None, rounds, None)
     result = Result.of_play(loaded.family.name, whole, {}, {})
     return replace(
         result,
-        run=str(meta.get("run")),
+        run=run_id,
+        mode=mode,
         scenario=str(loaded.spec.name),
         synchrony=loaded.spec.synchrony.mode,
         stopped_unsatisfied=whole.size,

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import io
-from collections.abc import Mapping, Sequence
+import os
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -18,21 +19,21 @@ from vicinal.runner._show.figures.canvas import (
     require_scale,
     save_figure,
 )
+from vicinal.runner._show.figures.horizontal_axis import parse_axes
 from vicinal.runner._show.figures.plotted_run import open_runs
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
-    import os
-
     from matplotlib.figure import Figure
 
     from vicinal.runner._show.figures.plotted_run import PlottedRun
 
 RunSource = Result | str | Path  # a run, given by its result or its directory
+PlottedRuns = RunSource | Sequence[RunSource] | Mapping[str, RunSource | Sequence[RunSource]]
 
 
 def plot(
-    runs: RunSource | Sequence[RunSource] | Mapping[str, RunSource],
+    runs: PlottedRuns,
     what: str | Sequence[str] | None = None,
     *,
     ax: Any = None,
@@ -44,11 +45,13 @@ def plot(
     font_size: float | None = None,
     headline: bool = True,
     scale: str = "auto",
+    x: str | Sequence[str] | None = None,
 ) -> Any:
     """Plot a run or compare several runs, as ``vicinal plot`` does.
 
     Args:
-        runs: a result or a run directory, a sequence of them, or a mapping from legend labels to them.
+        runs: a result or a run directory, a sequence of them, or a mapping from legend labels to them. If a
+            label has a sequence of runs, such as one per seed, their median is drawn inside their range.
         what: the panels: ``outcome``, ``convergence``, ``graph``, ``messages``, ``rounds_to_tolerance``
             or a quantity such as ``allocations``. The default is an overview.
         ax: matplotlib axes on which to draw a single panel. By default a new figure is created.
@@ -60,6 +63,8 @@ def plot(
         headline: whether to draw a title.
         scale: ``linear`` or ``log`` for the vertical axes of curves. By default they are logarithmic for
             positive values that span several decades.
+        x: the horizontal axis of curves: ``rounds``, ``messages``, ``bytes`` or ``seconds``. Several give a
+            panel each. The default is rounds, and seconds if some run has async agents.
 
     Returns:
         ``ax`` if given, otherwise the new figure, which notebooks display inline.
@@ -68,6 +73,7 @@ def plot(
         UserError: if a run, quantity or agent does not exist, or matplotlib is missing.
     """
     require_scale(scale)
+    axes = parse_axes(x)
     opened = _open_labelled_runs(runs)
     asked = [what] if isinstance(what, str) else list(what or ())
     for name in asked:
@@ -76,16 +82,17 @@ def plot(
         if ax is not None:
             if given := [name for name, value in (("out", out), ("width", width), ("font", font)) if value]:
                 raise UserError(f"plot(ax=..., {given[0]}=...): the axes already have a figure; omit one")
-            if len(asked) > 1:
-                raise UserError(f"plot(ax=...): got {', '.join(asked)}; expected a single panel")
+            for several in (asked, axes):
+                if len(several) > 1:
+                    raise UserError(f"plot(ax=...): got {', '.join(several)}; expected a single panel")
             # The caller's axes can hold only one plot. Avoid the "outcome" panel if possible, because it may
             # consist of several plots.
-            shown = min(asked or figure.default_panel_names(opened), key=lambda name: name == "outcome")
-            figure.draw_panel_on_axes(ax, opened, shown, agents=agents, nodes=nodes, scale=scale)
+            shown = min(asked or figure.default_panel_names(opened, axes), key=lambda name: name == "outcome")
+            figure.draw_panel_on_axes(ax, opened, shown, agents=agents, nodes=nodes, scale=scale, x=axes)
             return ax
         look = make_figure_style(width, font, font_size, headline=headline, scale=scale)
-        asked = asked or figure.default_panel_names(opened)
-        drawn = figure.build_figure(opened, asked, agents=agents, nodes=nodes, look=look)
+        asked = asked or figure.default_panel_names(opened, axes)
+        drawn = figure.build_figure(opened, asked, agents=agents, nodes=nodes, look=look, x=axes)
         if out is not None:
             with require_matplotlib().rc_context(look.rc_params):
                 save_figure(drawn, out, look.dpi)
@@ -102,20 +109,35 @@ def figure_to_png(drawn: Figure) -> bytes:
     return written.getvalue()
 
 
-def _open_labelled_runs(runs: RunSource | Sequence[RunSource] | Mapping[str, RunSource]) -> list[PlottedRun]:
+def _open_labelled_runs(runs: PlottedRuns) -> list[PlottedRun]:
     """Open the runs. If they are given as a mapping, use its keys as labels."""
-    if isinstance(runs, Mapping):
-        opened = open_runs([_directory(run) for run in runs.values()])
-        return [replace(run, label=str(name)) for run, name in zip(opened, runs, strict=True)]
-    several = [runs] if isinstance(runs, Result | str | Path) else list(runs)
+    if not isinstance(runs, Mapping):
+        return open_runs(_list_directories(runs, "plot([])"))
+    if not runs:
+        raise UserError("plot({}): no run; expected at least one")
+    in_band = not all(isinstance(group, Result | str | os.PathLike) for group in runs.values())
+    return [
+        replace(run, label=str(label), in_band=in_band)
+        for label, group in runs.items()
+        for run in open_runs(_list_directories(group, f"plot: label {label!r}"))
+    ]
+
+
+def _list_directories(runs: object, where: str) -> list[Path]:
+    several = list(runs) if isinstance(runs, Iterable) and not isinstance(runs, str) else [runs]
     if not several:
-        raise UserError("plot([]): no run; expected at least one")
-    return open_runs([_directory(run) for run in several])
+        raise UserError(f"{where}: no run; expected at least one")
+    return [_directory(run) for run in several]
 
 
-def _directory(run: RunSource) -> Path:
-    if not isinstance(run, Result):
+def _directory(run: object) -> Path:
+    if isinstance(run, str | os.PathLike):
         return Path(run)
+    if not isinstance(run, Result):
+        raise UserError(
+            f"plot: got a {type(run).__name__} as a run; expected a result or a run directory. For bands, "
+            'pass {"label": [run, run, ...]}'
+        )
     if run.run_dir is None:
         raise UserError(f"{run!r}: has no run directory to plot; pass a result of `vicinal.run(...)`")
     return Path(run.run_dir)

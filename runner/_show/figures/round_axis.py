@@ -5,7 +5,6 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from vicinal.runner._show.figures.canvas import GREY, is_narrow
-from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -16,12 +15,13 @@ if TYPE_CHECKING:
 
 
 def share_round_axis(every: Sequence[Axes], runs: Sequence[PlottedRun]) -> None:
-    """Give all panels the same x axis of rounds. For a single run, also shade the setup phase."""
+    """Give all panels the same x axis of rounds. For a single run, also shade the setup phase.
+
+    Either all runs are in rounds, or all are of async agents with the same tick.
+    """
     if not every:
         return
-    if ticks := {run.loaded._tick_seconds for run in runs} - {None}:
-        if len(ticks) > 1 or not all(run.loaded._has_async_agents for run in runs):
-            raise UserError("async agents share a time axis only with others of the same synchrony.tick")
+    if runs[0].loaded._has_async_agents:
         _share_seconds_axis(every, runs)
         return
     units = sorted({run.x_axis_unit for run in runs})
@@ -55,7 +55,13 @@ def _share_seconds_axis(every: Sequence[Axes], runs: Sequence[PlottedRun]) -> No
         axes.set_xticks([value / tick for value in seconds], [f"{value:g}" for value in seconds])
         axes.set_xlim(0, end)
         axes.tick_params(labelbottom=axes is every[-1])
-    every[-1].set_xlabel("seconds")
+    every[-1].set_xlabel("seconds, each run on its own clock" if mixes_clocks(runs) else "seconds")
+
+
+def mixes_clocks(runs: Sequence[PlottedRun]) -> bool:
+    """Return whether these are runs of async agents, some in virtual and some in real time."""
+    is_virtual = {run.result.mode == "virtual" for run in runs}
+    return len(is_virtual) > 1 and all(run.loaded._has_async_agents for run in runs)
 
 
 def _annotate_phases(axes: Axes, run: PlottedRun, end: int) -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import numpy as np
 from numpy.typing import NDArray
@@ -29,7 +29,7 @@ class QuantitySeries:
     Attributes:
         title: the panel title.
         axis: the y-axis label, including the unit.
-        rounds: round numbers, shape (rounds,), ascending.
+        rounds: round numbers or their positions on another axis, shape (rounds,), ascending.
         values: shape (rounds, lines); NaN where there is no data.
         names: the agent or link of each line.
         targets: the value each line should converge to, shape (lines,); NaN if unknown.
@@ -40,7 +40,7 @@ class QuantitySeries:
 
     title: str
     axis: str
-    rounds: NDArray[np.int64]
+    rounds: NDArray[Any]
     values: Vector
     names: tuple[str, ...]
     targets: Vector
@@ -117,6 +117,19 @@ def series_by_key(run: PlottedRun, key: str) -> list[QuantitySeries]:
         if quantity.key == key
         for series in series_of_quantity(run, quantity)
     ]
+
+
+def select_and_place(
+    every: Sequence[QuantitySeries], run: PlottedRun, agents: Sequence[str]
+) -> list[QuantitySeries]:
+    """Return a run's series at their positions on the horizontal axis, restricted to any ``agents``.
+
+    Raises:
+        UserError: if one of the agents was not recorded.
+    """
+    if agents:
+        every = [series.restrict_to_agents(agents, run.label) for series in every]
+    return [replace(series, rounds=run.locate(series.rounds)) for series in every]
 
 
 def _drop_unrecorded(series: QuantitySeries) -> QuantitySeries:

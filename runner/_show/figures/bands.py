@@ -1,0 +1,163 @@
+"""Draw groups of runs, each as the median of its curves inside a band that covers all of them."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from vicinal.runner._show.figures.canvas import DASHES, GREY, PALETTE, is_narrow
+from vicinal.runner._show.figures.lines import LOG_AXIS_RATIO, draw_styled_run_line
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from matplotlib.axes import Axes
+
+    from vicinal.runner._record.columns import Vector
+
+# The vertical axis ends this factor above the curves' first values if a failed run grows further. Otherwise
+# one run that diverges would flatten all others.
+_DIVERGENCE_FACTOR = 1e3
+_MAX_POINTS = 2000  # of a median; a figure cannot show more
+_MARKS = {"|": "| ended earlier", "x": "× failed", "^": "▲ diverged"}
+
+
+@dataclass(frozen=True, slots=True)
+class RunLine:
+    """The curve of one run.
+
+    Attributes:
+        x, y: its finite points, with ``x`` ascending. They are empty if the run recorded nothing.
+        failed: whether the run raised an error or failed a check.
+    """
+
+    x: Vector
+    y: Vector
+    failed: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Band:
+    """The median, lowest and highest value of several curves at each position ``x``."""
+
+    x: Vector
+    median: Vector
+    low: Vector
+    high: Vector
+
+
+def compute_band(lines: Sequence[RunLine], *, log: bool) -> Band:
+    """Return the median and the range of curves that each have at least one point.
+
+    The band starts once every run has begun. A run that has ended keeps its last value, so that the median
+    does not improve merely because a bad run is over. Between its points, a curve is a straight line on the
+    axis, which is logarithmic if ``log`` is set; the values must then be positive.
+    """
+    x = np.unique(np.concatenate([line.x for line in lines]))
+    x = x[x >= max(line.x[0] for line in lines)]
+    if x.size > _MAX_POINTS:
+        x = x[np.linspace(0, x.size - 1, _MAX_POINTS).round().astype(int)]
+    if log:
+        values = np.exp([np.interp(x, line.x, np.log(line.y)) for line in lines])
+    else:
+        values = np.array([np.interp(x, line.x, line.y) for line in lines])
+    return Band(x, np.median(values, axis=0), values.min(axis=0), values.max(axis=0))
+
+
+def describe_group(label: str, failed: Sequence[bool], without_curve: int = 0) -> str:
+    """Return a group's entry in the legend. ``failed`` says of each of its runs whether it failed."""
+    notes = []
+    if any(failed):
+        notes.append(f"{sum(failed)} of {len(failed)} failed")
+    if without_curve:
+        notes.append(f"{without_curve} without a curve")
+    return f"{label} ({', '.join(notes)})" if notes else label
+
+
+def draw_bands(axes: Axes, groups: Sequence[Sequence[RunLine]], scale: str = "auto") -> None:
+    """Draw a median and a band for each group, and mark the runs that end early, fail or diverge."""
+    drawn = [line for lines in groups for line in lines if line.x.size]
+    log = scale == "log" or (scale == "auto" and _spans_decades(drawn))
+    if log:
+        axes.set_yscale("log")
+    ceiling = _find_ceiling(drawn)
+    floor = _find_floor(drawn) if log else -ceiling
+    marks: set[str] = set()
+    for k, lines in enumerate(groups):
+        clipped = [RunLine(line.x, line.y.clip(floor, ceiling), line.failed) for line in lines if line.x.size]
+        if clipped:
+            _draw_band(axes, k, compute_band(clipped, log=log))
+            marks |= _mark_endings(axes, k, clipped, ceiling)
+        else:
+            draw_styled_run_line(axes, k, [], np.empty(0))  # for the legend
+    if log and any((line.y <= 0).any() for line in drawn):
+        axes.set_ylim(bottom=floor)
+    _write_caption(axes, groups, marks)
+
+
+def _write_caption(axes: Axes, groups: Sequence[Sequence[RunLine]], marks: set[str]) -> None:
+    """Explain the bands and the marks above the panel's right corner."""
+    counts = sorted({len(lines) for lines in groups})
+    runs = f"{counts[0]} to {counts[-1]}" if len(counts) > 1 else str(counts[0])
+    lines = "one run each" if counts == [1] else f"median and range of {runs} runs"
+    key = "   ".join(text for mark, text in _MARKS.items() if mark in marks)
+    caption = ("\n" if is_narrow(axes) else "   ").join(filter(None, (lines, key)))
+    axes.set_title(caption, loc="right", fontsize="small", color=GREY)
+
+
+def _spans_decades(lines: Sequence[RunLine]) -> bool:
+    """Return whether the values are magnitudes, and those of some run need a logarithmic axis."""
+    if any((line.y < 0).any() for line in lines):
+        return False
+    positives = [line.y[line.y > 0] for line in lines]
+    return any(y.size and y.max() / LOG_AXIS_RATIO > y.min() and (y % 1.0).any() for y in positives)
+
+
+def _find_ceiling(lines: Sequence[RunLine]) -> float:
+    """Return the magnitude from which a curve counts as diverged, or infinity if none can."""
+    start = max((abs(float(line.y[0])) for line in lines), default=0.0)
+    passed = max((float(np.abs(line.y).max()) for line in lines if not line.failed), default=0.0)
+    return max(_DIVERGENCE_FACTOR * start, 2 * passed) or np.inf
+
+
+def _find_floor(lines: Sequence[RunLine]) -> float:
+    """Return where a logarithmic axis shows 0: one decade below the smallest positive value."""
+    smallest = min((float(line.y[line.y > 0].min()) for line in lines if (line.y > 0).any()), default=1.0)
+    return max(smallest / 10, np.finfo(float).tiny)
+
+
+def _draw_band(axes: Axes, k: int, band: Band) -> None:
+    colour = PALETTE[k % len(PALETTE)]
+    if (band.low < band.high).any():
+        axes.fill_between(band.x, band.low, band.high, color=colour, alpha=0.16, linewidth=0)
+        # The edges repeat the median's dashes, by which overlapping bands are told apart in greyscale.
+        dashes = DASHES[(k + k // len(PALETTE)) % len(DASHES)]
+        for edge in (band.low, band.high):
+            axes.plot(band.x, edge, color=colour, linewidth=0.45, linestyle=dashes)
+    draw_styled_run_line(axes, k, band.x, band.median)
+
+
+def _mark_endings(axes: Axes, k: int, lines: Sequence[RunLine], ceiling: float) -> set[str]:
+    """Mark where runs diverge, fail or end before the last of their group. Return the markers used."""
+    style: dict[str, Any] = {
+        "color": PALETTE[k % len(PALETTE)],
+        "markersize": 7,
+        "clip_on": False,
+        "zorder": 4,
+    }
+    last = max(line.x[-1] for line in lines)
+    used = set()
+    for line in lines:
+        if abs(line.y[-1]) >= ceiling:
+            marker = "^"
+            at = int(np.argmax(np.abs(line.y) >= ceiling))
+        elif line.failed or line.x[-1] < last:
+            marker = "x" if line.failed else "|"
+            at = -1
+        else:
+            continue
+        axes.plot(line.x[at], line.y[at], linestyle="none", marker=marker, markeredgewidth=1.3, **style)
+        used.add(marker)
+    return used

@@ -1,0 +1,145 @@
+"""Choose what the horizontal axis of curves measures: rounds, messages, bytes or seconds."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+import numpy as np
+
+from vicinal.interface.suggestions import did_you_mean
+from vicinal.runner._limits import LOCKSTEP_MIN_AGENTS
+from vicinal.runner._record.costs import read_costs
+from vicinal.runner._show.figures.canvas import is_narrow
+from vicinal.runner.errors import UserError
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from matplotlib.axes import Axes
+
+    from vicinal.runner._record.columns import Integers, Vector
+    from vicinal.runner._record.timeline import ClockKind
+    from vicinal.runner._show.figures.plotted_run import PlottedRun
+    from vicinal.topologies import LoadedScenario
+
+X_AXES = ("rounds", "messages", "bytes", "seconds")
+_LABELS = {"rounds": "round", "messages": "messages sent by all agents", "bytes": "bytes sent by all agents"}
+
+
+class MissingAxis(UserError):
+    """Raised when a run lacks the quantity of an axis. The message says how to get it."""
+
+
+def parse_axes(x: str | Sequence[str] | None, option: str = "") -> tuple[str, ...]:
+    """Return the axes that the user named, without duplicates. ``option`` prefixes the option's name.
+
+    Raises:
+        UserError: if one is not in ``X_AXES``.
+    """
+    names = () if x is None else (x,) if isinstance(x, str) or not hasattr(x, "__iter__") else tuple(x)
+    for name in names:
+        if name not in X_AXES:
+            raise UserError(
+                f"{option}x {name}: expected {', '.join(X_AXES)}{did_you_mean(str(name), X_AXES)}"
+            )
+    return tuple(dict.fromkeys(names))
+
+
+def explain_missing_axis(loaded: LoadedScenario, x: str, *, lockstep: bool) -> str | None:
+    """Return why a run of this scenario cannot have the axis and what to do, or None if it can."""
+    if x == "seconds":
+        if not lockstep:
+            return None
+        advice = "run it in virtual time or in processes"
+        if len(loaded.agents) >= LOCKSTEP_MIN_AGENTS:
+            advice += f"; from {LOCKSTEP_MIN_AGENTS:,} agents on, virtual time needs a section [faults]"
+        return f"no seconds, because lockstep has no clock; {advice}"
+    if loaded._has_async_agents:
+        why = "async agents have none" if x == "rounds" else "they are counted only for a protocol function"
+        return f"no {x}, because {why}; use --x seconds"
+    if x != "rounds" and loaded.spec.mechanism.name != "protocol":
+        return (
+            f"no {x}, because they are counted by round only for a protocol function; use --x rounds or "
+            "seconds, or `vicinal plot RUN --what messages` for the messages received"
+        )
+    return None
+
+
+def place_on_axis(run: PlottedRun, x: str) -> PlottedRun:
+    """Return the run with ``locate`` mapping its record's rounds to positions on the axis ``x``.
+
+    Raises:
+        MissingAxis: if the run lacks that quantity.
+        UserError: if its file of costs or of the clock is damaged.
+    """
+    if reason := explain_missing_axis(run.loaded, x, lockstep=run.result.mode == "lockstep"):
+        raise MissingAxis(f"{run.label}: {reason}")
+    if x == "rounds":
+        return run
+    return _place_in_time(run) if x == "seconds" else _place_by_costs(run, x)
+
+
+def _place_by_costs(run: PlottedRun, x: str) -> PlottedRun:
+    costs = None if run.directory is None else read_costs(run.directory)
+    if costs is None:
+        raise MissingAxis(
+            f"{run.label}: no {x}, because it has no costs.parquet; a run writes that file when it ends, "
+            "from version 0.6 on, so repeat the run"
+        )
+
+    def locate(rounds: Integers) -> Vector:
+        messages, sizes = costs.sent_until(rounds)
+        return (messages if x == "messages" else sizes).astype(float)
+
+    return replace(run, locate=locate)
+
+
+def _place_in_time(run: PlottedRun) -> PlottedRun:
+    clock = run.clock
+    if clock is None:
+        raise MissingAxis(
+            f"{run.label}: no seconds, because its record does not hold virtual time; a run records that "
+            "from version 0.6 on, so repeat the run"
+        )
+    record = run.record
+    if not len(record):
+        return run
+    if run.result.synchrony == "free" and not clock.tick:
+        record, seconds = clock.resample(record)
+        numbers = np.arange(seconds.size)
+    else:
+        numbers, seconds = clock.date_rounds(record)
+    return replace(run, record=record, locate=lambda rounds: np.interp(rounds, numbers, seconds))
+
+
+def require_common_clock(runs: Sequence[PlottedRun]) -> ClockKind:
+    """Return the kind of clock of runs that all have one.
+
+    Raises:
+        UserError: if some ran in virtual and some in real time.
+    """
+    labels = {run.clock.kind: run.label for run in runs if run.clock is not None}
+    if len(labels) > 1:
+        raise UserError(
+            f"{labels['virtual']} has virtual seconds and {labels['real']} real ones, which cannot share an "
+            "axis; run both in the same mode, or plot them separately"
+        )
+    return next(iter(labels))
+
+
+def format_horizontal_axis(every: Sequence[Axes], x: str, clock: ClockKind = "virtual") -> None:
+    """Give panels the same horizontal axis ``x``, and label it below the last one."""
+    from matplotlib.ticker import EngFormatter
+
+    start = min(0.0, *(axes.dataLim.x0 for axes in every))  # initial values are in round -1
+    end = max(axes.dataLim.x1 for axes in every)
+    for axes in every:
+        axes.set_xlim(start, 1.02 * end if end > 0 else 1.0)
+        axes.locator_params(axis="x", nbins=4 if is_narrow(axes) else 8, integer=x != "seconds")
+        if x == "bytes":
+            axes.xaxis.set_major_formatter(EngFormatter(unit="B"))
+        elif x != "seconds":
+            axes.xaxis.set_major_formatter(lambda value, _: f"{value:,.0f}")
+        axes.tick_params(labelbottom=axes is every[-1])
+    every[-1].set_xlabel(f"{clock} seconds" if x == "seconds" else _LABELS[x])
