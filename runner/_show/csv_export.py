@@ -8,8 +8,9 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from vicinal.runner._record.files import write_file_atomically
-from vicinal.runner._show.data_frame import final_value_columns, outcome_columns
+from vicinal.runner._show.data_frame import final_value_columns, outcome_columns, require_run_directory
 from vicinal.runner._show.declared_tables import TABLE_OF_ROW_KIND, read_table
+from vicinal.runner._show.record_table import read_record_as_lists
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
@@ -22,12 +23,14 @@ if TYPE_CHECKING:
 
 def result_to_csv(result: Result, path: str | os.PathLike[str] | None, of: RowKind) -> str:
     """Return a run's outcome as CSV, and write it to ``path`` if given. This implements ``Result.to_csv``."""
+    if of == "record":
+        return write_csv(read_record_as_lists(require_run_directory(result), result.nodes), path)
     if of in TABLE_OF_ROW_KIND:
         return write_csv(read_table(result, TABLE_OF_ROW_KIND[of]), path)
     if of not in ("agent", "link"):
         raise UserError(
             f"to_csv(of={of!r}): expected 'agent' or 'link', or for convex agents 'bill' or 'period', "
-            "or for dynamic games 'equilibrium'"
+            "or for dynamic games 'equilibrium', or 'record'"
         )
     columns = outcome_columns(result) if of == "agent" else final_value_columns(result, of)
     if not columns[of]:

@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 import importlib
-from typing import TYPE_CHECKING, Any, Literal
+import logging
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Literal, get_args
 
 from vicinal.broker._system.installation import install_command
 from vicinal.interface.suggestions import did_you_mean
 from vicinal.runner._judge.outcome_table import UNMATCHED
 from vicinal.runner._show.declared_tables import TABLE_OF_ROW_KIND, read_table
 from vicinal.runner._show.outcome_text import get_outcome_table
+from vicinal.runner._show.record_table import read_record_columns
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
@@ -18,7 +21,7 @@ if TYPE_CHECKING:
     from vicinal.interface.outcome import NamedColumn
     from vicinal.runner._judge.result import Result
 
-RowKind = Literal["agent", "link", "bill", "period", "equilibrium"]
+RowKind = Literal["agent", "link", "bill", "period", "equilibrium", "record"]
 FrameLibrary = Literal["pandas", "polars", "pyarrow"]
 FRAME_LIBRARIES: tuple[FrameLibrary, ...] = ("pandas", "polars", "pyarrow")  # pyarrow is always installed
 
@@ -33,13 +36,30 @@ def result_to_frame(result: Result, library: FrameLibrary | None, of: RowKind) -
             module = importlib.import_module(name)
         except ImportError:
             continue
-        columns = (
-            read_table(result, TABLE_OF_ROW_KIND[of])
-            if of in TABLE_OF_ROW_KIND
-            else final_value_columns(result, of)
-        )
+        columns = _read_columns(result, of)
         return module.table(columns) if name == "pyarrow" else module.DataFrame(columns)
     raise UserError(f"to_frame({library!r}): {library} is not installed; {install_command(str(library))}")
+
+
+def _read_columns(result: Result, of: RowKind) -> dict[str, Any]:
+    if of == "record":
+        return read_record_columns(require_run_directory(result), result.nodes)
+    if of in TABLE_OF_ROW_KIND:
+        return read_table(result, TABLE_OF_ROW_KIND[of])
+    columns = final_value_columns(result, of)
+    if of not in (kinds := get_args(RowKind)) and not columns[of]:
+        notice = (
+            f"to_frame(of={of!r}): no such rows, so the frame is empty; expected one of {', '.join(kinds)}"
+        )
+        logging.getLogger("vicinal").warning("%s", notice + did_you_mean(str(of), kinds))
+    return columns
+
+
+def require_run_directory(result: Result) -> Path:
+    """Return the directory with a result's record, or raise ``UserError`` if it has none."""
+    if result.run_dir is None:
+        raise UserError(f"{result!r}: has no run directory, and so no record; use a result of `vicinal.run`")
+    return Path(result.run_dir)
 
 
 def final_value_columns(result: Result, of: RowKind = "agent") -> dict[str, list[object]]:

@@ -2,22 +2,27 @@
 
 from __future__ import annotations
 
+import tempfile
 import time
 from dataclasses import dataclass
+from functools import partial
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from vicinal.runner import _limits
 from vicinal.runner._judge.verdict_summary import summarise_verdict
 from vicinal.runner._sweep.measurement import measure_scenario
-from vicinal.runner._sweep.options import EXPECTED_COLUMN
+from vicinal.runner._sweep.options import CURVE_ERROR, EXPECTED_COLUMN
 from vicinal.runner._sweep.options import METRICS as METRICS
 from vicinal.runner._sweep.source import SweepSource, load_sweep_scenario
-from vicinal.runner.errors import Interrupted, UserError
+from vicinal.runner.errors import Interrupted, RunFailed, UserError
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+    from vicinal.runner._judge.result import Result
     from vicinal.runner._sweep.grid import SweepCell
+    from vicinal.topologies import LoadedScenario
 
 MetricsRow = dict[str, Any]
 
@@ -37,6 +42,7 @@ class SweepPlan:
         defaults: the edition of the default settings of a stored sweep, or None to use the scenario's.
         counts_steps: whether ``play_rounds`` holds the steps of a network mechanism, as in version 0.1.
         gain: whether to search each run for the largest gain from a false input.
+        curves: whether each row also holds its run's error curve.
     """
 
     source: SweepSource
@@ -45,6 +51,7 @@ class SweepPlan:
     defaults: int | None = None
     counts_steps: bool = False
     gain: bool = False
+    curves: bool = False
 
     @property
     def settings(self) -> tuple[str, ...]:
@@ -71,6 +78,8 @@ def run_cell(plan: SweepPlan, cell: SweepCell, stopped: Callable[[], bool] = lam
         Interrupted: if ``stopped()`` becomes true.
     """
     row: MetricsRow = {**dict.fromkeys(METRICS), **dict.fromkeys(STATUS_COLUMNS)}
+    if plan.curves:
+        row[CURVE_ERROR] = None  # so that a run which has none is not repeated for it
     began = time.process_time()
     try:
         with _limits.enforce_limits_on_load(plan._execution, again=True):
@@ -79,7 +88,8 @@ def run_cell(plan: SweepPlan, cell: SweepCell, stopped: Callable[[], bool] = lam
         if loaded._expected is not None:
             row[EXPECTED_COLUMN] = True
         gain = plan.gain and "gain" not in loaded.family.measures
-        result, metrics = measure_scenario(loaded, lockstep=plan.lockstep, gain=gain, stopped=stopped)
+        measure = partial(measure_scenario, loaded, lockstep=plan.lockstep, gain=gain, stopped=stopped)
+        result, metrics = _measure_with_curve(measure, loaded, plan, row) if plan.curves else measure()
         row |= metrics
         if (verdict := summarise_verdict(result)).is_inconclusive:
             row[INCONCLUSIVE_KEY] = str(verdict)
@@ -95,3 +105,24 @@ def run_cell(plan: SweepPlan, cell: SweepCell, stopped: Callable[[], bool] = lam
         row["error"] = f"{name}{error}"
     row["cpu_seconds"] = time.process_time() - began
     return row
+
+
+def _measure_with_curve(
+    measure: Callable[..., tuple[Result, MetricsRow]],
+    loaded: LoadedScenario,
+    plan: SweepPlan,
+    row: MetricsRow,
+) -> tuple[Result, MetricsRow]:
+    """Call ``measure``, and enter the run's error curve in ``row``, even if the run fails."""
+    from vicinal.runner._sweep.curves import extract_curve
+
+    mode = "lockstep" if plan.lockstep else "virtual"
+    with tempfile.TemporaryDirectory(prefix="vicinal-") as name:
+        folder = Path(name)
+        try:
+            result, metrics = measure(record_in=folder)
+        except RunFailed:
+            row |= extract_curve(folder, loaded, None, mode)
+            raise
+        row |= extract_curve(folder, loaded, result, mode)
+    return result, metrics

@@ -17,10 +17,18 @@ from importlib.metadata import version
 from typing import TYPE_CHECKING, Any, TypedDict
 
 from vicinal.broker._system.portability import lock_file
+from vicinal.interface._generic.answer_check import CONVERGENCE_MEASURES
 from vicinal.runner._record.files import replace_atomically
 from vicinal.runner._sweep.cell import INCONCLUSIVE_KEY, METRICS, STATUS_COLUMNS
 from vicinal.runner._sweep.grid import SweepCell, convert_grid_values
-from vicinal.runner._sweep.options import EXPECTED_COLUMN
+from vicinal.runner._sweep.options import (
+    CURVE_COLUMNS,
+    CURVE_COUNTS,
+    CURVE_LABEL,
+    CURVE_MEASUREMENTS,
+    CURVE_TOLERANCE,
+    EXPECTED_COLUMN,
+)
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
@@ -38,16 +46,23 @@ RESULT_FILE = "sweep.parquet"
 # version of the default settings. A sweep in format 1 is upgraded when it resumes.
 FORMAT = 2
 _COMPARED = ("scenario", "modules", "overrides", "mode")
+_FUNCTION_KEYS = {"mechanism", "mechanism.function"}  # the keys by which a grid can vary the function
 _COUNTS = ("rounds", "play_rounds", "messages", "bytes", "published", "retransmissions", "restarts", "agents")
 
 
-class _ImportsFlag(TypedDict, total=False):
-    """Whether a sweep's hashes of the user's modules also cover the modules that those import."""
+class _OptionalIdentity(TypedDict, total=False):
+    """The entries of ``sweep.json`` that only some sweeps have.
+
+    Attributes:
+        includes_imports: whether the hashes of the user's modules also cover the modules that those import.
+        grid_modules: the hashes of further modules, which only some values of the grid use.
+    """
 
     includes_imports: bool
+    grid_modules: Mapping[str, str]
 
 
-class SweepIdentity(_ImportsFlag):
+class SweepIdentity(_OptionalIdentity):
     """The settings that identify a sweep, as stored in ``sweep.json``."""
 
     format: int
@@ -60,14 +75,20 @@ class SweepIdentity(_ImportsFlag):
     mode: str
 
 
-def sweep_identity(plan: SweepPlan, loaded: LoadedScenario) -> SweepIdentity:
+def sweep_identity(
+    plan: SweepPlan, loaded: LoadedScenario, variants: Sequence[LoadedScenario] = ()
+) -> SweepIdentity:
     """Return the settings that identify a sweep. A stored sweep resumes only if they are unchanged. They
-    exclude the parameter grid and the seeds, which may change.
+    exclude the parameter grid and the seeds, which may change. ``variants`` are the scenarios of the grid's
+    other values, which may name other code.
     """
     modules = loaded._bundle.digests
     content = (json.loads if loaded.text.lstrip().startswith("{") else tomllib.loads)(loaded.text)
     content.pop("title", None)
-    imports: _ImportsFlag = {"includes_imports": True} if modules else {}
+    optional: _OptionalIdentity = {"includes_imports": True} if modules else {}
+    used = {name: digest for variant in variants for name, digest in variant._bundle.digests.items()}
+    if further := {name: digest for name, digest in used.items() if name not in modules}:
+        optional["grid_modules"] = further
     return {
         "format": FORMAT,
         "scenario": _digest(json.dumps(content, default=str).encode()),
@@ -76,10 +97,21 @@ def sweep_identity(plan: SweepPlan, loaded: LoadedScenario) -> SweepIdentity:
         "defaults": plan.defaults or loaded.spec.defaults,
         "counts_steps": plan.counts_steps,
         "modules": modules,
-        **imports,
+        **optional,
         "overrides": list(plan.overrides),
         "mode": "lockstep" if plan.lockstep else "virtual",
     }
+
+
+def list_all_modules(identity: Mapping[str, Any]) -> dict[str, str]:
+    """Return the hashes of the user's files that any combination of a sweep uses."""
+    return {**identity.get("grid_modules", {}), **identity["modules"]}
+
+
+def has_edited_modules(stored: Mapping[str, Any], current: SweepIdentity) -> bool:
+    """Return whether a file that both sweeps use has changed."""
+    before = list_all_modules(stored)
+    return any(before.get(name, digest) != digest for name, digest in list_all_modules(current).items())
 
 
 def sweep_directory_name(
@@ -155,7 +187,7 @@ class FinishedCells:
         self.directory = directory
         self.done: dict[SweepCell, MetricsRow] = {}
         self._what = what.copy()
-        self._asked = {
+        self._asked: dict[str, Any] = {
             "version": version("vicinal"),
             "grid": {k: list(v) for k, v in grid.items()},
             "seeds": list(seeds),
@@ -201,6 +233,10 @@ class FinishedCells:
         if not before.get("includes_imports") and before["modules"].items() <= self._what["modules"].items():
             before["modules"] = self._what["modules"]
         differs = [key for key in _COMPARED if before[key] != self._what.get(key)]
+        if has_edited_modules(before, self._what):
+            differs = list(dict.fromkeys([*differs, "modules"]))
+        elif "modules" in differs and _FUNCTION_KEYS & {*before.get("grid", ()), *self._asked["grid"]}:
+            differs.remove("modules")  # the grid begins with another function than before
         if before["format"] == 1 and differs == ["scenario"]:
             hint = " (if only the title has changed, resume once with the old title)"
         if differs:
@@ -210,6 +246,10 @@ class FinishedCells:
             )
         for kept in ("defaults", "counts_steps", "text"):
             self._what[kept] = before[kept]
+        # Keep the hashes of modules that this grid does not use, because their rows are kept too.
+        known = list_all_modules(before) | list_all_modules(self._what)
+        if further := {name: digest for name, digest in known.items() if name not in self._what["modules"]}:
+            self._what["grid_modules"] = further
 
     def _read(self) -> None:
         self._file.seek(0)
@@ -239,8 +279,8 @@ class FinishedCells:
     def write_parquet(self, cells: Sequence[SweepCell], grid: Grid) -> Path:
         """Write ``sweep.parquet`` with one row per run, and return its path.
 
-        The columns are the parameters, the seed, ``METRICS``, the mechanism's own metrics and
-        ``STATUS_COLUMNS``.
+        The columns are the parameters, the seed, ``METRICS``, the mechanism's own metrics,
+        ``STATUS_COLUMNS`` and, if some run was asked for its curve, ``CURVE_COLUMNS``.
         """
         import pyarrow as pa
         import pyarrow.parquet as pq
@@ -253,11 +293,17 @@ class FinishedCells:
         schema += [("seed", pa.int64())]
         schema += [(m, pa.int64() if m in (*_COUNTS, "diameter", "steps") else pa.float64()) for m in METRICS]
         own = dict.fromkeys(key for row in rows for key in row if key not in dict(schema))
-        no_metrics = (EXPECTED_COLUMN, *STATUS_COLUMNS, INCONCLUSIVE_KEY)
+        if EXPECTED_COLUMN in own:
+            own |= dict.fromkeys(CONVERGENCE_MEASURES)  # rows of earlier versions lack some
+        no_metrics = (EXPECTED_COLUMN, *STATUS_COLUMNS, INCONCLUSIVE_KEY, *CURVE_COLUMNS)
         schema += [(name, pa.float64()) for name in own if name not in no_metrics]
         if EXPECTED_COLUMN in own:
             schema.append((EXPECTED_COLUMN, pa.bool_()))
         schema += [(name, pa.bool_() if name == "kept" else pa.string()) for name in STATUS_COLUMNS]
+        if own.keys() & CURVE_COLUMNS:
+            schema += [(name, pa.list_(pa.int64())) for name in CURVE_COUNTS]
+            schema += [(name, pa.list_(pa.float64())) for name in CURVE_MEASUREMENTS]
+            schema += [(CURVE_LABEL, pa.string()), (CURVE_TOLERANCE, pa.float64())]
         columns = {name: pa.array([row.get(name) for row in rows], kind) for name, kind in schema}
         path = self.directory / RESULT_FILE
         with replace_atomically(path) as temporary:

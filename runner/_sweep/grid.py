@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import itertools
+import re
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -172,17 +173,23 @@ def list_cells(grid: Grid, seeds: Sequence[int]) -> list[SweepCell]:
 def validate_grid_values(
     source: SweepSource, overrides: Sequence[str], grid: Grid, seed: int
 ) -> LoadedScenario:
+    """Validate the grid as ``load_grid_variants`` does, and return the scenario of one valid combination."""
+    return load_grid_variants(source, overrides, grid, seed)[0]
+
+
+def load_grid_variants(
+    source: SweepSource, overrides: Sequence[str], grid: Grid, seed: int
+) -> list[LoadedScenario]:
     """Check that each value in the grid gives a valid scenario in at least one combination with the other
     parameters.
 
     Individual invalid combinations are allowed. Their errors are recorded when the sweep reaches them.
 
     Returns:
-        The scenario of one valid combination.
+        The scenarios of valid combinations, in which every value of the grid occurs.
     Raises:
         UserError: with the scenario's error, if a value is invalid in every combination tried.
     """
-    good: LoadedScenario | None = None
     tried: dict[tuple[tuple[str, str], ...], LoadedScenario | str] = {}
     for key, value in [(k, v) for k, values in grid.items() for v in values] or [("", "")]:
         first = ""
@@ -191,13 +198,17 @@ def validate_grid_values(
                 tried[combination] = _load_cell_scenario(source, overrides, SweepCell(combination, seed))
             found = tried[combination]
             if not isinstance(found, str):
-                good = good or found
                 break
             first = first or found
         else:
             raise UserError(first.replace("(from --set ", "(from --grid "))
-    assert good is not None
-    return good
+    return [loaded for loaded in tried.values() if not isinstance(loaded, str)]
+
+
+def may_read_seed(loaded: LoadedScenario) -> bool:
+    """Return whether the user's code mentions an attribute ``seed``, such as ``config.seed``."""
+    contents = loaded._bundle.contents
+    return any(re.search(rb"\.seed\b", code) for name, code in contents.items() if name.endswith(".py"))
 
 
 def seeds_matter(source: SweepSource, overrides: Sequence[str], grid: Grid, seeds: Sequence[int]) -> bool:

@@ -32,6 +32,15 @@ ASYNC_AGENT_METRICS = ("messages", "bytes", "virtual_seconds")  # the default fo
 CONVERGENCE_METRICS = ("rounds_to_tolerance", "observed_rate", "distance")
 # Only sweeps with an expected answer have this column. A user's measures may have the names above.
 EXPECTED_COLUMN = "has expected answer"
+# The columns that hold a run's error curve. A list for each axis has the positions of the errors.
+CURVE_ERROR = "curve.error"
+# The errors at ``curve.seconds`` in asynchronous mode, where the agents' ticks are not simultaneous.
+CURVE_ERROR_IN_TIME = "curve.error_in_time"
+CURVE_LABEL = "curve.label"
+CURVE_TOLERANCE = "curve.tolerance"
+CURVE_COUNTS = ("curve.rounds", "curve.messages", "curve.bytes")
+CURVE_MEASUREMENTS = ("curve.seconds", CURVE_ERROR, CURVE_ERROR_IN_TIME)
+CURVE_COLUMNS = (*CURVE_COUNTS, *CURVE_MEASUREMENTS, CURVE_LABEL, CURVE_TOLERANCE)
 MAX_JOBS = 256
 SEEDS_IRRELEVANT_NOTICE = (
     "the seeds change nothing in this scenario, so they repeat the same run and the intervals are "

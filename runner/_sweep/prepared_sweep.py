@@ -13,6 +13,7 @@ from vicinal.runner._show.python_progress import show_finished_runs
 from vicinal.runner._sweep import grid as grids
 from vicinal.runner._sweep.cell import INCONCLUSIVE_KEY
 from vicinal.runner._sweep.finished_cells import FinishedCells
+from vicinal.runner._sweep.options import CURVE_COLUMNS, CURVE_ERROR
 from vicinal.runner._sweep.pool import run_all_cells
 from vicinal.runner._sweep.resuming import (
     default_sweep_directory,
@@ -34,8 +35,8 @@ _MAX_VERDICT_NOTICES = 5  # a reason may contain numbers, and then differs from 
 class PreparedSweep:
     """A validated parameter sweep that is ready to run.
 
-    The attribute ``loaded`` is the scenario for one valid combination of parameters. ``alike`` is true if all
-    seeds give the same run.
+    The attribute ``variants`` holds the scenarios of valid combinations of parameters, in which every value
+    of the grid occurs. ``alike`` is true if all seeds give the same run.
     """
 
     plan: SweepPlan
@@ -43,8 +44,13 @@ class PreparedSweep:
     seeds: Sequence[int]
     cells: Sequence[grids.SweepCell]
     out: Path
-    loaded: LoadedScenario
+    variants: Sequence[LoadedScenario]
     alike: bool
+
+    @property
+    def loaded(self) -> LoadedScenario:
+        """The scenario of the first valid combination."""
+        return self.variants[0]
 
     def run(
         self, jobs: int, *, again: bool, progress: bool | None, warn: Callable[[str], None]
@@ -57,19 +63,14 @@ class PreparedSweep:
         out = self.out
         for warning in grids.overwritten_set_warnings(plan.overrides, self.grid):
             warn(warning)
-        with FinishedCells(out, resumed_identity(out, plan, self.loaded), self.grid, self.seeds) as journal:
-            left = [
-                cell
-                for cell in cells
-                if (row := journal.done.get(cell)) is None
-                or (again if row["error"] is not None else plan.gain and "gain" not in row)
-            ]
+        with FinishedCells(out, resumed_identity(out, plan, self.variants), self.grid, self.seeds) as journal:
+            left = [cell for cell in cells if _needs_run(journal.done.get(cell), plan, again=again)]
             if len(left) < len(cells) and progress:
                 sys.stderr.write(f"{out}: {len(cells) - len(left)} of {len(cells)} runs are already done\n")
             failed = 0
             with show_finished_runs(len(left), progress=progress) as advance:
                 for cell, row in run_all_cells(plan, left, min(jobs, max(1, len(left)))):
-                    journal.add(cell, row)
+                    journal.add(cell, _keep_optional_columns(journal.done.get(cell), row))
                     failed += row["error"] is not None
                     advance(f"{failed} failed" if failed else "")
             rows, path = list(journal.rows(cells, self.grid)), journal.write_parquet(cells, self.grid)
@@ -83,18 +84,47 @@ class PreparedSweep:
         return rows, path
 
 
-def prepare_sweep(plan: SweepPlan, grid: grids.Grid, seeds: Sequence[int], out: Path | None) -> PreparedSweep:
-    """Validate a sweep and choose its output directory. Raise UserError if the sweep is invalid."""
+def _needs_run(row: MetricsRow | None, plan: SweepPlan, *, again: bool) -> bool:
+    """Return whether a cell must run, given its stored row, if it has one."""
+    if row is None or (plan.curves and CURVE_ERROR not in row):
+        return True
+    return again if row["error"] is not None else plan.gain and "gain" not in row
+
+
+def _keep_optional_columns(stored: MetricsRow | None, row: MetricsRow) -> MetricsRow:
+    """Return the row of a repeated run, with any gain and curve that only its stored row has."""
+    if stored is None or stored["error"] is not None:
+        return row
+    if row["error"] is None and "gain" in stored:
+        row = {**row, "gain": row.get("gain", stored["gain"])}
+    if CURVE_ERROR in row:
+        return row
+    return row | {name: stored[name] for name in CURVE_COLUMNS if name in stored}
+
+
+def prepare_sweep(
+    plan: SweepPlan, grid: grids.Grid, seeds: Sequence[int], out: Path | None, axes: Sequence[str] = ()
+) -> PreparedSweep:
+    """Validate a sweep and choose its output directory. ``axes`` are those against which its curves will be
+    drawn. Raise UserError if the sweep is invalid.
+    """
     cells, plan = grids.list_cells(grid, seeds), restore_original_settings(plan, out)
     try:
         with _limits.enforce_limits_on_load(plan._execution, again=True):
-            loaded = grids.validate_grid_values(plan.source, plan.settings, grid, seeds[0])
+            variants = grids.load_grid_variants(plan.source, plan.settings, grid, seeds[0])
     except ScenarioError as error:
         raise UserError(str(error)) from None
-    out = out or default_sweep_directory(Path("runs"), plan, loaded, grid, seeds)
+    loaded = variants[0]
+    if plan.curves:
+        from vicinal.runner._sweep.curves import require_curves
+
+        require_curves(variants, axes, lockstep=plan.lockstep)
+    out = out or default_sweep_directory(Path("runs"), plan, variants, grid, seeds)
     plan = restore_original_settings(plan, out)
     with _limits.enforce_limits_on_load(plan._execution):
         if plan.lockstep and loaded._has_async_agents:
             raise UserError(f"--lockstep: the async agents of {loaded.path} have no rounds; omit it")
         alike = not grids.seeds_matter(plan.source, plan.settings, grid, seeds)
-    return PreparedSweep(plan, grid, seeds, cells, out, loaded, alike)
+    if any(map(grids.may_read_seed, variants)):
+        alike = False
+    return PreparedSweep(plan, grid, seeds, cells, out, variants, alike)

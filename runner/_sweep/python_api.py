@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import logging
 from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -12,17 +13,21 @@ from typing import TYPE_CHECKING, Any
 import pyarrow as pa
 import pyarrow.parquet as pq
 
+from vicinal.interface._importable import find_import_root, import_path_of
 from vicinal.interface.suggestions import did_you_mean
 from vicinal.runner._show.figures import canvas
+from vicinal.runner._show.figures.horizontal_axis import X_AXES, parse_axes
 from vicinal.runner._show.figures.python_api import figure_to_png
 from vicinal.runner._show.frame_libraries import arrow_to_frame, choose_frame_library
 from vicinal.runner._sweep.cell import STATUS_COLUMNS, SweepPlan
+from vicinal.runner._sweep.curve_figure import build_curve_figure
 from vicinal.runner._sweep.figure import draw_metric_panels
 from vicinal.runner._sweep.finished_cells import RESULT_FILE
 from vicinal.runner._sweep.grid import parse_grid
 from vicinal.runner._sweep.options import (
     ASYNC_AGENT_METRICS,
     CONVERGENCE_METRICS,
+    CURVE_COLUMNS,
     DEFAULT_METRICS,
     EXPECTED_COLUMN,
     MAX_JOBS,
@@ -42,6 +47,8 @@ from vicinal.topologies._sections.overrides import Overrides, parse_toml_value, 
 from vicinal.topologies._user_code.user_objects import is_local_function
 
 if TYPE_CHECKING:
+    from matplotlib.figure import Figure
+
     from vicinal.runner._show.data_frame import FrameLibrary
 
 
@@ -53,6 +60,7 @@ def sweep(
     overrides: Overrides = (),
     lockstep: bool = False,
     gain: bool = False,
+    curves: bool = False,
     jobs: int = 1,
     out: str | Path | None = None,
     again: bool = False,
@@ -67,11 +75,12 @@ def sweep(
 
     Args:
         source: a scenario or a graph as for ``run``, or a run directory.
-        grid: dotted scenario key -> its values.
+        grid: dotted scenario key -> its values. Those of ``mechanism.function`` may be functions.
         seeds: the seeds, or their number. By default only seed 0.
         overrides: as for ``run``; they apply to every run.
         lockstep: run without a network, which is faster but counts no bytes.
         gain: add a column ``gain``, the most that ``search_false_inputs`` finds an agent to gain in that run.
+        curves: keep each run's error curve, as lists in the columns ``curve.*``, for ``plot_sweep(x=...)``.
         jobs: the number of processes. With more than one, a script needs ``if __name__ == "__main__":``.
         out: the directory to write to or resume from; by default ``runs/sweep-...``.
         again: retry the runs that raised an error.
@@ -98,13 +107,18 @@ def sweep(
     if isinstance(overrides, Mapping):
         overrides = [f"{key}={_format_as_argument(value)}" for key, value in overrides.items()]
     settings = (overrides,) if isinstance(overrides, str) else tuple(overrides)
+    grid, code_folders = _name_functions(grid or {})
     scenario = _make_picklable_source(source, problem, settings)
+    if isinstance(scenario, InlineScenario):
+        scenario = replace(
+            scenario, code_folders=tuple(dict.fromkeys([*scenario.code_folders, *code_folders]))
+        )
     if isinstance(scenario, InlineScenario) and '"__main__:' in scenario.text:
         # Worker processes cannot import code from the main script or a notebook, and a resumed sweep could
         # not detect edits to that code.
         raise UserError("a sweep cannot use code from the main script or a notebook; move it to a module")
-    axes = parse_grid([_format_axis(key, values) for key, values in (grid or {}).items()], scenario, settings)
-    plan = SweepPlan(scenario, settings, lockstep, gain=gain)
+    axes = parse_grid([_format_axis(key, values) for key, values in grid.items()], scenario, settings)
+    plan = SweepPlan(scenario, settings, lockstep, gain=gain, curves=curves)
     prepared = prepare_sweep(plan, axes, _list_seeds(seeds), None if out is None else Path(out))
     for note in prepared.loaded.notes if isinstance(scenario, str) else ():
         _warn(note)
@@ -118,6 +132,27 @@ def sweep(
 
 def _warn(text: str) -> None:
     logging.getLogger("vicinal").warning("%s", text)
+
+
+def _name_functions(grid: Mapping[str, Iterable[Any]]) -> tuple[dict[str, Iterable[Any]], list[Path]]:
+    """Return the grid with each function as ``module:function``, and the folders of those modules."""
+    named = dict(grid)
+    folders = []
+    for key, values in grid.items():
+        if isinstance(values, str | Mapping) or not isinstance(values, Iterable):
+            continue  # `_format_axis` refuses it
+        listed = list(values)
+        for k, value in enumerate(listed):
+            if is_local_function(value):
+                raise UserError(
+                    f"grid[{key!r}]: a sweep cannot use a lambda, or a function from the main script or a "
+                    "notebook; move it to a module"
+                )
+            if callable(value):
+                listed[k] = import_path_of(value)
+                folders.append(find_import_root(listed[k]))
+        named[key] = listed
+    return named, [folder for folder in folders if folder is not None]
 
 
 def _make_picklable_source(
@@ -164,7 +199,7 @@ def plot_sweep(
     runs: Any,
     metrics: str | Sequence[str] | None = None,
     *,
-    x: str | None = None,
+    x: str | Sequence[str] | None = None,
     interval: str = "student",
     out: str | Path | None = None,
     width: float | str | None = None,
@@ -173,13 +208,15 @@ def plot_sweep(
     headline: bool = True,
     scale: str = "auto",
 ) -> Any:
-    """Plot a sweep's metrics as means over seeds with 95 % confidence intervals, and return the matplotlib
-    figure.
+    """Plot a sweep's metrics as means over seeds with 95 % confidence intervals, or its error curves, and
+    return the matplotlib figure.
 
     Args:
         runs: the frame from ``sweep``, some of its rows, or the sweep's directory.
         metrics: the columns to plot, each in its own panel.
         x: the key on the horizontal axis; by default the first. The other keys distinguish the lines.
+            With ``rounds``, ``messages``, ``bytes`` or ``seconds``, or several of them, the figure shows the
+            curves of ``sweep(curves=True)`` instead: a median with a band for each combination.
         interval: ``student`` or ``bootstrap``.
         out: the file to write. It and the remaining arguments are those of ``plot``.
     Raises:
@@ -190,17 +227,24 @@ def plot_sweep(
     if not (table.num_rows and {"cell", "seed", "error", "kept"} <= set(names)):
         raise UserError("plot_sweep: expected at least one row of a sweep, with all its columns")
     keys = names[names.index("cell") + 1 : names.index("seed")]
-    shown = _select_metrics(table, [metrics] if isinstance(metrics, str) else metrics)
-    _require_choice("x", x, keys)
     _require_choice("interval", interval, INTERVAL_METHODS)
-    keys.sort(key=lambda key: key != x)
-    summary = summarise_by_parameters(table.to_pylist(), keys, shown, interval)
-    title = Path(runs).resolve().name if isinstance(runs, str | Path) else "Sweep"
+    if x is None or (isinstance(x, str) and x not in X_AXES):
+        shown = _select_metrics(table, [metrics] if isinstance(metrics, str) else metrics)
+        _require_choice("x", x, [*keys, *X_AXES] if CURVE_COLUMNS[0] in names else keys)
+        keys.sort(key=lambda key: key != x)
+        title = Path(runs).resolve().name if isinstance(runs, str | Path) else "Sweep"
+        build = partial(_build_metric_figure, table, keys, shown, interval, title)
+    else:
+        axes = parse_axes(x)
+        if metrics:
+            raise UserError(
+                f"x {', '.join(axes)}: the curves show the error, not metrics; omit one of the two"
+            )
+        build = partial(build_curve_figure, table.to_pylist(), keys, axes)
     try:
         look = canvas.make_figure_style(width, font, font_size, headline=headline, scale=scale)
         with canvas.require_matplotlib().rc_context(look.rc_params):
-            figure = canvas.create_empty_figure((look.width, look.height_factor * (1.4 + 2.0 * len(shown))))
-            draw_metric_panels(figure, title if headline else None, summary, keys, shown, interval, scale)
+            figure = build(look)
             if out is not None:
                 canvas.save_figure(figure, out, look.dpi)
     except canvas.PlotUnavailable as error:
@@ -211,10 +255,24 @@ def plot_sweep(
     return figure
 
 
+def _build_metric_figure(
+    table: pa.Table,
+    keys: Sequence[str],
+    metrics: Sequence[str],
+    interval: str,
+    title: str,
+    look: canvas.FigureStyle,
+) -> Figure:
+    summary = summarise_by_parameters(table.to_pylist(), keys, metrics, interval)
+    figure = canvas.create_empty_figure((look.width, look.height_factor * (1.4 + 2.0 * len(metrics))))
+    draw_metric_panels(figure, title if look.headline else None, summary, keys, metrics, interval, look.scale)
+    return figure
+
+
 def _select_metrics(table: pa.Table, metrics: Sequence[str] | None) -> list[str]:
     """Return the metrics that the user named, or the defaults. Raise ``UserError`` if the sweep lacks one."""
     names = table.column_names
-    no_metrics = (EXPECTED_COLUMN, *STATUS_COLUMNS)
+    no_metrics = (EXPECTED_COLUMN, *STATUS_COLUMNS, *CURVE_COLUMNS)
     known = [name for name in names[names.index("seed") + 1 :] if name not in no_metrics]
     shown = list(metrics or _choose_default_metrics(table))
     if "gain" in shown and "gain" not in known:

@@ -11,6 +11,8 @@ from vicinal.runner._sweep.finished_cells import (
     CELLS_FILE,
     FORMAT,
     MANIFEST_FILE,
+    has_edited_modules,
+    list_all_modules,
     parse_finished_cells,
     read_manifest,
     sweep_directory_name,
@@ -45,13 +47,19 @@ def restore_original_settings(plan: SweepPlan, directory: Path | None) -> SweepP
 
 
 def default_sweep_directory(
-    parent: Path, plan: SweepPlan, loaded: LoadedScenario, grid: Grid, seeds: Sequence[int]
+    parent: Path, plan: SweepPlan, variants: Sequence[LoadedScenario], grid: Grid, seeds: Sequence[int]
 ) -> Path:
     """Return the directory for a sweep without ``--out``. If any version of vicinal has run the same sweep
     before, return that sweep's directory; otherwise return a new path.
     """
-    current = sweep_identity(plan, loaded)
+    loaded = variants[0]
+    current = sweep_identity(plan, loaded, variants)
     own = parent / sweep_directory_name(loaded, current, grid, seeds)
+    has_manifest = (own / MANIFEST_FILE).is_file()
+    if has_manifest and has_edited_modules(read_manifest(own / MANIFEST_FILE), current):
+        # The usual name covers only the modules of the grid's first combination.
+        current["modules"] = list_all_modules(current)
+        return parent / sweep_directory_name(loaded, current, grid, seeds)
     if own.exists():
         return own
     for manifest in sorted(parent.glob(f"sweep-{loaded.spec.name}-*/{MANIFEST_FILE}")):
@@ -69,14 +77,15 @@ def default_sweep_directory(
     return own
 
 
-def resumed_identity(directory: Path, plan: SweepPlan, loaded: LoadedScenario) -> SweepIdentity:
+def resumed_identity(directory: Path, plan: SweepPlan, variants: Sequence[LoadedScenario]) -> SweepIdentity:
     """Return the settings that identify the requested sweep (see ``sweep_identity``). The sweep stored in
     ``directory`` can resume only if its settings match them.
 
     If the stored sweep has an equivalent scenario, the stored hash of the scenario's text replaces the
     current one, so that the sweep can resume.
     """
-    current = sweep_identity(plan, loaded)
+    loaded = variants[0]
+    current = sweep_identity(plan, loaded, variants)
     if (directory / MANIFEST_FILE).is_file():
         stored = read_manifest(directory / MANIFEST_FILE)
         if _is_same_scenario(directory, stored, plan, loaded):

@@ -53,13 +53,14 @@ def main(arguments: argparse.Namespace) -> int:
     """
     from vicinal.runner._show.csv_export import write_csv
     from vicinal.runner._show.figures.plotted_run import open_runs
+    from vicinal.runner._show.record_table import read_record_as_lists
 
     if (sweep := arguments.run / "sweep.parquet").is_file():
         if arguments.table:
             raise UserError(f"--table {arguments.table}: {arguments.run} is a sweep with one table; omit it")
         text = write_csv(_read_sweep(sweep), arguments.out)
     elif arguments.table == "record":
-        text = write_csv(_read_record(arguments.run), arguments.out)
+        text = write_csv(read_record_as_lists(arguments.run, {}), arguments.out)
     else:
         (run,) = open_runs([arguments.run])
         if not run.ended:
@@ -73,30 +74,13 @@ def main(arguments: argparse.Namespace) -> int:
 def _read_sweep(path: Path) -> dict[str, list[object]]:
     import pyarrow.parquet as pq
 
+    from vicinal.runner._sweep.options import CURVE_COLUMNS
+
     try:
-        return dict(pq.ParquetFile(path).read().to_pydict())
+        table = pq.ParquetFile(path).read()
+        # A cell of a spreadsheet cannot hold a curve.
+        return dict(
+            table.select([name for name in table.column_names if name not in CURVE_COLUMNS]).to_pydict()
+        )
     except (OSError, ValueError) as error:
         raise UserError(f"{path}: not a valid Parquet file: {error}") from None
-
-
-def _read_record(directory: Path) -> dict[str, list[object]]:
-    from vicinal.node.protocol._async_rules import has_async_agents
-    from vicinal.runner._record import parquet
-    from vicinal.runner._record.directory import read_json_object, read_meta
-    from vicinal.runner._record.stored_view import VIEW_FILE
-
-    read_meta(directory)
-    record = parquet.read_record(directory)
-    if record.unreadable:
-        raise UserError(f"{record.unreadable[0]}: not a valid Parquet record")
-    position: dict[str, list[object]] = {"epoch": record.epoch.tolist(), "round": record.round.tolist()}
-    view = directory / VIEW_FILE
-    if view.is_file() and has_async_agents(rules := read_json_object(view).get("rules", {})):
-        position = {"seconds": (record.round * rules["tick"]).round(9).tolist()}
-    return {
-        "agent": [record.agents[k] for k in record.agent],
-        **position,
-        "time": record.time.tolist(),
-        "name": [record.names[k] for k in record.name],
-        "value": record.value.tolist(),
-    }

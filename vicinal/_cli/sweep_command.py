@@ -10,11 +10,13 @@ from dataclasses import asdict
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from vicinal._cli.plot_command import read_axes_option, select_output_format, split_comma_options
 from vicinal._cli.scenario_arguments import add_scenario_arguments
 from vicinal.broker._system.processors import count_usable_processors
 from vicinal.runner._sweep.options import (
     ASYNC_AGENT_METRICS,
     CONVERGENCE_METRICS,
+    CURVE_ERROR,
     DEFAULT_METRICS,
     MAX_JOBS,
     METRICS,
@@ -42,12 +44,14 @@ EXAMPLES = """examples:
   vicinal sweep summary-tree-31 --grid topology.agents=31,127 --grid mechanism.variant=anchored,weighted \\
       --seeds 0-9 --lockstep --jobs 2 --metric play_rounds --metric messages
   vicinal sweep consensus-ratio-er-31 --seeds 0-99 --interval bootstrap --out averages
+  vicinal sweep gossip.toml --grid mechanism.function=gossip:exact,gossip:compressed --curves --x rounds,bytes
 
 metrics (a mechanism may add more):
 """
 _METRICS = METRICS | {"gain": "the most that deviate --search finds an agent to gain"}
 EXAMPLES += "".join(f"  {name:<16} {meaning}\n" for name, meaning in _METRICS.items())
-EXAMPLES += "with mechanism.expected also rounds_to_tolerance and observed_rate, which are then shown\n"
+EXAMPLES += "with mechanism.expected also rounds_to_tolerance and observed_rate, which are then shown,\n"
+EXAMPLES += "and bytes_to_tolerance and seconds_to_tolerance\n"
 MAX_METRICS = 6
 
 
@@ -78,6 +82,18 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
             f"metric to print and plot (repeatable; default: {', '.join(DEFAULT_METRICS)}); "
             "the Parquet file contains all metrics but gain only if it is named"
         ),
+    )
+    parser.add_argument(
+        "--curves",
+        action="store_true",
+        help="keep each run's error curve, and draw a median with a band for each combination in curves.png",
+    )
+    parser.add_argument(
+        "--x",
+        action="append",
+        metavar="AXIS,...",
+        help="horizontal axis of the curves: rounds (default), messages, bytes or seconds; several give a "
+        "panel each; implies --curves",
     )
     parser.add_argument(
         "--interval",
@@ -119,8 +135,16 @@ def main(arguments: argparse.Namespace) -> int:
     seeds = parse_seed_range(arguments.seeds)
     grid = grids.parse_grid(arguments.grid, arguments.scenario, arguments.overrides)
     gain = "gain" in (arguments.metrics or ())
-    plan = SweepPlan(arguments.scenario, tuple(arguments.overrides), arguments.lockstep, gain=gain)
-    sweep = prepare_sweep(plan, grid, seeds, arguments.out)
+    axes = read_axes_option(arguments)
+    curves = bool(axes or getattr(arguments, "curves", False))
+    if curves:
+        from vicinal.runner._sweep.curve_figure import require_few_combinations
+
+        require_few_combinations(math.prod(map(len, grid.values())))
+    plan = SweepPlan(
+        arguments.scenario, tuple(arguments.overrides), arguments.lockstep, gain=gain, curves=curves
+    )
+    sweep = prepare_sweep(plan, grid, seeds, arguments.out, axes)
     loaded, alike = sweep.loaded, sweep.alike
     metrics = select_metrics(
         arguments,
@@ -128,7 +152,8 @@ def main(arguments: argparse.Namespace) -> int:
         ASYNC_AGENT_METRICS if loaded._has_async_agents else DEFAULT_METRICS,
     )
     errors = Console(stderr=True, emoji=False)
-    drawn = loaded.spec.record.plot and warn_unless_matplotlib(errors)
+    has_matplotlib = (loaded.spec.record.plot or curves) and warn_unless_matplotlib(errors)
+    drawn = loaded.spec.record.plot and has_matplotlib
 
     def say(text: str) -> None:
         errors.print(text, markup=False, highlight=False, soft_wrap=True)
@@ -143,24 +168,45 @@ def main(arguments: argparse.Namespace) -> int:
     if not arguments.metrics and has_convergence_metrics(rows):
         metrics = CONVERGENCE_METRICS
     rows = [{**dict.fromkeys(metrics), **row} for row in rows]
-    return _report_summary(
+    status = _report_summary(
         arguments, str(loaded.spec.name), rows, list(grid), metrics, result, drawn=drawn, alike=alike
     )
+    # If every run raised an error before its first round, the summary has said all there is to say.
+    if curves and has_matplotlib and any(row["error"] is None or row[CURVE_ERROR] for row in rows):
+        picture = _save_curves(rows, list(grid), axes, result.parent)
+        if not arguments.json:
+            sys.stdout.write(f"curves: {picture}\n")
+    return status
+
+
+def _save_curves(
+    rows: Sequence[dict[str, Any]], keys: Sequence[str], axes: Sequence[str], directory: Path
+) -> Path:
+    from vicinal.runner._show.figures.canvas import FigureStyle, require_matplotlib, save_figure
+    from vicinal.runner._sweep.curve_figure import build_curve_figure
+
+    look = FigureStyle()
+    path = directory / "curves.png"
+    with require_matplotlib().rc_context(look.rc_params):
+        save_figure(build_curve_figure(rows, keys, axes, look), path, look.dpi)
+    return path
 
 
 def plot_stored_sweep(arguments: argparse.Namespace) -> int:
-    """Plot a stored sweep for ``vicinal plot``. The option ``--what`` selects the metrics to plot."""
-    from vicinal._cli.plot_command import select_output_format, split_comma_options
+    """Plot a stored sweep for ``vicinal plot``. ``--what`` selects its metrics, and ``--x`` its curves."""
     from vicinal.runner._sweep.python_api import plot_sweep
 
     if len(arguments.runs) > 1 or arguments.agents:
         raise UserError("a sweep is plotted alone; omit other directories and --agents")
-    out, suffix = arguments.out or arguments.runs[0] / "sweep", select_output_format(arguments)
+    axes = read_axes_option(arguments)
+    out = arguments.out or arguments.runs[0] / ("curves" if axes else "sweep")
+    suffix = select_output_format(arguments)
     out = out if out.suffix else out.with_name(f"{out.name}.{suffix}")
     style = {name: getattr(arguments, name) for name in ("width", "font", "font_size")}
     plot_sweep(
         arguments.runs[0],
         split_comma_options(arguments.what),
+        x=axes or None,
         out=out,
         headline=not arguments.no_title,
         scale=getattr(arguments, "scale", "auto"),

@@ -1,0 +1,50 @@
+"""A run's record as the columns of a table, for data frames and CSV."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from vicinal.node.protocol._async_rules import has_async_agents
+from vicinal.runner._record import parquet
+from vicinal.runner._record.directory import read_json_object, read_meta
+from vicinal.runner._record.stored_view import VIEW_FILE
+from vicinal.runner.errors import UserError
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+    from pathlib import Path
+
+
+def read_record_columns(directory: Path, nodes: Mapping[str, object]) -> dict[str, Any]:
+    """Return the whole record of a run, with a list for each column of text and an array for the others.
+
+    Args:
+        directory: the run directory.
+        nodes: agent id -> what stands for it in the column ``agent``; by default the id.
+    Raises:
+        UserError: if it is not a run directory, or the record is damaged.
+    """
+    read_meta(directory)
+    record = parquet.read_record(directory)
+    if record.unreadable:
+        raise UserError(f"{record.unreadable[0]}: not a valid Parquet record")
+    position: dict[str, Any] = {"epoch": record.epoch, "round": record.round}
+    view = directory / VIEW_FILE
+    if view.is_file() and has_async_agents(rules := read_json_object(view).get("rules", {})):
+        position = {"seconds": np.round(record.round * rules["tick"], 9)}
+    agents = [nodes.get(agent, agent) for agent in record.agents]
+    return {
+        "agent": [agents[k] for k in record.agent.tolist()],
+        **position,
+        "time": record.time,
+        "name": [record.names[k] for k in record.name.tolist()],
+        "value": record.value,
+    }
+
+
+def read_record_as_lists(directory: Path, nodes: Mapping[str, object]) -> dict[str, list[object]]:
+    """Return ``read_record_columns`` with plain Python numbers."""
+    columns = read_record_columns(directory, nodes)
+    return {name: cells if isinstance(cells, list) else cells.tolist() for name, cells in columns.items()}
