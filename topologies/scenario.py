@@ -326,7 +326,9 @@ class LoadedScenario:
         if spec.recovery.on_state_loss == "restart":
             del plain["recovery"]["on_state_loss"]  # older runs lack this key too
         if plugins.names_async_agents(spec.mechanism.name):
-            del plain["stopping"]  # such a scenario may not have this section
+            stopping = plain.pop("stopping")  # such a scenario has this section only for an expected answer
+            if "expected" in plain["mechanism"]:
+                plain["stopping"] = {key: stopping[key] for key in ("tolerance", "scale") if key in stopping}
         plain["topology"] = {"nodes": list(self.agents), "edges": edges, "directed": self.directed}
         if self.labels:
             plain["topology"]["labels"] = self.labels

@@ -10,10 +10,17 @@ from typing import TYPE_CHECKING, Any, NamedTuple, Never, SupportsFloat
 
 from vicinal.node._async.history import Operation, Recorder
 from vicinal.node._async.store import Store
-from vicinal.node.protocol._measurement_names import MAX_COLUMNS, MEASUREMENT_NAME_RULE, is_measurement_name
+from vicinal.node.protocol._measurement_names import (
+    MAX_COLUMNS,
+    MAX_RECORDED_ENTRIES,
+    MEASUREMENT_NAME_RULE,
+    is_measurement_name,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping, MutableMapping
+
+    from numpy.typing import ArrayLike
 
     from vicinal.node._async.port import Port
 
@@ -141,15 +148,17 @@ class Node:
         if not self._port.closed:
             record_return(op.result)
 
-    def record(self, **numbers: SupportsFloat) -> None:
+    def record(self, **numbers: SupportsFloat | ArrayLike) -> None:
         """Set measurements. A recorded run samples their latest values every ``synchrony.tick`` seconds.
 
+        An array ``x`` is recorded as ``x.0``, ``x.1``, ... in row-major order.
+
         Raises:
-            TypeError: if a value is not a number.
-            ValueError: if it is not finite, or the recorder does not accept its name.
+            TypeError: if a value is neither a number nor an array of numbers.
+            ValueError: if it is not finite or too long, or the recorder does not accept its name.
         """
         known = self._port.measurements
-        for name, value in numbers.items():
+        for name, value in _list_entries(numbers):
             if name not in known:
                 if not is_measurement_name(name):
                     raise ValueError(
@@ -165,3 +174,21 @@ class Node:
                 raise ValueError(f"record: {name} is {value!r}; expected a finite number")
             if not self._port.closed:
                 known[name] = float(value)
+
+
+def _list_entries(measurements: Mapping[str, Any]) -> Iterator[tuple[str, Any]]:
+    """Yield the name and value of each measurement, and of an array those of each entry."""
+    for name, value in measurements.items():
+        if not (isinstance(value, list | tuple) or getattr(value, "shape", ())):
+            yield name, value
+            continue
+        import numpy as np
+
+        entries = np.asarray(value, object).ravel().tolist()
+        if len(entries) > MAX_RECORDED_ENTRIES:
+            raise ValueError(
+                f"record: {name} has {len(entries):,} entries; expected at most {MAX_RECORDED_ENTRIES:,}, or "
+                "a number such as a norm"
+            )
+        for k, entry in enumerate(entries):
+            yield (f"{name}.{k}" if len(entries) > 1 else name), entry

@@ -20,6 +20,8 @@ ASYNC_AGENT_SETTINGS: dict[str, dict[str, object]] = {
     "synchrony": {"mode": "free"},
     "recovery": {"restart": True, "durable": "round"},
 }
+# The rule by which each agent adds its last measurement ``estimate`` to its result, for the expected answer.
+REPORTS_ESTIMATE = "reports_estimate"
 # The ``kind`` in the progress reports of an async agent that has subscribed.
 ASYNC_KIND = "async-def"
 INTERCEPT_NEEDS_SIMULATION = (

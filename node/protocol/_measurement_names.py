@@ -14,6 +14,9 @@ if TYPE_CHECKING:
 # The maximum number of measurement names in a batch. This many names of maximum length still fit into one
 # message.
 MAX_COLUMNS = 8192
+# Longer arrays are not recorded. Each entry is a row of the record for every agent and round, so the weights
+# of a model would take more time and space than the run itself.
+MAX_RECORDED_ENTRIES = 1000
 # Measurement names are restricted so that analysis tools accept them as column names without quoting.
 _NAME_PATTERN = re.compile(r"[A-Za-z][A-Za-z0-9_.-]{0,63}\Z")
 MEASUREMENT_NAME_RULE = "a letter followed by at most 63 letters, digits, '_', '.' or '-'"

@@ -19,6 +19,7 @@ from vicinal.node._process.async_agents.reports import (
     build_async_counters,
     build_async_report,
     build_async_result,
+    report_estimate,
     sample_number,
 )
 from vicinal.node.protocol._async_rules import ASYNC_KIND, to_user_config
@@ -178,6 +179,7 @@ def _collect_reports(
             returned=name in snapshot.results,
             value=snapshot.results.get(name),
         )
+        result |= report_estimate(parts[name].rules, member.measurements)
         report = build_async_report(parts[name], result | {"verdicts": verdicts}, counters)
         reports[name] = {**report, **restarts}
     return reports

@@ -6,6 +6,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import MISSING, dataclass, field, fields, replace
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from vicinal.interface import plugins
@@ -34,6 +35,7 @@ from vicinal.runner._judge.reported_outcomes import (
 from vicinal.runner._judge.result_defaults import fill_report_defaults, require_outcome_fields
 from vicinal.runner._judge.run_statistics import RunReports, RunStatistics, compute_run_statistics
 from vicinal.runner._judge.shared_capacity import check_shared_capacity, measure_shared_capacity
+from vicinal.runner._judge.tolerance_costs import add_costs_to_tolerance
 from vicinal.runner._judge.units import Units
 from vicinal.runner._judge.verdict_summary import summarise_verdict
 from vicinal.runner._record.history_file import read_history_if_kept
@@ -41,7 +43,6 @@ from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
-    from pathlib import Path
 
     from vicinal.interface.checks import Check
     from vicinal.interface.game import Results
@@ -155,7 +156,7 @@ class Result(RunStatistics):
         Args:
             library: the data frame library. By default, the first installed of pandas, polars and pyarrow.
             of: whether the rows are agents or links. Convex agents also have ``"bill"`` and ``"period"``,
-                and dynamic games ``"equilibrium"``.
+                and dynamic games ``"equilibrium"``. ``"record"`` gives every recorded measurement instead.
         Raises:
             UserError: if the library is not installed.
         """
@@ -314,7 +315,10 @@ class Result(RunStatistics):
         if isinstance(reason := self.numbers.get("infeasible"), str):
             return f"infeasible: {reason}{self.trouble}"
         if self._tick_seconds:
-            return "; ".join(f"{law.name} {law.flaw}" for law in self._broken)
+            return "; ".join(
+                f"{law.name} {law.flaw or f'{law.text}, tolerance {law.tolerance:.3g}'}"
+                for law in self._broken
+            )
         broken = [
             f"{law.name} {law.text}, {law.flaw or f'tolerance {law.tolerance:.3g}'}" for law in self._broken
         ]
@@ -347,6 +351,7 @@ def evaluate_reports(
     foreseen: Mapping[str, Any] | None = None,
     thorough: bool = False,
     warn: Callable[[str], None] = lambda text: None,
+    record_in: Path | None = None,
 ) -> Result:
     """Evaluate the agents' reports with full knowledge of the scenario.
 
@@ -357,6 +362,7 @@ def evaluate_reports(
         foreseen: the values that the pre-run check, ``precheck.require_solvable``, returned.
         thorough: whether to include checks that take seconds, for ``vicinal check``.
         warn: receives notices about the result.
+        record_in: the folder of the record, if the run has no directory.
     Raises:
         RunFailed: if the reports contradict each other.
         UserError: if a user's mechanism omits a declared field or returns a reserved name.
@@ -391,6 +397,9 @@ def evaluate_reports(
         stalled=stall_reason,
     )
     _reject_reserved_names(mechanism, numbers, result)
+    if not thorough:  # no check depends on them
+        directory = record_in if ended.run_dir is None else Path(ended.run_dir)
+        add_costs_to_tolerance(result, loaded, record, directory)
     # ``vicinal check`` makes this comparison itself. A run that failed need not have a consistent outcome.
     if not thorough and can_recompute_outcome(mechanism) and result.has_passed():
         mismatch = compare_reported_outcomes(loaded, ended.reports, run, numbers, warn)

@@ -123,12 +123,6 @@ def test_an_invalid_answer_is_refused_before_the_run(run, tmp_path, arguments, c
     assert not list(tmp_path.iterdir())
 
 
-def test_async_agents_refuse_an_expected_answer(run):
-    mechanism = {"name": "async", "function": "agents:agent", "expected": 1.0}
-    with pytest.raises(ScenarioError, match=r"mechanism.expected: unknown key"):
-        run(protocol=None, rules=None, expected=None, mechanism=mechanism)
-
-
 def test_an_agent_that_is_down_for_good_is_named_and_not_judged(run):
     crash = {"kind": "crash", "at": 0.1, "agents": ["3"], "down": "forever"}
     overrides = {"faults.event": [crash], "recovery.on_down": "continue", "recovery.grace": 1.0}

@@ -151,10 +151,10 @@ class _ScenarioBuilder:
             )
         if (expected := self._arguments.get("expected")) is not None:
             section = data.get("mechanism")
-            if not isinstance(section, dict) or section.get("name") != "protocol":
+            if not isinstance(section, dict) or section.get("name") not in ("protocol", "async"):
                 raise ScenarioError(
                     f"{self._draft.path}: expected: given without a protocol function; expected it together "
-                    "with protocol=, because other mechanisms have their own checks"
+                    "with protocol= or async agents, because other mechanisms have their own checks"
                 )
             section["expected"] = to_builtin_types(expected)
         settings = self._arguments.get("environment")

@@ -29,6 +29,7 @@ from vicinal.node._process.async_agents.reports import (
     build_async_counters,
     build_async_report,
     build_async_result,
+    report_estimate,
     sample_number,
 )
 from vicinal.node._process.async_agents.steps import AgentTasks, Spinning
@@ -193,6 +194,7 @@ class HostedAsyncAgent:
             return self._fail(f"agent {self.id}: {invalid}")
         now = min(self._clock(), self._duration)
         result = build_async_result(now, state, returned=bool(returned), value=returned and returned[0])
+        result |= report_estimate(self._part.rules, self._port.measurements)
         self._sample()
         self._commit(result)
         if not self._port.closed:

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
+from vicinal.node.protocol._async_rules import REPORTS_ESTIMATE
+
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
@@ -22,6 +24,21 @@ def build_async_result(
 ) -> dict[str, object]:
     """Return an async agent's result. ``state`` is None if the agent was down when the run ended."""
     return {"value": value, "returned": returned, "state": state, "ended_at": ended_at}
+
+
+def report_estimate(rules: Mapping[str, object], measurements: Mapping[str, float]) -> dict[str, object]:
+    """Return the entry of a result that holds the entries of the last ``estimate``, if the rules ask for it.
+
+    An agent that runs until the end returns nothing, and the record may not cover it.
+    """
+    if not rules.get(REPORTS_ESTIMATE):
+        return {}
+    if "estimate" in measurements:
+        return {"estimate": [measurements["estimate"]]}
+    entries: list[float] = []
+    while (name := f"estimate.{len(entries)}") in measurements:
+        entries.append(measurements[name])
+    return {"estimate": entries} if entries else {}
 
 
 def build_async_counters(

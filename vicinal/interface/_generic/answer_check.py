@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from numpy.typing import NDArray
 
     from vicinal.interface._generic.expected_answer import ExpectedAnswer
-    from vicinal.interface.game import Amounts, FinishedRun, Results
+    from vicinal.interface.game import FinishedRun, Results
     from vicinal.runner._record.parquet import Record
 
 EXPECTED_CHECK = "expected"
@@ -28,6 +28,8 @@ EXPECTED_CHECK = "expected"
 CONVERGENCE_MEASURES = {
     "rounds_to_tolerance": "rounds after which every agent's estimate stays within the tolerance",
     "observed_rate": "factor by which the estimates' error changes per round",
+    "bytes_to_tolerance": "bytes that the agents' function sent in the rounds to the tolerance",
+    "seconds_to_tolerance": "seconds after which every agent's estimate stays within the tolerance",
 }
 
 
@@ -35,12 +37,12 @@ def evaluate_answer(expected: ExpectedAnswer, run: FinishedRun) -> dict[str, Any
     """Return the numbers of a run with an expected answer; see docs/reference/protocol-functions.md."""
     numbers = compare_return_values(expected, run.results)
     numbers |= dict.fromkeys(CONVERGENCE_MEASURES)
-    if expected.entries > MAX_RECORDED_ENTRIES:
+    if not 0 < expected.entries <= MAX_RECORDED_ENTRIES:
         return numbers
     numbers["expected"] = {i: value.tolist() for i, value in expected.values.items() if i in run.results}
     if run.record is None or ESTIMATE not in run.record.measurements or numbers["error"] is None:
         return numbers
-    rounds, errors = _measure_errors(run.record, _flatten(numbers["expected"]), expected.scale)
+    rounds, errors = _measure_errors(run.record, numbers["expected"], expected.scale)
     if not rounds.size:
         numbers["estimate_mismatch"] = True
     elif not run.free:
@@ -54,7 +56,8 @@ def evaluate_answer(expected: ExpectedAnswer, run: FinishedRun) -> dict[str, Any
 def compare_return_values(expected: ExpectedAnswer, results: Results) -> dict[str, Any]:
     """Return the largest error of the return values and the agent that has it.
 
-    If a value cannot be compared, the error is None and ``mismatch`` says why.
+    If a value cannot be compared, the error is None and ``mismatch`` says why. It is also None if no agent is
+    judged.
     """
     numbers: dict[str, Any] = {
         "error": None,
@@ -62,12 +65,18 @@ def compare_return_values(expected: ExpectedAnswer, results: Results) -> dict[st
         "error_scale": expected.scale,
         "not_judged": [agent for agent in expected.values if agent not in results],
     }
+    if left_out := expected.left_out:
+        numbers["left_out"] = left_out
     errors = {}
     for agent, result in results.items():
+        if agent not in expected.values:
+            continue
         returned, wanted = to_number_array(result["value"]), expected.values[agent]
         if returned is None or returned.shape != wanted.shape:
             return numbers | {"mismatch": _explain_mismatch(agent, result["value"], expected)}
         errors[agent] = float(_scale_differences(returned, wanted, expected.scale).max())
+    if not errors:
+        return numbers
     worst = max(errors, key=errors.__getitem__)
     return numbers | {"error": errors[worst], "worst_agent": worst}
 
@@ -83,7 +92,9 @@ def _explain_mismatch(agent: str, value: object, expected: ExpectedAnswer) -> st
     returned, wanted = to_number_array(value), expected.values[agent]
     got = format_for_error(value) if returned is None else _describe_shape(returned)
     text = f"agent {agent} returned {got}, but expected is {_describe_shape(wanted)}"
-    if wanted.shape == (len(expected.values),):
+    if value is None and expected.loaded._has_async_agents:
+        text += f"; return it, or call node.record({ESTIMATE}=...)"
+    elif wanted.shape == (len(expected.loaded.agents),):
         text += "; for one value per agent, use a dict"
     return text
 
@@ -96,8 +107,24 @@ def _flatten(values: Mapping[str, Any]) -> dict[str, list[float]]:
     return {agent: np.ravel(value).tolist() for agent, value in values.items()}
 
 
+def measure_agent_errors(
+    record: Record, expected: Mapping[str, Any], scale: float
+) -> tuple[NDArray[np.int64], NDArray[np.float64], tuple[str, ...]]:
+    """Return the recorded rounds, the error of each estimate with shape (rounds, agents), and the agents.
+
+    The error is NaN without an estimate, and if the expected value is absent or has another length.
+    """
+    targets = _flatten(expected)
+    rounds, values, agents = record.goods(ESTIMATE)
+    errors = np.full(values.shape[:2], np.nan)
+    if judged := [k for k, agent in enumerate(agents) if len(targets.get(agent, ())) == values.shape[2]]:
+        differences = _scale_differences(values[:, judged], [targets[agents[k]] for k in judged], scale)
+        errors[:, judged] = np.fmax.reduce(differences, axis=2)
+    return rounds, errors, agents
+
+
 def _measure_errors(
-    record: Record, targets: Amounts, scale: float
+    record: Record, expected: Mapping[str, Any], scale: float
 ) -> tuple[NDArray[np.int64], NDArray[np.float64]]:
     """Return the recorded rounds of the last epoch, and the largest error of an estimate in each.
 
@@ -105,12 +132,8 @@ def _measure_errors(
     """
     largest: dict[int, float] = {}
     for piece in record._scan():
-        rounds, values, agents = piece.goods(ESTIMATE)
-        judged = [k for k, agent in enumerate(agents) if len(targets.get(agent, ())) == values.shape[2]]
-        if not judged:
-            continue
-        differences = _scale_differences(values[:, judged], [targets[agents[k]] for k in judged], scale)
-        errors = np.fmax.reduce(differences, axis=(1, 2))
+        rounds, agent_errors, _ = measure_agent_errors(piece, expected, scale)
+        errors = np.fmax.reduce(agent_errors, axis=1, initial=np.nan)
         known = ~np.isnan(errors)
         largest.update(zip(rounds[known].tolist(), errors[known].tolist(), strict=True))
     return np.array(list(largest), np.int64), np.array(list(largest.values()))
@@ -137,7 +160,9 @@ def _count_rounds_to(
 def list_answer_checks(numbers: Mapping[str, Any]) -> Iterator[Check]:
     """Yield the check of the return values, and the figures on convergence that the numbers have."""
     tolerance = numbers["tolerance"]
-    if numbers["error"] is None:
+    if numbers["error"] is None and "mismatch" not in numbers:
+        yield unchecked(EXPECTED_CHECK, "every agent with a result is left out of the expected answer")
+    elif numbers["error"] is None:
         reason = "the return values cannot be compared with the expected answer"
         yield Check(EXPECTED_CHECK, "fail", None, tolerance, reason, numbers["mismatch"], "differs")
     else:
@@ -147,6 +172,8 @@ def list_answer_checks(numbers: Mapping[str, Any]) -> Iterator[Check]:
         )
         statement = f"the return values are within {tolerance:g} of the expected answer"
         yield measured(EXPECTED_CHECK, numbers["error"], tolerance, reason, statement=statement)
+    if left_out := numbers.get("left_out"):
+        yield shown("agents left out", len(left_out), f"not compared: {format_name_list(left_out)}")
     if absent := numbers["not_judged"]:
         yield unchecked("agents without a result", f"not judged: {format_name_list(absent)}")
     if (count := numbers.get("rounds_to_tolerance")) is not None:
@@ -161,7 +188,7 @@ def describe_estimate(expected: Mapping[str, Any], scale: float, returned: Mappi
     Its final values are those return values that have the expected length.
     """
     targets = _flatten(expected)
-    arrays = {agent: to_number_array(value) for agent, value in returned.items()}
+    arrays = {agent: to_number_array(value) for agent, value in returned.items() if agent in targets}
     final = {i: x for i, x in arrays.items() if x is not None and x.size == len(targets[i])}
     return Quantity(
         ESTIMATE,

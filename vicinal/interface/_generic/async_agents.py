@@ -3,12 +3,16 @@
 from __future__ import annotations
 
 import json
+from dataclasses import replace
 from typing import TYPE_CHECKING, Annotated, Any, ClassVar
 
+import numpy as np
 from pydantic import Field
 
 from vicinal.interface._generic.bare_protocol import BareProtocol, BareProtocolSection
-from vicinal.interface.checks import Check, unchecked
+from vicinal.interface._generic.expected_answer import KEY
+from vicinal.interface._generic.measurements import ESTIMATE
+from vicinal.interface.checks import Check, shown, unchecked
 from vicinal.interface.errors import format_for_error, invalid
 from vicinal.interface.game import Precheck
 from vicinal.interface.outcome import Column, OutcomeSpec
@@ -16,13 +20,14 @@ from vicinal.node._async.agent_function import describe_exception, require_agent
 from vicinal.node._async.condition_checker import ConditionChecker
 from vicinal.node._async.conditions import Snapshot, require_conditions
 from vicinal.node._async.linearizability import Linearizable
-from vicinal.node.protocol._async_rules import ASYNC_AGENT_SETTINGS, ASYNC_DRIVER
+from vicinal.node.protocol._async_rules import ASYNC_AGENT_SETTINGS, ASYNC_DRIVER, REPORTS_ESTIMATE
 from vicinal.node.protocol._evidence import GAPS_KEY
 from vicinal.node.protocol.imports import import_object
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping
 
+    from vicinal.interface._generic.expected_answer import ExpectedAnswer
     from vicinal.interface.game import FinishedRun, Game, Results, Rules
     from vicinal.runner._judge.recorded_run import RecordedRun
     from vicinal.runner._judge.result import Result
@@ -31,6 +36,8 @@ if TYPE_CHECKING:
 _FUNCTION_NAME = r"^[\w.]+:\w+$"
 _Conditions = list[Annotated[str, Field(pattern=_FUNCTION_NAME, description='"module:function"')]]
 _BECAUSE = 'because mechanism.name = "async"'
+# The keys of ``[stopping]`` that say how closely the agents must meet an expected answer.
+_ACCURACY_KEYS = {"tolerance", "scale"}
 _NEEDS_HISTORY = "needs --virtual, or processes with mechanism.history"
 # The verdicts on a run's conditions: "always" or "eventually" -> "module:function" -> why the condition
 # fails, or None if it holds. A condition that was not checked has no entry.
@@ -109,8 +116,12 @@ class AsyncAgents(BareProtocol):
     agreed = ()
 
     def check(self, spec: Scenario) -> None:
-        if "stopping" in spec.model_fields_set:
+        if "stopping" in spec.model_fields_set and spec.mechanism.expected is None:
             raise invalid("stopping", "given", f"no such section, {_BECAUSE}; set mechanism.duration")
+        if others := sorted(spec.stopping.model_fields_set - _ACCURACY_KEYS):
+            raise invalid(
+                f"stopping.{others[0]}", "given", f"no such key, {_BECAUSE}; set mechanism.duration"
+            )
         if spec.mechanism.datagram_kind and not spec.mechanism.intercept:
             raise invalid("mechanism.datagram_kind", "given", "mechanism.intercept = true beside it")
         implied = ASYNC_AGENT_SETTINGS["recovery"]
@@ -123,6 +134,8 @@ class AsyncAgents(BareProtocol):
         named = {"mechanism.function": spec.mechanism.function}
         for kind in ("always", "eventually"):
             named |= {f"mechanism.{kind}[{k}]": name for k, name in enumerate(getattr(spec.mechanism, kind))}
+        if isinstance(spec.mechanism.expected, str):
+            named[KEY] = spec.mechanism.expected
         if spec.mechanism.datagram_kind:
             named["mechanism.datagram_kind"] = spec.mechanism.datagram_kind
         # Other processes cannot import the main script, so they would fail to open the stored run.
@@ -132,6 +145,8 @@ class AsyncAgents(BareProtocol):
         rules = {key: value for key, value in super().rules(spec).items() if key != "stopping"}
         if spec.synchrony.step_timeout is not None:
             rules["step_timeout"] = spec.synchrony.step_timeout
+        if spec.mechanism.expected is not None:
+            rules[REPORTS_ESTIMATE] = True
         return {"seed": spec.seed, **rules, "tick": spec.synchrony.period, **ASYNC_DRIVER}
 
     def precheck_game(self, game: Game, *, thorough: bool = False) -> Precheck | None:
@@ -163,6 +178,8 @@ class AsyncAgents(BareProtocol):
             for kind in ("always", "eventually")
             for name in dict.fromkeys(rules[kind])
         ]
+        if run.game._expected is not None:
+            run = replace(run, results=_answer_with_estimates(run.results, run.game._expected))
         return {
             **super().judge(run),
             "conditions": conditions,
@@ -186,9 +203,25 @@ class AsyncAgents(BareProtocol):
                     name, "fail" if flaw else "pass", None, None, reason, flaw, "fails" if flaw else "holds"
                 )
         yield from super().checks(found)
+        if (seconds := found.numbers.get("seconds_to_tolerance")) is not None:
+            clock = "virtual" if found.mode == "virtual" else "real"
+            yield shown(
+                "seconds to tolerance", seconds, f"in {clock} time; from then on, every estimate is within it"
+            )
 
     def verify(self, evidence: RecordedRun) -> Iterator[Check]:
         return self.checks(evidence.judged())
+
+
+def _answer_with_estimates(results: Results, expected: ExpectedAnswer) -> Results:
+    """Return the results, with the last ``estimate`` as the value of each agent that returned none."""
+    answered = dict(results)
+    for agent, wanted in expected.values.items():
+        if agent in results and results[agent]["value"] is None and ESTIMATE in results[agent]:
+            estimate = np.array(results[agent][ESTIMATE])
+            value = estimate.reshape(wanted.shape) if estimate.size == wanted.size else estimate
+            answered[agent] = {**results[agent], "value": value.tolist()}
+    return answered
 
 
 def _needs_history(name: str) -> bool:

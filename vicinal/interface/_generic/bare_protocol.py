@@ -15,9 +15,10 @@ from pydantic_core import PydanticCustomError
 from vicinal.broker.codec import MAX_MESSAGE_MIB
 from vicinal.interface import _default_evaluation
 from vicinal.interface._generic import answer_check
-from vicinal.interface._generic.expected_answer import KEY, ExpectedAnswer
+from vicinal.interface._generic.expected_answer import EXCEPT_KEY, KEY, ExpectedAnswer
 from vicinal.interface._generic.measurements import ESTIMATE, INITIAL_PREFIX, MAX_RECORDED_ENTRIES
 from vicinal.interface.checks import shown, unchecked
+from vicinal.interface.errors import invalid
 from vicinal.interface.game import Precheck
 from vicinal.interface.mechanism import Mechanism
 from vicinal.interface.outcome import Column, OutcomeSpec
@@ -39,7 +40,7 @@ _OUTCOME = OutcomeSpec(allocation=None, payment=None, extra=(Column("value", "va
 
 
 class BareProtocolSection(Section):
-    """The scenario settings that name a user's protocol function and its public parameters."""
+    """The scenario settings that name a user's function, its public parameters and its expected answer."""
 
     name: str = Field(description='"protocol"')
     function: str = Field(
@@ -57,27 +58,15 @@ class BareProtocolSection(Section):
         title="the size limit of one message, in MiB",
         description=f"a whole number from 1 to {MAX_MESSAGE_MIB}; without it 1",
     )
-
-    @model_serializer(mode="wrap")
-    def _omit_absent_keys(self, handler: SerializerFunctionWrapHandler) -> Any:
-        """Dump a scenario that uses none of these keys as the versions without them did."""
-        optional = ("max_message_mib", "typed_arrays", "expected", "record_initial")
-        optional += ("intercept", "datagram_kind", "history")
-        return {key: x for key, x in handler(self).items() if x is not None or key not in optional}
-
-
-class ProtocolFunctionSection(BareProtocolSection):
-    """A user's protocol function, its public parameters, and the answer that it should give."""
-
     expected: JsonValue = Field(
         default=None,
         title="what the agents must return, to within `stopping.tolerance`; they do not see it",
         description='a number, an array, a table with one for each agent, or "module:function" of all inputs',
     )
-    record_initial: bool | None = Field(
+    expected_except: list[str | int] | None = Field(
         default=None,
-        title="whether the `record` of the first message is kept, as `initial.NAME`",
-        description="true or false; without it the record starts after the first round",
+        title="the agents that `expected` leaves out, such as Byzantine ones",
+        description="a list of agents",
     )
 
     @field_validator("expected")
@@ -86,6 +75,23 @@ class ProtocolFunctionSection(BareProtocolSection):
         if isinstance(value, str) and not re.fullmatch(r"[\w.]+:\w+", value):
             raise PydanticCustomError("function_name", "not module:function")
         return value
+
+    @model_serializer(mode="wrap")
+    def _omit_absent_keys(self, handler: SerializerFunctionWrapHandler) -> Any:
+        """Dump a scenario that uses none of these keys as the versions without them did."""
+        optional = ("max_message_mib", "typed_arrays", "expected", "record_initial")
+        optional += ("expected_except", "intercept", "datagram_kind", "history")
+        return {key: x for key, x in handler(self).items() if x is not None or key not in optional}
+
+
+class ProtocolFunctionSection(BareProtocolSection):
+    """A user's protocol function, its public parameters, and the answer that it should give."""
+
+    record_initial: bool | None = Field(
+        default=None,
+        title="whether the `record` of the first message is kept, as `initial.NAME`",
+        description="true or false; without it the record starts after the first round",
+    )
 
 
 def records_initial_values(spec: Scenario) -> bool:
@@ -118,10 +124,13 @@ class BareProtocol(Mechanism):
         return {key: x for key, x in named.items() if isinstance(x, str) and not x.startswith("__main__:")}
 
     def rules(self, spec: Scenario) -> Rules:
-        return {key: value for key, value in super().rules(spec).items() if key != "expected"}
+        hidden = ("expected", "expected_except")
+        return {key: value for key, value in super().rules(spec).items() if key not in hidden}
 
     def _load_expected_answer(self, loaded: LoadedScenario) -> ExpectedAnswer | None:
         given = getattr(loaded.spec.mechanism, "expected", None)
+        if given is None and getattr(loaded.spec.mechanism, "expected_except", None) is not None:
+            raise invalid(EXCEPT_KEY, "given alone", f"{KEY} beside it")
         return None if given is None else ExpectedAnswer(given, loaded)
 
     def precheck_game(self, game: Game, *, thorough: bool = False) -> Precheck | None:

@@ -23,6 +23,7 @@ if TYPE_CHECKING:
     from vicinal.topologies import LoadedScenario
 
 KEY = "mechanism.expected"
+EXCEPT_KEY = "mechanism.expected_except"
 
 
 def to_number_array(value: object) -> NDArray[np.float64] | None:
@@ -40,7 +41,7 @@ class ExpectedAnswer:
 
     Attributes:
         given: a number, an array, a mapping from agents to those, or a function that returns one of the
-            three, which may be named as ``module:function``.
+            three, which may be named as ``module:function``. None in a mapping leaves that agent out.
         loaded: the scenario.
     """
 
@@ -49,17 +50,36 @@ class ExpectedAnswer:
 
     @cached_property
     def values(self) -> dict[str, NDArray[np.float64]]:
-        """Each agent's expected value.
+        """The expected value of each agent that is not left out.
 
         Raises:
             Invalid: if the function fails, an agent has no value, or a value is not finite numbers.
         """
+        agents = self.loaded.agents
+        excepted = self._find_excepted_agents()
         if not isinstance(self.answer, Mapping):
-            return dict.fromkeys(self.loaded.agents, _require_numbers(KEY, self.answer))
+            common = _require_numbers(KEY, self.answer)
+            return {i: common for i in agents if i not in excepted}
         by_agent = {self._find_agent(name): value for name, value in self.answer.items()}
-        if problems := find_agent_entry_problems(KEY, by_agent, self.loaded.agents, "a number or an array"):
+        by_agent |= dict.fromkeys(excepted)
+        wanted = f"an entry in {EXCEPT_KEY}, a number or an array"
+        if problems := find_agent_entry_problems(KEY, by_agent, agents, wanted):
             raise Invalid(*problems)
-        return {i: _require_numbers(f"{KEY}.{i}", by_agent[i]) for i in self.loaded.agents}
+        return {i: _require_numbers(f"{KEY}.{i}", by_agent[i]) for i in agents if by_agent[i] is not None}
+
+    @property
+    def left_out(self) -> list[str]:
+        """The agents that may return anything."""
+        return [agent for agent in self.loaded.agents if agent not in self.values]
+
+    def _find_excepted_agents(self) -> set[str]:
+        agents = self.loaded.agents
+        excepted = set(
+            map(self._find_agent, getattr(self.loaded.spec.mechanism, "expected_except", None) or ())
+        )
+        if problems := find_agent_entry_problems(EXCEPT_KEY, {*excepted, *agents}, agents, ""):
+            raise Invalid(*problems)
+        return excepted
 
     @cached_property
     def answer(self) -> object:
@@ -74,7 +94,7 @@ class ExpectedAnswer:
     @cached_property
     def scale(self) -> float:
         """The number by which errors are divided."""
-        largest = max(float(np.abs(value).max()) for value in self.values.values())
+        largest = max((float(np.abs(value).max()) for value in self.values.values()), default=0.0)
         return self.loaded.spec.stopping.scale or max(1.0, largest)
 
     @property
@@ -84,7 +104,7 @@ class ExpectedAnswer:
     @property
     def entries(self) -> int:
         """The number of entries of the longest expected value."""
-        return max(value.size for value in self.values.values())
+        return max((value.size for value in self.values.values()), default=0)
 
     def require_valid(self) -> None:
         """Evaluate the answer now, so that a mistake raises ``Invalid`` before the run."""
@@ -92,9 +112,9 @@ class ExpectedAnswer:
 
     def to_json(self) -> Any:
         """Return the values as a scenario would state them."""
-        if isinstance(self.answer, Mapping):
-            return {agent: value.tolist() for agent, value in self.values.items()}
-        return next(iter(self.values.values())).tolist()
+        if not isinstance(self.answer, Mapping):
+            return _require_numbers(KEY, self.answer).tolist()
+        return {agent: value.tolist() for agent, value in self.values.items()} | dict.fromkeys(self.left_out)
 
     @cached_property
     def _ids_by_label(self) -> dict[str, str]:
