@@ -5,9 +5,11 @@ from __future__ import annotations
 import asyncio
 import signal
 import threading
+from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any, TypeVar
 
+from vicinal.interface._message_hashes import HASHING_PROTOCOL, run_and_hash_messages, take_traces
 from vicinal.runner._judge.components import MembershipLog
 from vicinal.runner._judge.run_statistics import RunReports
 from vicinal.runner._record import directory
@@ -50,8 +52,12 @@ async def execute_scenario(
         directory.write_scenario_and_metadata(run_dir, loaded, run_id, asked)
         directory.mark_run_live(run_dir)
         if lockstep or chosen.virtual:
-            return await _run_in_this_process(loaded, run_id, run_dir, chosen, lockstep=lockstep)
-        return await _run_over_broker(loaded, run_id, run_dir, broker, chosen)
+            ended = await _run_in_this_process(loaded, run_id, run_dir, chosen, lockstep=lockstep)
+        else:
+            ended = await _run_over_broker(loaded, run_id, run_dir, broker, chosen)
+    if chosen._traces is not None:
+        chosen._traces.update(take_traces(ended.reports))
+    return ended
 
 
 async def _run_in_this_process(
@@ -96,9 +102,11 @@ async def _run_in_this_process(
             roll=roll,
             happens=RunEventLog(run_dir, chosen.warn).log_virtual_fault,
         )
+    if chosen._traces is not None:
+        run_agents = partial(run_agents, protocol=run_and_hash_messages)
 
     def play() -> _ReportsAndSeconds:
-        with watch_shared_state(loaded, parts, stop.is_set, chosen.warn) as stopped:
+        with watch_shared_state(loaded, stop.is_set, chosen.warn) as stopped:
             return run_agents(stopped=stopped)
 
     if loaded._has_async_agents and threading.current_thread() is threading.main_thread():
@@ -147,12 +155,14 @@ async def _run_over_broker(
 ) -> RunReports:
     """Run the agents in separate processes, over a broker."""
     parts = loaded.parts(run_id)
-    warn_of_changed_constants(loaded, parts, chosen.warn)
+    warn_of_changed_constants(loaded, chosen.warn)
     from vicinal.runner._launch.broker_run import LaunchSettings, run_processes
 
     roll = MembershipLog()
     settings = LaunchSettings(
         chosen.hosts, broker, run_dir, chosen.watch, chosen.warn, import_path=loaded.import_path, roll=roll
     )
+    if chosen._traces is not None:
+        settings = replace(settings, protocol=HASHING_PROTOCOL)
     reports, seconds, launched_at = await run_processes(loaded, parts, run_id, settings)
     return RunReports(run_id, "processes", reports, seconds, launched_at, str(run_dir), roll)

@@ -13,6 +13,7 @@ from vicinal.runner._judge import precheck
 from vicinal.runner._judge.components import MembershipLog
 from vicinal.runner._judge.result import evaluate_reports
 from vicinal.runner._judge.run_statistics import RunReports
+from vicinal.runner._user_state import watch_shared_state
 from vicinal.runner.errors import RunFailed, UserError
 
 if TYPE_CHECKING:
@@ -28,15 +29,19 @@ def run_unrecorded(
     *,
     lockstep: bool,
     stopped: Callable[[], bool] = lambda: False,
-    warn: Callable[[str], None] = lambda text: None,
+    warn: Callable[[str], None] | None = None,
 ) -> Result:
     """Run a scenario in lockstep or over the virtual network, and evaluate it.
+
+    Shared state is watched only if there is a ``warn`` to receive the notice.
 
     Raises:
         UserError: if the scenario is refused.
         RunFailed: if the run does not finish, or cannot be evaluated.
         Interrupted: if ``stopped()`` becomes true.
     """
+    watches_state = warn is not None
+    warn = warn or (lambda text: None)
     precheck.require_solvable(loaded, warn)
     notices: list[str] = []
     with contextlib.ExitStack() as stack:
@@ -44,7 +49,9 @@ def run_unrecorded(
         if loaded._expected is not None and loaded.spec.record.every:
             # The rate and the rounds to the tolerance come from the record, so keep one for the judge.
             folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="vicinal-")))
-        ended = _run_agents(loaded, folder, stopped, notices.append, lockstep=lockstep)
+        watch = watch_shared_state(loaded, stopped, notices.append)
+        with watch if watches_state else contextlib.nullcontext(stopped) as poll:
+            ended = _run_agents(loaded, folder, poll, notices.append, lockstep=lockstep)
         result = _evaluate(loaded, ended, None if folder is None else _read_record(folder), warn)
     for notice in notices:
         warn(notice)

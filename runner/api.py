@@ -105,10 +105,17 @@ class Options:
     warn: Warn = _log_notice
     progress: bool | None = None
     _during_check: Callable[[], AbstractContextManager[None]] = nullcontext
+    # If given, it is filled with each agent's result and the hashes of its messages.
+    _traces: dict[str, dict[str, Any]] | None = None
 
 
 _OPTIONS = tuple(field.name for field in fields(Options))
 _SCENARIO_ARGUMENTS = (*from_python.PROBLEM_ARGUMENTS, "overrides", "seed")
+_INPUT_WORDS = ("values", "value", "inputs", "input", "data", "initial")
+_INPUTS_HINT = (
+    "; give the agents' inputs as utilities= for a bundled mechanism, or as private= for your own protocol "
+    "or mechanism"
+)
 
 
 def run(
@@ -219,7 +226,8 @@ def _split_arguments(arguments: Mapping[str, Any]) -> tuple[dict[str, Any], Opti
     """Split the keyword arguments of ``run`` into those that change the scenario, and the options."""
     known = (*_SCENARIO_ARGUMENTS, *_OPTIONS)
     if unknown := [name for name in arguments if name not in known]:
-        raise TypeError(f"run() has no argument {unknown[0]!r}{did_you_mean(unknown[0], ['source', *known])}")
+        hint = _INPUTS_HINT if unknown[0] in _INPUT_WORDS else did_you_mean(unknown[0], ["source", *known])
+        raise TypeError(f"run() has no argument {unknown[0]!r}{hint}")
     options = {name: value for name, value in arguments.items() if name in _OPTIONS}
     if options.get("out") is not None:
         options["out"] = Path(options["out"])

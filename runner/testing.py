@@ -39,6 +39,7 @@ from vicinal.node.protocol.imports import DEFAULT_PROTOCOL, import_object
 from vicinal.node.protocol.plain_data import to_plain_data
 from vicinal.runner._launch.link_control import NetworkMembers
 from vicinal.runner._launch.link_control import ProcessNetwork as ProcessNetwork
+from vicinal.runner._mode_comparison import assert_same_in_all_modes as assert_same_in_all_modes
 from vicinal.runner._virtual.link_faults import apply_slowdowns, build_delivery_model
 from vicinal.runner._virtual.world import SimulatedWorld
 from vicinal.topologies._files.naming import assign_agent_ids

@@ -86,6 +86,7 @@ _PAGES = {
         runner.pytest_plugin.virtual_network runner.pytest_plugin.process_network
         runner.pytest_plugin.embedded_broker runner.testing.Network runner.testing.Trace
         runner.testing.Delivery runner.testing.parts_of runner.testing.run_in_processes
+        runner.testing.assert_same_in_all_modes
         """,
     ),
     "broker": (

@@ -413,7 +413,8 @@ class Host:
 
 def _watch_shared_state(configs: Sequence[AgentConfig]) -> SharedStateWatch | None:
     """Start to watch the state that these agents share, if they are several and run the user's code."""
-    if len(configs) < 2 or not (paths := list_agent_code(configs)):
+    paths = list_agent_code(configs[0].rules, (config.private for config in configs))
+    if len(configs) < 2 or not paths:
         return None
     from vicinal.node._shared_state.watch import SharedStateWatch
 

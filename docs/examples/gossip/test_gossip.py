@@ -3,6 +3,8 @@
 import pytest
 from gossip import Oldest, oldest
 
+from vicinal.runner.testing import assert_same_in_all_modes
+
 RING = [("ann", "bob"), ("bob", "cyd"), ("cyd", "dan"), ("dan", "ann")]
 INPUTS = {
     "rules": {"rounds": 2},
@@ -27,3 +29,8 @@ def test_the_answer_survives_faults(virtual_network, seed):
 async def test_over_processes(process_network):
     reports = await process_network(RING, oldest, **INPUTS)
     assert reports["ann"]["result"] == {"age": 77, "name": "dan"}
+
+
+def test_every_mode_gives_the_same_bits():
+    result = assert_same_in_all_modes(RING, protocol=oldest, overrides={"synchrony.exact": True}, **INPUTS)
+    assert result.values["ann"] == {"age": 77, "name": "dan"}

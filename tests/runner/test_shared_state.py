@@ -1,0 +1,242 @@
+"""Test the notices on state that agents share only in one process, and on constants that a script changes."""
+
+import itertools
+import random
+
+import numpy as np
+import pytest
+
+import vicinal
+from tests.runner.user_module import user_module as user_module
+from vicinal.runner._user_state import warn_of_changed_constants
+from vicinal.topologies._python_api.from_python import scenario_from_arguments
+
+TRIANGLE = [("a", "b"), ("b", "c"), ("c", "a")]
+PRIVATE = {"a": 1.0, "b": 2.0, "c": 3.0}
+PROTOCOL = """
+def protocol(config):
+    {step}
+    yield Say()
+    {later}
+    return 1
+"""
+
+
+@pytest.fixture
+def write_protocol(user_module):
+    return lambda top, step, later="": user_module(top + PROTOCOL.format(step=step, later=later))
+
+
+@pytest.fixture
+def notices_of(tmp_path):
+    numbers = itertools.count()
+
+    def run(**arguments):
+        arguments.setdefault("private", PRIVATE)
+        arguments["overrides"] = {"record.every": 0}
+        return vicinal.run(TRIANGLE, out=tmp_path / f"run{next(numbers)}", plot=False, **arguments).notices
+
+    return run
+
+
+@pytest.fixture(autouse=True)
+def _keep_global_generators():
+    states = random.getstate(), np.random.get_state()
+    yield
+    random.setstate(states[0])
+    np.random.set_state(states[1])
+
+
+@pytest.mark.parametrize(
+    ("top", "step", "named"),
+    [
+        ("CALLS = []", "CALLS.append(config.agent)", "{}.CALLS,"),
+        ("total = 0", "global total; total -= 1", "{}.total,"),
+        ("", "global leader; leader = config.agent", "{}.leader,"),
+        ("class Vertex:\n    count = 0", "Vertex.count += 1", "{}.Vertex.count,"),
+        ("class Box:\n    items = {}\n    def put(self): self.items[1] = 2", "Box().put()", "{}.Box.items,"),
+        ("class Box: pass\nBOX = Box()", "BOX.owner = config.agent", "{}.BOX,"),
+        ("WEIGHTS = np.zeros(1_000_000)", "WEIGHTS[:] += 1", "{}.WEIGHTS,"),
+        ("RNG = np.random.default_rng(0)", "RNG.normal()", "{}.RNG,"),
+        ("import itertools\nIDS = itertools.count()", "next(IDS)", "{}.IDS,"),
+        ("import networkx\nG = networkx.path_graph(2)", "G.nodes[0]['x'] = 1", "{}.G,"),
+        ("SEEN = set()\ndef note(x): SEEN.add(x)\nRULES = {'a': note}", "RULES['a'](1)", "{}.SEEN,"),
+        ("def note(x, seen=[]): seen.append(x)", "note(1)", "the default of seen in {}.note,"),
+        ("from random import gauss", "gauss(0, 1)", "the global generator of random,"),
+        ("", "np.random.normal()", "the global generator of np.random,"),
+    ],
+)
+def test_changed_state_is_named(write_protocol, notices_of, top, step, named):
+    module = write_protocol(top, step)
+    [notice] = notices_of(protocol=module.protocol, lockstep=True)
+    assert named.format(module.__name__) in notice
+
+
+@pytest.mark.parametrize(
+    ("top", "step"),
+    [
+        ("TABLE = {'a': [1.0, float('nan')]}\nTABLE['self'] = TABLE", "TABLE['a']"),
+        ("import functools\n@functools.cache\ndef table(n): return np.arange(n)", "table(3)"),
+        (
+            "import functools\nclass Data:\n    x = functools.cached_property(lambda self: 1)\nD = Data()",
+            "D.x",
+        ),
+        ("import logging\nlog = logging.getLogger('mine')", "log.debug('step')"),
+        ("import networkx\nG = networkx.path_graph(3)", "G.degree[0], G.edges, G.nodes"),
+        ("import collections\nCOSTS = collections.defaultdict(float)", "COSTS[config.agent]"),
+        ("import random", "random.Random(1).random(), np.random.default_rng(1).normal()"),
+        ("class Vertex:\n    count = 0", "v = Vertex(); v.count += 1"),
+        ("class Lazy(list):\n    def __iter__(self): raise SystemExit\nDATA = Lazy()", "len(DATA)"),
+    ],
+)
+def test_a_sound_program_gets_no_notice(write_protocol, notices_of, top, step):
+    assert notices_of(protocol=write_protocol(top, step).protocol, lockstep=True) == []
+
+
+def test_a_variable_that_only_the_script_changes_is_not_watched(write_protocol, notices_of):
+    module = write_protocol("SHOWN = []\ndef show(agent, progress): SHOWN.append(agent)", "pass")
+    assert notices_of(protocol=module.protocol, lockstep=True, watch=module.show) == []
+    assert module.SHOWN
+
+
+@pytest.mark.parametrize("mode", ["lockstep", "virtual"])
+@pytest.mark.parametrize(
+    ("top", "step", "later"),
+    [
+        ("", "np.random.seed(int(config.private))", "np.random.normal()"),
+        ("BIDS = {}", "BIDS[config.agent] = config.private", ""),
+        ("BIDS = {}", "BIDS[config.agent] = config.private", "yield Say(); BIDS.clear()"),
+    ],
+)
+def test_a_run_that_ends_in_its_initial_state_gets_the_notice(
+    write_protocol, notices_of, mode, top, step, later
+):
+    module = write_protocol(top, step, later)
+    first, repeated = (notices_of(protocol=module.protocol, **{mode: True}) for _ in range(2))
+    assert len(first) == 1
+    assert repeated == first
+
+
+def test_a_failed_run_gets_the_notice(write_protocol, notices_of):
+    module = write_protocol("CALLS = []", "CALLS.append(1); assert len(CALLS) == 1")
+    notices = []
+    with pytest.raises(vicinal.RunFailed):
+        notices_of(protocol=module.protocol, lockstep=True, warn=notices.append)
+    assert "CALLS" in notices[0]
+
+
+def test_a_mechanisms_class_attribute_is_named(user_module, notices_of):
+    module = user_module("""
+        from vicinal.mechanisms import Allocation, DirectMechanism
+
+        class Auction(DirectMechanism[float]):
+            bids = {}
+
+            def protocol(self, agent, value, routes):
+                self.bids[agent] = value
+                yield Say()
+                return Allocation([1.0])
+
+            def utility(self, value, allocation):
+                return value
+    """)
+    assert f"{module.__name__}.Auction.bids" in notices_of(mechanism=module.Auction, lockstep=True)[0]
+
+
+def test_async_agents_get_the_notice(user_module, notices_of):
+    module = user_module("CALLS = []\nasync def agent(node): CALLS.append(node.id)")
+    mechanism = {"name": "async", "function": f"{module.__name__}:agent", "duration": 1}
+    assert any("CALLS" in notice for notice in notices_of(mechanism=mechanism, virtual=True))
+
+
+@pytest.mark.processes
+def test_a_host_names_shared_state_and_the_launch_a_changed_constant(write_protocol, notices_of):
+    module = write_protocol("CALLS = []\nSTEP = 0.1", "CALLS.append(STEP)")
+    module.STEP = 0.5
+    constant, shared = notices_of(protocol=module.protocol, hosts=1)
+    assert constant.startswith(f"{module.__name__}.STEP is 0.5 here, but other processes")
+    assert "see 0.1;" in constant
+    assert shared.startswith(f"the agents changed {module.__name__}.CALLS,")
+
+
+def notices_before_launch(module):
+    loaded = scenario_from_arguments(TRIANGLE, protocol=module.protocol)
+    notices = []
+    warn_of_changed_constants(loaded, notices.append)
+    return notices
+
+
+@pytest.mark.parametrize(
+    ("top", "step", "script", "named"),
+    [
+        ("STEP: float = -1 / 4", "STEP", "STEP = 0.5", "STEP is 0.5 here"),
+        ("DATA = None", "DATA", "DATA = np.ones(2)", "DATA is array([1., 1.]) here"),
+        ("PARAMS = {'step': 1}", "PARAMS['step']", "PARAMS['step'] = 2", "see {'step': 1};"),
+        ("class Settings:\n    step = 1", "Settings.step", "Settings.step = 2", "Settings.step is 2 here"),
+        (
+            "STEP = 1\ndef set_step(x):\n    global STEP\n    STEP = x",
+            "STEP",
+            "set_step(2)",
+            "STEP is 2 here",
+        ),
+        ("STEP = 1\nif __name__ == '__main__':\n    STEP = 3", "STEP", "STEP = 2", "STEP is 2 here"),
+    ],
+)
+def test_a_changed_constant_is_named(write_protocol, top, step, script, named):
+    module = write_protocol(top, step)
+    assert notices_before_launch(module) == []
+    exec(script, vars(module))
+    [notice] = notices_before_launch(module)
+    assert named in notice
+
+
+@pytest.mark.parametrize(
+    "top",
+    [
+        "X = 1\nX += 1",
+        "X = 1\nif True:\n    X = 2",
+        "X = 1\nfor X in range(3): pass",
+        "X = {}\nX['a'] = 1",
+        "X = {'a': []}\nX['a'].append(1)",
+        "X = []\ndef register(f):\n    X.append(f)\n@register\ndef rule(): pass",
+        "X = None\ndef load():\n    global X\n    X = 1\ndef setup(): load()\nsetup()",
+        "X = 1\nglobals().update(X=2)",
+        "X = 1\nimport sys\nsys.modules[__name__].X = 2",
+        "pi = 3\nfrom math import *\ndef X(): return pi",
+        "import enum\nclass Phase(enum.Enum):\n    VOTE = 1\ndef X(): return Phase.VOTE",
+        "import typing\nclass Point(typing.NamedTuple):\n    x: int = 0\ndef X(): return Point().x",
+        "import dataclasses as d\n@d.dataclass(slots=True)\nclass P:\n    x: int = 0\ndef X(): return P().x",
+    ],
+)
+def test_a_value_that_the_import_gives_is_not_named(write_protocol, top):
+    assert notices_before_launch(write_protocol(top, "X")) == []
+
+
+def test_a_mechanisms_parameter_reaches_the_agents_without_a_notice(user_module):
+    module = user_module("""
+        from vicinal.mechanisms import DirectMechanism
+
+        class Auction(DirectMechanism[float]):
+            reserve: float = 0.0
+
+            def protocol(self, agent, value, routes):
+                yield Say(self.reserve)
+
+            def utility(self, value, allocation):
+                return value
+    """)
+    module.Auction.reserve = 5.0
+    loaded = scenario_from_arguments(TRIANGLE, mechanism=module.Auction, private=PRIVATE)
+    assert loaded.rules["parameters"] == {"reserve": 5.0}
+    warn_of_changed_constants(loaded, pytest.fail)
+
+
+def test_only_the_constants_that_agents_read_are_compared(user_module, write_protocol):
+    settings = user_module("STEP = 1\nRATE = 1\nSIZE = 1\nCOLOUR = 'red'")
+    name = settings.__name__
+    module = write_protocol(
+        f"import {name} as s\nfrom {name} import STEP\ns.SIZE = 2", "STEP, s.RATE, s.SIZE"
+    )
+    module.STEP = settings.RATE = settings.COLOUR = 2
+    named = {notice.partition(" ")[0] for notice in notices_before_launch(module)}
+    assert named == {f"{module.__name__}.STEP", f"{name}.RATE"}
