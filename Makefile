@@ -4,7 +4,7 @@ PYTHON ?= $(shell for p in python3.13 python3.12 python3.11 python3; do \
 VENV := .venv
 BIN := $(VENV)/bin
 
-.PHONY: demo thesis test test-extended test-all test-quick test-changed test-lowest test-slow test-pythons test-docker test-kubernetes test-machines simulate lint types check docs bench images demos docker-demo clean
+.PHONY: demo thesis test test-extended test-all test-quick test-changed test-lowest test-slow test-pythons test-docker test-kubernetes test-machines test-windows simulate lint types check docs bench images demos docker-demo clean
 
 demo: $(VENV)/.demo
 	$(BIN)/vicinal run topologies/transformer-8.toml
@@ -105,6 +105,11 @@ test-kubernetes: $(VENV)/.installed images
 # Run on three network namespaces while one is disconnected or killed. This needs Linux and root.
 test-machines: $(VENV)/.installed
 	$(BIN)/python -m pytest -m machines tests/runner/dask
+
+# Run the main jobs from the wheel on a Windows Python under Wine. tests/systems/wine.sh lists the requirements.
+WINE_FOLDER ?= $(VENV)/wine
+test-windows: $(VENV)/.demo
+	LINUX_PYTHON=$(BIN)/python tests/systems/wine.sh $(WINE_FOLDER)
 
 lint: $(VENV)/.installed
 	$(BIN)/ruff check .

@@ -167,6 +167,7 @@ nav:
           - Network files and inputs: operation/standing-mechanisms.md
       - Machines and brokers:
           - Check this machine: operation/doctor.md
+          - Windows and macOS: operation/systems.md
           - Use a broker of your own: operation/brokers.md
           - Run in containers: operation/docker.md
           - Run on several machines: operation/machines.md

@@ -15,6 +15,7 @@ import time
 PARTS = {
     "exchange": "peers.table",
     "runs": "whole_runs",
+    "launchers": "launchers",
     "scale": "scale",
     "central": "beside_central",
     "meters": "meter_files",

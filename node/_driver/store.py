@@ -14,7 +14,7 @@ from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any, Protocol
 
 from vicinal.broker import codec
-from vicinal.broker._system.portability import O_BINARY, sync_directory
+from vicinal.broker._system.portability import O_BINARY, replace_file, sync_directory
 from vicinal.broker.codec import Malformed
 
 if TYPE_CHECKING:
@@ -265,7 +265,7 @@ class DiskStore:
             os.fsync(fd)
         finally:
             os.close(fd)
-        os.replace(temporary, path)
+        replace_file(temporary, path)
         sync_directory(self.directory)
 
     def _open_log(self, saved: StoredState, *, fresh: bool) -> None:

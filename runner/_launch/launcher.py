@@ -11,19 +11,13 @@ import json
 import os
 from typing import TYPE_CHECKING, Any, Protocol
 
+from vicinal.broker._system.blas_threads import ONE_THREAD_ENVIRONMENT
+
 if TYPE_CHECKING:
     import socket
     import subprocess
     from collections.abc import AsyncIterator, Sequence
 
-# The environment variables that limit BLAS threads in agent processes. Agents' arrays are small, so extra
-# threads would only compete for the cores.
-_THREAD_COUNT_VARIABLES = (
-    "OMP_NUM_THREADS",
-    "OPENBLAS_NUM_THREADS",
-    "MKL_NUM_THREADS",
-    "VECLIB_MAXIMUM_THREADS",
-)
 _LINE_LIMIT = 16 * 1024 * 1024
 _POLL_SECONDS = 0.005
 
@@ -71,7 +65,7 @@ def build_agent_environment() -> dict[str, str]:
     """Return the environment variables of the agents' processes."""
     # Hide the user's working directory from agents: it may contain scenario files with all private utilities.
     environment = {name: value for name, value in os.environ.items() if name not in ("PWD", "OLDPWD")}
-    return environment | dict.fromkeys(_THREAD_COUNT_VARIABLES, "1")
+    return environment | ONE_THREAD_ENVIRONMENT
 
 
 async def wait_for_exit(process: subprocess.Popen[bytes], poll_seconds: float = _POLL_SECONDS) -> int:

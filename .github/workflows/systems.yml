@@ -1,0 +1,32 @@
+# Run the demo and the tests of tests/systems from an installed package, on each kind of machine.
+name: systems
+
+on:
+  push:
+  pull_request:
+
+permissions:
+  contents: read
+
+jobs:
+  installed:
+    strategy:
+      fail-fast: false
+      matrix:
+        system: [ubuntu-latest, macos-latest, windows-latest]
+        python: ["3.11", "3.13"]
+    runs-on: ${{ matrix.system }}
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: actions/setup-python@v5
+        with:
+          python-version: ${{ matrix.python }}
+      # Not editable, because a clone on Windows may lack the symbolic links in vicinal/.
+      - run: python -m pip install ".[plot,page,compose,check]" pytest
+      - run: vicinal doctor
+      - run: vicinal run transformer-8
+      # Not `python -m pytest`, which would import the checkout instead of the installed package.
+      - run: pytest tests/systems

@@ -1,0 +1,92 @@
+"""Compare the launchers in whole runs: ``python -m benchmarks.launchers [SCENARIO ...] [--repeats N]``.
+
+``--beside PYTHON`` adds the default launcher of another installation, such as an earlier release.
+"""
+
+from __future__ import annotations
+
+import argparse
+import contextlib
+import json
+import os
+import resource
+import statistics
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+from typing import NamedTuple
+
+SCENARIOS = ("transformer-8", "binary-tree-31")
+SAMPLE_SECONDS = 0.25
+
+
+class Measurement(NamedTuple):
+    """The cost of one run, summed over its processes."""
+
+    first_round_seconds: float
+    cpu_seconds: float
+    peak_mib: float
+
+
+def measure_memory(pid: int) -> float:
+    """Return the MiB of a process and its descendants, in which a shared page counts once."""
+    mib = 0.0
+    with contextlib.suppress(OSError, IndexError):  # the process has exited
+        mib += int(Path(f"/proc/{pid}/smaps_rollup").read_text().split("\nPss:")[1].split()[0]) / 1024
+        for children in Path(f"/proc/{pid}/task").glob("*/children"):
+            mib += sum(measure_memory(int(child)) for child in children.read_text().split())
+    return mib
+
+
+def count_cpu_seconds() -> float:
+    usage = resource.getrusage(resource.RUSAGE_CHILDREN)
+    return usage.ru_utime + usage.ru_stime
+
+
+def measure_run(python: str, launcher: str, scenario: str) -> Measurement:
+    """Run a scenario as ``vicinal run`` does by default, with its record and plot."""
+    environment = os.environ | {"VICINAL_START": launcher, "PYTHONDONTWRITEBYTECODE": ""}
+    command = [python, "-P", "-m", "vicinal", "run", scenario, "--quiet", "--out", "run"]
+    cpu_before = count_cpu_seconds()
+    peak_mib = 0.0
+    with (
+        tempfile.TemporaryDirectory() as folder,
+        subprocess.Popen(command, cwd=folder, env=environment, stdout=subprocess.DEVNULL) as process,
+    ):
+        while process.returncode is None:
+            peak_mib = max(peak_mib, measure_memory(process.pid))
+            with contextlib.suppress(subprocess.TimeoutExpired):
+                process.wait(SAMPLE_SECONDS)
+        if process.returncode:
+            raise SystemExit(f"{scenario} with {launcher} ended with code {process.returncode}")
+        result = json.loads(Path(folder, "run", "result.json").read_bytes())
+    return Measurement(result["first_round_seconds"], count_cpu_seconds() - cpu_before, peak_mib)
+
+
+def main() -> None:
+    """Print a Markdown table of medians. The launchers take turns, so that a drift affects them alike."""
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("scenarios", nargs="*", metavar="SCENARIO", default=SCENARIOS)
+    parser.add_argument("--repeats", type=int, default=3)
+    parser.add_argument("--beside", metavar="PYTHON")
+    options = parser.parse_args()
+    variants = {"fork": (sys.executable, "fork"), "spawn": (sys.executable, "spawn")}
+    if options.beside:
+        variants["other installation"] = (options.beside, "")
+    print("| scenario | launcher | first round, s | CPU, s | CPU relative to fork | peak memory, MiB |")
+    print("|---|---|---|---|---|---|")
+    for scenario in options.scenarios:
+        runs: dict[str, list[Measurement]] = {name: [] for name in variants}
+        for _ in range(options.repeats):
+            for name, (python, launcher) in variants.items():
+                runs[name].append(measure_run(python, launcher, scenario))
+        medians = {name: Measurement(*map(statistics.median, zip(*runs[name], strict=True))) for name in runs}
+        for name, median in medians.items():
+            ratio = median.cpu_seconds / medians["fork"].cpu_seconds
+            times = f"{median.first_round_seconds:.1f} | {median.cpu_seconds:.1f} | {ratio:.2f}"
+            print(f"| `{scenario}` | {name} | {times} | {median.peak_mib:,.0f} |", flush=True)
+
+
+if __name__ == "__main__":
+    main()
