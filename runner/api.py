@@ -16,6 +16,7 @@ from vicinal.broker._system.memory import is_out_of_memory, release_frames
 from vicinal.broker.transport import parse_url
 from vicinal.interface._overrides import is_outdated
 from vicinal.interface.suggestions import did_you_mean
+from vicinal.node.protocol._async_rules import INTERCEPT_NEEDS_SIMULATION
 from vicinal.node.protocol._user_code import format_user_error_location
 from vicinal.node.utilities import UtilityError
 from vicinal.runner import _limits
@@ -319,7 +320,7 @@ def _uses_lockstep(loaded: LoadedScenario, chosen: Options) -> bool:
 
     Raises:
         UserError: if lockstep was requested for a scenario with faults or in asynchronous mode, or
-            processes for one with drift or holds.
+            processes for one with drift, holds or ``intercept``.
     """
     spec = loaded.spec
     calm = spec.faults is None and spec.synchrony.mode == "rounds"
@@ -330,6 +331,8 @@ def _uses_lockstep(loaded: LoadedScenario, chosen: Options) -> bool:
     if spec.faults is not None and spec.faults.first_hold_key and not chosen.virtual:
         key = spec.faults.first_hold_key
         raise UserError(f"{loaded.path}: {key}: processes cannot hold messages; expected --virtual")
+    if loaded._has_async_agents and spec.mechanism.intercept and not chosen.virtual:
+        raise UserError(f"{loaded.path}: mechanism.intercept: {INTERCEPT_NEEDS_SIMULATION}; use --virtual")
     if chosen.lockstep and not calm:
         why = "[faults]" if spec.faults is not None else f'synchrony.mode = "{spec.synchrony.mode}"'
         raise UserError(f"--lockstep: there is no network for {why} of {loaded.path}; expected --virtual")

@@ -30,7 +30,8 @@ class Snapshot:
         dropped: reason -> the number of messages that agents refused, such as ``inbox-full`` or ``body``.
             It is set at the end of the run.
         digest: a hash of everything that happened, set at the end of a simulated run.
-        history: the operations that agents have marked with ``node.operation``, or None outside a simulation.
+        history: the operations that agents have marked with ``node.operation``. In processes it is None,
+            unless they keep a ``history``.
         clock_rates: agent id -> the rate of its clock, under the fault ``drift``.
     """
 

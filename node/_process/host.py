@@ -81,6 +81,7 @@ class Host:
     - ``party``: ``host``, ``homes``, ``hosts`` and ``block`` (a ``module:function``) of a ``HostGroup``.
     - ``began``, ``began_file``: for async agents, the run's start in Unix seconds (None until the runner
       announces it), or without a runner the file that keeps the start across restarts.
+    - ``histories``: async agent -> the folder in which it logs its operations.
     - ``finished``: async agent -> the result that it has already reported.
 
     Args:

@@ -17,7 +17,8 @@ from vicinal.interface._generic.async_agents import build_snapshot
 from vicinal.interface._importable import find_import_root, import_path_of
 from vicinal.node._async.agent_function import function_name
 from vicinal.node._async.condition_checker import ConditionChecker
-from vicinal.node._async.linearizability import NEEDS_SIMULATION, Linearizable
+from vicinal.node._async.linearizability import NEEDS_SIMULATION, Linearizable, Undecided
+from vicinal.node.protocol._async_rules import INTERCEPT_NEEDS_SIMULATION
 from vicinal.node.protocol._wire_format import wire_format_of
 from vicinal.runner._agents.arguments import build_setup
 from vicinal.runner._agents.diagram import draw_diagram
@@ -28,6 +29,7 @@ from vicinal.runner._blocking import run_blocking
 from vicinal.runner._judge.components import MembershipLog
 from vicinal.runner._launch.broker_run import LaunchSettings, run_processes
 from vicinal.runner._launch.platform_support import require_process_support
+from vicinal.runner._record.history_file import read_history
 from vicinal.runner._record.message_diagram import merge_deliveries
 from vicinal.runner.testing import RUN
 from vicinal.topologies.faults import DRIFT_NEEDS_SIMULATION, require_no_holds
@@ -35,7 +37,7 @@ from vicinal.topologies.model import Scenario
 from vicinal.topologies.scenario import LoadedScenario
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
+    from collections.abc import Callable, Iterable, Mapping
 
     from vicinal.node._async.agent_function import Agent
     from vicinal.node._async.conditions import Condition, Snapshot
@@ -58,22 +60,31 @@ def launch(
     typed_arrays: bool = False,
     max_message_mib: int = 1,
     step_timeout: float | None = None,
+    history: bool = False,
+    intercept: bool = False,
+    datagram_kind: Callable[[bytes], str | None] | None = None,
 ) -> Snapshot:
     """Run an agent in real processes over the embedded broker, and return the final snapshot.
 
     The call blocks until all agents have returned or ``duration`` seconds have passed. The arguments are
-    those of ``Simulation``, except that ``always``, ``linearizable``, ``fifo``, ``live_states``, holds and
-    drift need a simulation. ``agent`` must be defined at the top level of a module other than the main
-    script, and ``rules`` and ``private`` must be JSON data. Crashes are real: they kill the agent's process,
-    with any other agents in it.
+    those of ``Simulation``, except that ``always``, ``fifo``, ``live_states``, ``intercept``,
+    ``datagram_kind``, holds and drift need a simulation. ``agent`` must be defined at the top level of a
+    module other than the main script, and ``rules`` and ``private`` must be JSON data. Crashes are real: they
+    kill the agent's process, with any other agents in it.
 
     Args:
         hosts: the number of processes that share the agents; by default one per agent.
         step_timeout: as for ``Simulation``. It also replaces the 60 s for which all agents may be silent.
+        history: whether to keep the operations of ``node.operation``, which ``linearizable`` needs. Their
+            arguments and results must be plain data.
     Raises:
         Failure: if a condition does not hold at the end.
         vicinal.RunFailed: if an agent raises an exception or spins, or its store cannot be written.
     """
+    if intercept or datagram_kind is not None:
+        raise ValueError(f"intercept: {INTERCEPT_NEEDS_SIMULATION}; use Simulation or explore")
+    if not isinstance(history, bool):
+        raise ValueError(f"history: got {history!r:.100}; expected True or False")
     setup, _ = build_setup(
         graph,
         agent,
@@ -88,11 +99,13 @@ def launch(
         step_timeout=step_timeout,
     )
     table = parse_faults(faults, setup.configs)
-    _require_no_simulation(setup, table)
+    _require_no_simulation(setup, table, history=history)
     function = _import_path_for_processes(agent)
     if hosts is not None and not (isinstance(hosts, int) and 1 <= hosts <= len(setup.configs)):
         raise ValueError(f"hosts: got {hosts!r}; expected 1 to {len(setup.configs)}, the number of agents")
-    loaded = _describe_as_scenario(setup, function, operator.index(seed), table if faults else None)
+    loaded = _describe_as_scenario(
+        setup, function, operator.index(seed), table if faults else None, history=history
+    )
     require_process_support(loaded, embedded=True)
     roll = MembershipLog()
     root = find_import_root(function)
@@ -107,12 +120,19 @@ def launch(
             hosts, None, Path(directory), lambda name, info: None, warn, import_path=tuple(folders), roll=roll
         )
         reports, _, _ = run_blocking(run_processes(loaded, loaded.parts(RUN), RUN, settings))
-    snapshot = _build_final_snapshot(reports, roll)
+        snapshot = _build_final_snapshot(reports, roll)
+        if history:
+            snapshot.history = read_history(Path(directory))
     checker = ConditionChecker()
     for condition in setup.eventually:
-        if (reason := checker.find_violation(condition, snapshot)) is not None:
+        check = function_name(condition)
+        try:
+            reason = checker.find_violation(condition, snapshot)
+        except Undecided as error:
+            check = "undecided"
+            reason = str(error)
+        if reason is not None:
             events = [TraceEvent(*event) for event in merge_deliveries(reports.values())]
-            check = function_name(condition)
             diagram = draw_diagram(events, list(setup.configs))
             raise Failure(
                 f"{check} at {snapshot.now:.3f} s: {reason}\n\n{diagram}",
@@ -127,13 +147,13 @@ def launch(
     return snapshot
 
 
-def _require_no_simulation(setup: Setup, faults: FaultsSection) -> None:
+def _require_no_simulation(setup: Setup, faults: FaultsSection, *, history: bool) -> None:
     """Raise ``ValueError`` for a fault or a condition that only a simulation offers."""
     if faults.drift:
         raise ValueError(f"faults.drift: got {faults.drift:g}; {DRIFT_NEEDS_SIMULATION}")
     require_no_holds(faults)
-    if any(isinstance(condition, Linearizable) for condition in setup.eventually):
-        raise ValueError(f"eventually: {NEEDS_SIMULATION}; omit it, or use Simulation")
+    if not history and any(isinstance(condition, Linearizable) for condition in setup.eventually):
+        raise ValueError(f"eventually: {NEEDS_SIMULATION}; pass history=True")
 
 
 def _import_path_for_processes(agent: Agent) -> str:
@@ -157,7 +177,7 @@ def _build_final_snapshot(reports: Mapping[str, Mapping[str, Any]], roll: Member
 
 
 def _describe_as_scenario(
-    setup: Setup, function: str, seed: int, faults: FaultsSection | None
+    setup: Setup, function: str, seed: int, faults: FaultsSection | None, *, history: bool
 ) -> LoadedScenario:
     """Return the scenario that the launcher needs. Unlike that of a file, its graph may be disconnected."""
     graph, first = nx.DiGraph(), next(iter(setup.configs.values()))
@@ -171,6 +191,7 @@ def _describe_as_scenario(
         "rules": _require_json("rules", first.rules),
         "typed_arrays": wire.typed_arrays,
         "max_message_mib": wire.size_limit_mib,
+        "history": history or None,
     }
     spec = Scenario.model_validate(
         {

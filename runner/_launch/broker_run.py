@@ -20,6 +20,7 @@ from vicinal.runner._launch import open_files, platform_support
 from vicinal.runner._launch.async_timing import AsyncRunTimer
 from vicinal.runner._launch.broker_users import connection_credentials, create_broker_grants
 from vicinal.runner._launch.external_broker import check_broker_features, delete_retained_messages
+from vicinal.runner._launch.histories import collect_history
 from vicinal.runner._launch.host_groups import VECTORISED_FACTORY, plan_host_groups
 from vicinal.runner._launch.host_layout import HostLayout
 from vicinal.runner._launch.host_processes import ControlMessage, HostProcesses, assign_agents_to_hosts
@@ -177,10 +178,18 @@ class _Launch:
         self._injector = _create_fault_injector(loaded, settings, layout.shares, self._stores, self._events)
         continues = loaded.spec.recovery.on_down == "continue"
         self.state = LaunchState(layout.shares, settings.watch, settings.warn, settings.roll, continues)
+        self._histories: dict[str, Path] = {}
         self._hosts = self._create_hosts()
         self._timer = AsyncRunTimer(loaded, self.state, self._hosts) if loaded._has_async_agents else None
         self._recorder: RecorderProcess | None = None
         self._recorder_start: asyncio.Task[None] | None = None
+
+    def _keep_history(self) -> dict[str, Path]:
+        """Return each async agent's folder for its operations, or {} if the scenario asks for no history."""
+        if not (self._loaded._has_async_agents and self._loaded.spec.mechanism.history):
+            return {}
+        collection = collect_history(self._stores, self._settings.directory, lambda: self.state.began)
+        return self._stack.enter_context(collection)
 
     def _create_hosts(self) -> HostProcesses:
         config = next(iter(self._layout.configs.values()))
@@ -295,6 +304,7 @@ class _Launch:
         self._cuts = CutsWatcher(settings.directory, self._announce_cuts, self._events, settings.warn)
         settings.attach(self._cuts)
         self._stack.push_async_callback(self._hosts.close)  # once more, to precede the recorder and broker
+        self._histories = self._keep_history()  # it is collected first, since closing removes its folders
         if self._loaded.spec.recovery.restart:
             before = self._injector.prepare_host_restart if self._injector is not None else None
             supervisor = HostSupervisor(
@@ -354,6 +364,8 @@ class _Launch:
             message["party"] = layout.groups[host].start
         if self._timer is not None:
             message |= self._timer.start_entries(agents)
+        if self._histories:
+            message["histories"] = {agent: str(self._histories[agent]) for agent in agents}
         return message | {
             "life": incarnation,
             "embedded": self._embedded,

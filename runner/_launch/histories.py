@@ -32,9 +32,10 @@ def collect_history(
     try:
         yield folders
     finally:
-        origin = read_shared_clock() - (time.monotonic() - get_start())
+        now = read_shared_clock()
+        origin = now - (time.monotonic() - get_start())
         try:
-            logs = [read_history_logs(agent, folder, origin) for agent, folder in folders.items()]
+            logs = [read_history_logs(agent, folder, origin, now) for agent, folder in folders.items()]
             write_history(directory, (operation for log in logs for operation in log))
         except OSError as error:
             raise RunFailed(f"{directory / HISTORY_FILE} cannot be written: {error}") from None

@@ -73,11 +73,16 @@ class HistoryLog:
             self._fail(f"its history cannot be written: {error}")
 
 
-def read_history_logs(agent: str, folder: Path, origin: float) -> Iterator[Operation]:
-    """Yield the operations of all incarnations of an agent, timed from ``origin`` on the shared clock."""
+def read_history_logs(agent: str, folder: Path, origin: float, end: float) -> Iterator[Operation]:
+    """Yield the operations of all incarnations of an agent, timed from ``origin`` on the shared clock.
+
+    What happens after ``end`` is left out, so the logs of agents that still run fit together.
+    """
     for path in sorted(folder.iterdir()):
         operations: dict[int, Operation] = {}
         for kind, number, at, *details in _decode_entries(path.read_bytes()):
+            if at > end:
+                break
             if kind == "call":
                 name, args = details
                 operations[number] = Operation(agent, name, args, at - origin)

@@ -15,7 +15,8 @@ import uuid
 import pytest
 
 from tests.runner.agents import udp_library
-from vicinal.agents import Failure, Nondeterministic, Simulation, explore
+from vicinal._cli.entry_point import main
+from vicinal.agents import Failure, Nondeterministic, Simulation, explore, launch
 from vicinal.runner._agents.interception.stand_ins import EPOCH
 
 PAIR = [("client", "server")]
@@ -220,3 +221,33 @@ def test_a_kind_must_be_a_string():
         run(counter, datagram_kind=lambda data: 1)
     with pytest.raises(ValueError, match="datagram_kind: needs intercept=True"):
         Simulation(PAIR, counter, datagram_kind=name_kind)
+
+
+def test_processes_refuse_the_option():
+    with pytest.raises(ValueError, match=r"intercept: only a simulation .* real key"):
+        launch(PAIR, counter, intercept=True, datagram_kind=name_kind)
+
+
+SCENARIO = f"""
+topology = {{ nodes = ["client", "server"], edges = [["client", "server"]] }}
+record = {{ plot = false }}
+
+[mechanism]
+name = "async"
+function = "{__name__}:counter"
+always = ["{__name__}:counts_once"]
+duration = 0.5
+intercept = true
+datagram_kind = "{__name__}:name_kind"
+"""
+
+
+def test_a_scenario_intercepts_only_in_virtual_time(tmp_path, monkeypatch, capsys):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "counter.toml").write_text(SCENARIO)
+    assert main(["run", "counter.toml", "--virtual", "--quiet", "--out", "run"]) == 0
+    assert main(["check", "run"]) == 0
+    for command in ("run", "compose"):
+        assert main([command, "counter.toml", "--out", "refused"]) == 2
+        assert "mechanism.intercept: only a simulation" in capsys.readouterr().err
+    assert not (tmp_path / "refused").exists()
