@@ -28,7 +28,7 @@ from vicinal.runner._judge.finite_numbers import require_finite_numbers
 from vicinal.runner._judge.result import Result, evaluate_reports
 from vicinal.runner._judge.result_defaults import fill_report_defaults
 from vicinal.runner._judge.verdict_summary import list_gap_notices
-from vicinal.runner._launch.platform_support import require_fork_support
+from vicinal.runner._launch.platform_support import require_process_support
 from vicinal.runner._record import directory, downsampling, final_reports, message_diagram, parquet
 from vicinal.runner._record.send_logs import take_reported_logs
 from vicinal.runner._record.sorted_scan import count_rows
@@ -209,7 +209,7 @@ async def _load_and_run(source: Source, arguments: Mapping[str, Any]) -> Result:
     broker = select_broker_address(loaded, chosen)
     lockstep = _uses_lockstep(loaded, chosen)
     if not (lockstep or chosen.virtual):
-        require_fork_support()
+        require_process_support(loaded, embedded=broker is None)
         _require_importable(loaded)
     _limits.require_within_limits(loaded, execution, chosen.warn)
     try:

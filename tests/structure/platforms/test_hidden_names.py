@@ -75,6 +75,7 @@ def python(tmp_path):
             [
                 "doctor",
                 "show star-9",
+                "run star-9 --hosts 1 --set recovery.durable=round --set record.plot=false",
                 "run star-9 --lockstep --set record.every=0",
                 "run star-9 --virtual --set record.plot=false --out run",
                 "show run",
@@ -93,6 +94,10 @@ def test_supported_commands_succeed(python, system, commands):
 
 def test_windows_refuses_the_rest_in_one_line(python, tmp_path):
     commands = [
+        "run star-9 --set broker.client=aiomqtt",
+        "run star-9 --set broker.server=mosquitto",
+        "run star-9 --set faults.slow.a01=2.0",
+        'run star-9 --set faults.event=[{kind="pause",at=0,agents=["a00"],lasts=1.0}]',
         "run star-9 --workers local",
         "network digest network.toml",
     ]
