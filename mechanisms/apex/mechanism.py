@@ -20,6 +20,7 @@ from vicinal.mechanisms.apex._protocol.fixed_point import UNIT, normalise_scores
 from vicinal.mechanisms.apex._protocol.schema import MAX_SCORE, TOTAL_RULE, typed_inputs
 from vicinal.mechanisms.apex._scenario import sections
 from vicinal.mechanisms.apex._scenario.size_limits import MAX_AGENTS, MAX_ASSIGNMENT_AGENTS, max_agents
+from vicinal.mechanisms.apex._token_budgets import require_valid_budgets, split_budgets
 from vicinal.node.protocol.imports import import_object
 
 if TYPE_CHECKING:
@@ -42,6 +43,11 @@ _MAX_BID = 4000
 
 def _used_total_rule(found: Result) -> bool:
     return "tie" in found.numbers
+
+
+def _get_token_budgets(spec: Scenario) -> Mapping[str, float] | None:
+    """Return ``mechanism.token_budgets``, which the section of a user's subclass may lack."""
+    return getattr(spec.mechanism, "token_budgets", None)
 
 
 class ApexMechanismBase(Mechanism):
@@ -107,12 +113,14 @@ class ApexMechanismBase(Mechanism):
         return {"mechanism.rule": spec.mechanism.rule} if ":" in spec.mechanism.rule else {}
 
     def check_graph(self, spec: Scenario, graph: nx.DiGraph, directed: bool) -> None:
-        """Check that the graph is undirected and the bidding rule exists."""
+        """Check that the graph is undirected, the bidding rule exists and every agent has a budget."""
         if directed:
             expected = "an undirected graph; sums travel both ways on a spanning tree"
             raise Invalid(Problem("topology", "has one-way edges", expected))
         if spec.mechanism.rule == TOTAL_RULE:
             return
+        if (budgets := _get_token_budgets(spec)) is not None:
+            require_valid_budgets(budgets, graph)
         try:
             create_bidder(spec.mechanism.rule)
         except ValueError as error:
@@ -124,11 +132,18 @@ class ApexMechanismBase(Mechanism):
         rules = {**super().rules(spec), "draw": spec.seed}
         if rules["rule"] == TOTAL_RULE:
             rules["life"] = "vicinal.mechanisms.apex._protocol.highest_total:choose_highest_total"
+        mean_budget, shares = split_budgets(rules.pop("token_budgets", None))
+        rules["budget"] *= mean_budget
+        if shares:
+            rules["budget_shares"] = shares
+        if rules.get("final_beta") == rules.get("beta"):
+            rules.pop("final_beta", None)
         if spec.defaults > 1:
             rules["revision"] = 2
-            rules.setdefault(
-                "cap", max(self._default_bid_cap(rules) * rules["budget"], rules.get("start", 0.0))
-            )
+            cap = self._default_bid_cap(rules)
+            if shares:  # let the richest agent bid in proportion, as far as sums stay exact
+                cap = max(cap, min(cap * max(shares.values()), _MAX_BID))
+            rules.setdefault("cap", max(cap * rules["budget"], rules.get("start", 0.0)))
         return rules
 
     def _default_bid_cap(self, rules: Rules) -> float:
@@ -144,11 +159,17 @@ class ApexMechanismBase(Mechanism):
 
         Only scenarios with ``defaults = 1`` are affected, because they do not rescale tokens. Their budget,
         cap and beta must not exceed 1e6. The rule ``total`` takes neither these defaults nor a regulariser.
+        Unequal budgets and a changing regulariser need bids and the current defaults.
         """
         regulariser = getattr(spec.mechanism, "regulariser", None)
         if spec.mechanism.rule == TOTAL_RULE and (spec.defaults == 1 or regulariser):
             got = 'got "total" with mechanism.regulariser or defaults = 1'
             raise Invalid(Problem("mechanism.rule", got, "neither of them"))
+        for key in ("token_budgets", "final_beta"):
+            is_set = getattr(spec.mechanism, key, None) is not None
+            if is_set and (spec.mechanism.rule == TOTAL_RULE or spec.defaults == 1):
+                got = 'is set together with mechanism.rule = "total" or defaults = 1'
+                raise Invalid(Problem(f"mechanism.{key}", got, "a bidding rule and defaults = 2"))
         for key in ("budget", "cap", "beta") if spec.defaults == 1 else ():
             if (value := explicit_setting(spec.mechanism, key) or 0.0) > 1e6:
                 raise Invalid(
@@ -276,7 +297,8 @@ class Voting(ApexMechanismBase):
         """Return the default limit on bids, as a multiple of the budget per round. It is 200, or ten times
         the default first bid if that is more.
         """
-        return max(200.0, 40.0 * math.sqrt(rules.get("beta", 0.0) / rules["budget"]))
+        beta = max(rules.get("beta", 0.0), rules.get("final_beta", 0.0))
+        return max(200.0, 40.0 * math.sqrt(beta / rules["budget"]))
 
     def outcomes(self, found: Result) -> Iterator[Quantity]:
         """Yield the outcome to plot: the probability of each alternative."""
@@ -305,7 +327,7 @@ class ItemAllocation(ApexMechanismBase):
     deviations = ApexDeviations("vicinal.mechanisms.apex._protocol.assignment_protocol:placing", again)
     measures: ClassVar[Mapping[str, str]] = {
         **ApexMechanismBase.measures,
-        "delta": "distance from a competitive equilibrium with equal incomes",
+        "delta": "distance from a competitive equilibrium whose incomes are the budgets",
     }
     estimate_footprint = lazy_method("vicinal.mechanisms.apex._scenario.footprint:estimate_assignment_memory")
 

@@ -27,6 +27,7 @@ from vicinal.mechanisms.apex._protocol.regularised import (
     sample_regularised_outcome,
     solve_regularised_round,
 )
+from vicinal.mechanisms.apex._protocol.token_scaling import budget_share
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -57,6 +58,8 @@ class AssignmentReplay:
         self._wishes = tuple(normalised_preferences(i, own[i]) for i in self.agents)
         self.two_sided = matching_sides(first) is not None
         self.terms = derive_bidding_parameters(rules, two_sided=self.two_sided)
+        self._shares = [budget_share(rules, i) for i in self.agents]
+        self._incomes = [self.terms.budget * share for share in self._shares]
         self.market = build_market(rules, first, self._wishes)
         self._mark = extend_running_hash(
             start_running_hash(serialise_public_parameters(rules, first)), 0, self._wishes
@@ -77,7 +80,7 @@ class AssignmentReplay:
 
     @property
     def budget(self) -> float:
-        """An agent's budget for the whole run, in tokens."""
+        """The mean budget for the whole run."""
         return self.terms.budget * self.terms.rounds
 
     def expected_hash(self) -> str:
@@ -104,8 +107,12 @@ class AssignmentReplay:
         return self.market.to_outcome_index(agent, self.market.draw_matrix_index(self._said, number, agent))
 
     def identical_groups(self) -> list[list[str]]:
-        """Return the groups of identical agents."""
-        return [[self.agents[k] for k in group] for group in self.market.identical_groups()]
+        """Return the groups of agents that have the same preferences and the same budget."""
+        groups: dict[tuple[int, float], list[str]] = {}
+        for number, group in enumerate(self.market.identical_groups()):
+            for k in group:
+                groups.setdefault((number, self._shares[k]), []).append(self.agents[k])
+        return [group for group in groups.values() if len(group) > 1]
 
     def total_charge(self, agent: str) -> float:
         """Return the sum of an agent's charges."""
@@ -124,7 +131,7 @@ class AssignmentReplay:
         """
         k = self.agents.index(agent)
         utility = float(self._utilities[self._kept, k].sum())
-        return utility, max(self.terms.budget * len(self._kept), math.fsum(self._charges[self._kept, k]))
+        return utility, max(self._incomes[k] * len(self._kept), math.fsum(self._charges[self._kept, k]))
 
     def bound_deviation_gain(self, agent: str) -> GainCertificate:
         """Return the bounds on an agent's gain from deviating."""
@@ -167,7 +174,7 @@ class AssignmentReplay:
         return float(weights[np.arange(len(column)), column].sum()) / UNIT
 
     def compare_with_equilibrium(self) -> dict[str, float]:
-        """Compare the second half of the run with a competitive equilibrium with equal incomes.
+        """Compare the second half of the run with a competitive equilibrium whose incomes are the budgets.
 
         The result is empty for a matching and with forbidden pairs, where prices are personal.
 
@@ -186,7 +193,7 @@ class AssignmentReplay:
         there = len(self.agents)
         weights, places = bids[:, None] * utilities, self.market.places
         prices = vcg_prices(weights, places) / self.terms.budget
-        found = distance_from_equilibrium(utilities[:there], chances, prices)
+        found = distance_from_equilibrium(utilities[:there], chances, prices, np.array(self._shares))
         units = np.round(weights * WEIGHT_SCALE).astype(np.int64)
         best = int(units[np.arange(n), solve_assignment(units, None, places).column].sum()) / WEIGHT_SCALE
         missed = (best - float((weights[:there] * chances).sum())) / n
@@ -203,12 +210,13 @@ class RegularisedReplay(AssignmentReplay):
     def _replay_rounds(self, rules: ApexRules) -> None:
         regulariser = regulariser_settings(rules)
         assert regulariser is not None
-        self._kind, self.beta = regulariser
+        self._kind, self._betas = regulariser
+        self.beta = self._betas.first
         count = len(self.agents)
         self._lotteries = np.empty((self.terms.rounds, count, self.market.size))
         self._charges = np.empty((self.terms.rounds, count))
         for t, said in enumerate(self._said):
-            found = solve_regularised_round(self.market, said, self._kind, self.beta)
+            found = solve_regularised_round(self.market, said, self._kind, self._betas.at(t))
             for k, agent in enumerate(self.agents):
                 self._lotteries[t, k] = found.lottery(self.market, agent)
                 self._charges[t, k] = found.charges[agent]
@@ -225,7 +233,7 @@ class RegularisedReplay(AssignmentReplay):
 
     def sample_outcome(self, agent: str, number: float) -> int:
         """Sample an agent's item or partner, given a uniform random number in [0, 1)."""
-        return sample_regularised_outcome(self.market, self._said, number, agent, (self._kind, self.beta))
+        return sample_regularised_outcome(self.market, self._said, number, agent, (self._kind, self._betas))
 
     def deviation_menu(self, agent: str) -> RegularisedMenu:  # type: ignore[override]  # both have certificates
         """Return the lotteries that an agent could have obtained by bidding differently.
@@ -233,7 +241,7 @@ class RegularisedReplay(AssignmentReplay):
         They cover only the rounds sampled to bound its gain from deviating.
         """
         said = self._bids[:, self._kept].T.tolist()
-        return RegularisedMenu(self.market, agent, said, self._kind, self.beta)
+        return RegularisedMenu(self.market, agent, said, self._kind, self._betas.over(self._kept))
 
     def realised_utility_and_budget(self, agent: str) -> tuple[float, float]:
         """Return an agent's total utility and token budget, as the baseline for its gain from deviating.
@@ -242,7 +250,7 @@ class RegularisedReplay(AssignmentReplay):
         """
         k = self.agents.index(agent)
         utility = float((self._lotteries[self._kept, k] @ self.utilities(agent)).sum())
-        return utility, max(self.terms.budget * len(self._kept), math.fsum(self._charges[self._kept, k]))
+        return utility, max(self._incomes[k] * len(self._kept), math.fsum(self._charges[self._kept, k]))
 
     def deviation_payoff(self, agent: str, strategy: ApexStrategy) -> float:
         """Return an agent's true utility per round if it misreports according to ``strategy``.

@@ -1,7 +1,7 @@
-"""Measure the distance of a random assignment from a competitive equilibrium with equal incomes.
+"""Measure the distance of a random assignment from a competitive equilibrium.
 
-In that equilibrium (Hylland and Zeckhauser), every agent has an income of 1 and buys probabilities of items
-at common prices.
+In that equilibrium (Hylland and Zeckhauser), every agent spends its income, by default 1, on probabilities of
+items at common prices.
 """
 
 from __future__ import annotations
@@ -68,18 +68,28 @@ class EquilibriumDistance:
     scale: float
 
 
-def distance_from_equilibrium(utilities: Matrix, chances: Matrix, prices: Vector) -> EquilibriumDistance:
+def distance_from_equilibrium(
+    utilities: Matrix, chances: Matrix, prices: Vector, incomes: Vector | None = None
+) -> EquilibriumDistance:
     """Return how far the random assignment ``chances`` is from a competitive equilibrium.
 
     The distance is the most that an agent could gain by buying another lottery. The prices are scaled by a
     factor of at most 1, chosen to minimise the distance while every agent can afford its own lottery.
     """
-    had, cost = (utilities * chances).sum(axis=1), float((chances @ prices).max())
+    incomes = np.ones(len(utilities)) if incomes is None else incomes
+    had = (utilities * chances).sum(axis=1)
+    cost = float((chances @ prices / incomes).max())
+    groups = {float(income): incomes == income for income in np.unique(incomes)}
     found = EquilibriumDistance(np.inf, np.nan)
     for k in range(round(1 / PRICE_SCALE_STEP), 0, -1):
         scale = k * PRICE_SCALE_STEP
         if scale * cost <= 1.0:
-            delta = float((best_affordable_utilities(utilities, scale * prices) - had).max())
+            delta = max(
+                float(
+                    (best_affordable_utilities(utilities[group], scale * prices, income) - had[group]).max()
+                )
+                for income, group in groups.items()
+            )
             if delta < found.delta:
                 found = EquilibriumDistance(delta, scale)
     return found

@@ -14,10 +14,11 @@ from vicinal.mechanisms.apex._protocol.assignment_protocol import (
     regulariser_settings,
 )
 from vicinal.mechanisms.apex._protocol.batch_certificates import ConstantBidMenus
+from vicinal.mechanisms.apex._protocol.beta_schedule import ROUND_BETA, BetaSchedule
 from vicinal.mechanisms.apex._protocol.fixed_point import UNIT
 from vicinal.mechanisms.apex._protocol.regularised import RegularisedMenu
 from vicinal.mechanisms.apex._protocol.schema import list_candidates, typed_inputs, typed_rules
-from vicinal.mechanisms.apex._protocol.token_scaling import tokens_per_unit
+from vicinal.mechanisms.apex._protocol.token_scaling import budget_share, tokens_per_unit
 from vicinal.mechanisms.apex._protocol.voting import candidate_utilities, derive_voting_parameters
 from vicinal.mechanisms.apex._protocol.voting_lottery import VotingMenu
 
@@ -49,9 +50,9 @@ def voting_gain_history(
     _, bids, _ = record.series("bid")
     if not rounds.size:
         return None
-    terms, beta = derive_voting_parameters(
-        typed_rules(game.rules), part.size if part is not None else len(game.private)
-    )
+    rules = typed_rules(game.rules)
+    terms, first_beta = derive_voting_parameters(rules, part.size if part is not None else len(game.private))
+    betas = _read_betas(record, BetaSchedule.from_rules(rules, first_beta), terms.unit)
     found: NDArray[np.float64] = np.full((rounds.size, len(agents)), np.nan)
     weights = _rounds_per_sample(record, rounds)
     for k, agent in enumerate(agents):
@@ -61,13 +62,15 @@ def voting_gain_history(
         if not known.any() or not true.any():
             continue
         lottery, bid = chances[known, k].take(list_candidates(own), axis=1), bids[known, k] / terms.unit
-        totals = beta * np.log(np.maximum(lottery, MIN_PROBABILITY)) * float(UNIT) ** 2
+        beta = first_beta if betas is None else betas[known, k]
+        income = terms.budget * budget_share(rules, agent)
+        totals = np.reshape(beta, (-1, 1)) * np.log(np.maximum(lottery, MIN_PROBABILITY)) * float(UNIT) ** 2
         menu = VotingMenu(totals, np.multiply.outer(bid, true) * float(UNIT) ** 2, beta)
         search = ConstantBidMenus(totals, bid[None] * UNIT, true[None] * UNIT, true[None], beta)
-        price = 1.0 / search.find_affordable_bids(terms.budget * known.sum(), bid[-1:])[0].item()
+        price = 1.0 / search.find_affordable_bids(income * known.sum(), bid[-1:])[0].item()
         best, costs = menu.lotteries_and_charges(true, 1.0 / price)
         gains = best @ true - price * costs - lottery @ true
-        found[known, k] = _running_mean(gains, weights[known]) + price * terms.budget
+        found[known, k] = _running_mean(gains, weights[known]) + price * income
     return rounds, found, agents
 
 
@@ -88,7 +91,7 @@ def assignment_gain_history(
         return None
     market = build_market(rules, own[agents[0]], tuple(normalised_preferences(i, own[i]) for i in agents))
     unit = tokens_per_unit(rules)
-    bids, charges, income = bids / unit, charges / unit, rules["budget"] / unit
+    bids, charges = bids / unit, charges / unit
     at = np.flatnonzero(known)
     # Sample the rounds at random instead of evenly, because assignments may be periodic.
     smooth = regulariser_settings(rules)
@@ -100,10 +103,15 @@ def assignment_gain_history(
         history.add_round(tuple(said))
     found: NDArray[np.float64] = np.full((at.size, len(agents)), np.nan)
     weights = _rounds_per_sample(record, rounds)[at]
+    betas = None if smooth is None else _read_betas(record, smooth[1], unit)
     for k, agent in enumerate(agents):
         true = market.utilities(agent) / UNIT
+        income = rules["budget"] / unit * budget_share(rules, agent)
         if smooth is not None:
-            menu = RegularisedMenu(market, agent, units, *smooth)
+            kind, schedule = smooth
+            menu = RegularisedMenu(
+                market, agent, units, kind, schedule.first if betas is None else betas[at, k]
+            )
             bid = menu.largest_affordable_bid(true, max(income * at.size, float(charges[at, k].sum())))
             lottery, costs = menu.lotteries_and_charges(true, bid)
             gains = lottery @ true - costs / bid - utilities[at, k]
@@ -115,6 +123,11 @@ def assignment_gain_history(
         gains = (true - price * prices).max(axis=1) - utilities[at, k]
         found[:, k] = _running_mean(gains, weights) + price * budget / at.size
     return rounds[at], found, agents
+
+
+def _read_betas(record: Record, schedule: BetaSchedule, unit: float) -> NDArray[np.float64] | None:
+    """Return the regulariser's weight by recorded round and agent, or None if it does not change."""
+    return record.series(ROUND_BETA)[1] / unit if schedule.changes else None
 
 
 def _rounds_per_sample(record: Record, rounds: NDArray[np.int64]) -> NDArray[np.float64]:

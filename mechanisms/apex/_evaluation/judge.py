@@ -15,7 +15,7 @@ from vicinal.mechanisms.apex._evaluation.summary import measure_tally_inversion,
 from vicinal.mechanisms.apex._protocol import assignment_protocol, voting
 from vicinal.mechanisms.apex._protocol.pipelined_aggregation import ALARM_ALTERED, ALARM_FALSE
 from vicinal.mechanisms.apex._protocol.schema import typed_inputs, typed_results, typed_rules
-from vicinal.mechanisms.apex._protocol.token_scaling import uses_current_revision
+from vicinal.mechanisms.apex._protocol.token_scaling import budget_share, uses_current_revision
 from vicinal.mechanisms.apex._scenario import forbidden_pairs
 
 if TYPE_CHECKING:
@@ -109,7 +109,7 @@ def evaluate_run(run: FinishedRun, again: ReplayFactory) -> dict[str, object]:
         regret, bound: the maxima of ``regrets`` and ``bounds``. ``certificate`` equals ``bound``.
         utility, least_utility: the mean and the minimum of ``utilities``.
         welfare, optimal_welfare: the actual and the largest possible sum of utilities.
-        overspent: the largest overspending, as a fraction of the budget.
+        overspent: the largest overspending, as a fraction of the agent's budget.
         off_simplex: the largest error in a lottery's sign or sum.
         alarm: the first inconsistency that the agents found between their sums, or None.
         differing: the agents whose hash of all sums does not match the reported bids.
@@ -173,7 +173,9 @@ def _summarise_reports(run: FinishedRun) -> dict[str, object]:
         "utility": math.fsum(utilities.values()) / len(utilities),
         "least_utility": min(utilities.values()),
         "welfare": math.fsum(utilities.values()),
-        "overspent": max(result["spent"] / budget - 1.0 for result in results.values()),
+        "overspent": max(
+            result["spent"] / (budget * budget_share(rules, i)) - 1.0 for i, result in results.items()
+        ),
         "off_simplex": max(max(abs(math.fsum(x) - 1.0), -min(x)) for x in lotteries.values()),
         "alarm": list(alarms[0]) if alarms else None,
         **dict.fromkeys(("optimal_welfare", "differing", "mistaken", "gain", "excess", "delta")),
@@ -302,6 +304,8 @@ def _check_certificates(found: Result, group: str) -> Check:
 
 
 def _check_tally(found: Result) -> Check:
+    if found.inversion is None:
+        return unchecked(TALLY_CHECK, "the voters have unequal budgets, so fewer votes may weigh more")
     flaw = None
     if found.inversion > REPLAY_TOLERANCE:
         flaw = (

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 from vicinal.interface._comparison import relative_difference, relative_error
 from vicinal.mechanisms.apex._protocol.fixed_point import UNIT, shared_random_number
 from vicinal.mechanisms.apex._protocol.schema import typed_results
+from vicinal.mechanisms.apex._protocol.token_scaling import budget_share
 from vicinal.node.consensus.spanning_tree import tree_sum
 from vicinal.node.protocol import lockstep
 
@@ -41,11 +42,9 @@ def find_differing_fields(
     Certificates are slow to recompute and are compared only if ``thorough``.
     """
     terms, mark = replay.terms, replay.expected_hash()
-    number, budget = (
-        shared_random_number(bytes.fromhex(mark), rules["draw"]),
-        terms.unit * terms.budget * terms.rounds,
-    )
+    number = shared_random_number(bytes.fromhex(mark), rules["draw"])
     for agent in replay.agents:
+        budget = terms.unit * terms.budget * budget_share(rules, agent) * terms.rounds
         result = results[agent]
         exact = {
             "drawn": replay.sample_outcome(agent, number),

@@ -175,7 +175,8 @@ def measure_tally_inversion(run: FinishedRun) -> dict[str, object]:
     of votes to compare with.
 
     Returns:
-        inversion: the largest lead in chance of an alternative over one with more votes.
+        inversion: the largest lead in chance of an alternative over one with more votes; None if the voters'
+            budgets differ.
         inverted: a description of these two alternatives, or None if there is no such lead.
     """
     if typed_rules(run.game.rules)["mechanism"] != "apex-voting":
@@ -188,6 +189,8 @@ def measure_tally_inversion(run: FinishedRun) -> dict[str, object]:
             continue
         if len({votes[k] for k in list_candidates(voters[0])}) == 1:
             continue  # equal votes have no order to invert
+        if "budget_shares" in run.game.rules:
+            return {"inversion": None, "inverted": None}
         chances = dict(enumerate(run.results[part.reported[0]]["allocation"]))
         names = _name_alternatives(voters[0])
         leads.append((0.0, None))

@@ -3,18 +3,24 @@
 from __future__ import annotations
 
 import json
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 import numpy as np
 
 from vicinal.mechanisms.apex._protocol.agent import sample_lottery
 from vicinal.mechanisms.apex._protocol.batch_certificates import certify_voters
+from vicinal.mechanisms.apex._protocol.beta_schedule import BetaSchedule
 from vicinal.mechanisms.apex._protocol.fixed_point import (
     UNIT,
     extend_running_hash,
     start_running_hash,
 )
-from vicinal.mechanisms.apex._protocol.token_scaling import rescale_token_amounts, uses_current_revision
+from vicinal.mechanisms.apex._protocol.token_scaling import (
+    budget_share,
+    rescale_token_amounts,
+    uses_current_revision,
+)
 from vicinal.mechanisms.apex._protocol.voting import (
     candidate_utilities,
     derive_voting_parameters,
@@ -48,13 +54,14 @@ class VotingReplay:
         self.agents = sorted(own)
         self._index = {agent: k for k, agent in enumerate(self.agents)}
         self.terms, self.beta = derive_voting_parameters(rules, len(own))
+        self._betas = BetaSchedule.from_rules(rules, self.beta).over(range(self.terms.rounds))
         self._rules, self.certified = rescale_token_amounts(rules), self.terms.rounds
         self._rows = np.array([candidate_utilities(own[i]) for i in self.agents], np.int64)
         self._bids = np.array([bids[i] for i in self.agents], np.int64)
         # This product is exact, because all values are integers below 2^63.
         totals = self._bids.T @ self._rows
         self._totals = totals
-        exponents = totals / float(UNIT) ** 2 / self.beta
+        exponents = totals / float(UNIT) ** 2 / np.reshape(self._betas, (-1, 1))
         weights = np.exp(exponents - exponents.max(axis=1, keepdims=True))
         self.lotteries: Matrix = weights / weights.sum(axis=1, keepdims=True)
         excluded = own[self.agents[0]].get("excluded", ())
@@ -62,8 +69,11 @@ class VotingReplay:
 
     @property
     def budget(self) -> float:
-        """An agent's budget for the whole run, in tokens."""
+        """The mean budget for the whole run."""
         return self.terms.budget * self.terms.rounds
+
+    def _budget_of(self, agent: str) -> float:
+        return self.budget * budget_share(self._rules, agent)
 
     def mean_lottery(self, agent: str) -> Vector:
         """Return the mean lottery, which is the same for all voters."""
@@ -88,8 +98,8 @@ class VotingReplay:
         """
         menu, true = self.deviation_menu(agent), self.utilities(agent)
         row = np.array(strategy.report(tuple(self._rows[self._index[agent]].tolist()))) / UNIT
-        bid = strategy.price(menu.largest_affordable_bid(row, self.budget), 1)
-        return menu.utility_of_report(row, bid, true, self.budget)
+        bid = strategy.price(menu.largest_affordable_bid(row, self._budget_of(agent)), 1)
+        return menu.utility_of_report(row, bid, true, self._budget_of(agent))
 
     def optimal_welfare(self) -> float:
         """Return the largest sum of utilities of any alternative."""
@@ -115,7 +125,7 @@ class VotingReplay:
         return VotingMenu(
             self._totals.astype(float),
             np.multiply.outer(self._bids[k], self._rows[k]).astype(float),
-            self.beta,
+            self._betas,
         )
 
     def total_charge(self, agent: str) -> float:
@@ -144,8 +154,8 @@ class VotingReplay:
                 rows,
                 rows,
                 [self.realised_utility(agent)],
-                self.terms,
-                self.beta,
+                replace(self.terms, budget=self.terms.budget * budget_share(self._rules, agent)),
+                self._betas,
                 revised=revised,
             )
         )
@@ -168,6 +178,8 @@ class VotingReplay:
         for row in rows[:tries]:
             if (span := float(np.ptp(row))) > 0.0:
                 row = (row - row.min()) / span
-                lottery, _ = menu.lotteries_and_charges(row, menu.largest_affordable_bid(row, self.budget))
+                lottery, _ = menu.lotteries_and_charges(
+                    row, menu.largest_affordable_bid(row, self._budget_of(agent))
+                )
                 best = max(best, float((lottery @ true).sum()) - had)
         return best / self.terms.rounds

@@ -22,6 +22,7 @@ from vicinal.node.protocol.shapes import ID, integer, many, row
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
+    from vicinal.mechanisms.apex._protocol.beta_schedule import BetaSchedule
     from vicinal.mechanisms.apex._protocol.bidding import TokenBudget
     from vicinal.mechanisms.apex._protocol.fixed_point import FixedPointRow
     from vicinal.mechanisms.apex._protocol.market import AgentPreferences, AssignmentMarket
@@ -204,23 +205,25 @@ class RegularisedBidder(AssignmentBidder):
         purse: TokenBudget,
         cap: float,
         kept: Sequence[int],
-        regulariser: tuple[str, float],
+        regulariser: tuple[str, BetaSchedule],
     ) -> None:
         super().__init__(agent, market, true, purse, cap, kept)
-        self._kind, self._beta = regulariser
+        self._kind, self._betas = regulariser
         self._lotteries: list[Vector] = []
         self._said: list[FixedPointRow] = []
 
     def process_total(self, total: FixedPointRow) -> Mapping[str, float]:
         """Record this agent's lottery and charge for one round."""
-        found = solve_regularised_round(self._market, total, self._kind, self._beta)
+        t = len(self._said)
+        found = solve_regularised_round(self._market, total, self._kind, self._betas.at(t))
         lottery, cost = found.lottery(self._market, self._agent), found.charges[self._agent]
         utility = float(lottery @ self._true)
         self._said.append(total)
         self._lotteries.append(lottery)
         self.purse.record_charge(cost, utility)
         unit = self.purse.unit
-        return {"utility": utility, "bid": unit * total[self._number] / UNIT, "charge": unit * cost}
+        record = {"utility": utility, "bid": unit * total[self._number] / UNIT, "charge": unit * cost}
+        return record | self._betas.measurements(t, unit)
 
     def mean_lottery(self) -> list[float]:
         """Return the agent's mean lottery over all rounds."""
@@ -234,7 +237,7 @@ class RegularisedBidder(AssignmentBidder):
         partner in that assignment.
         """
         return sample_regularised_outcome(
-            self._market, self._said, number, self._agent, (self._kind, self._beta)
+            self._market, self._said, number, self._agent, (self._kind, self._betas)
         )
 
     def deviation_menu(self) -> AssignmentMenu | RegularisedMenu:
@@ -243,4 +246,4 @@ class RegularisedBidder(AssignmentBidder):
         They cover only the rounds sampled to bound its gain from deviating.
         """
         said = [self._said[t] for t in self._kept]
-        return RegularisedMenu(self._market, self._agent, said, self._kind, self._beta)
+        return RegularisedMenu(self._market, self._agent, said, self._kind, self._betas.over(self._kept))

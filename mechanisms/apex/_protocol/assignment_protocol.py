@@ -15,6 +15,7 @@ from vicinal.mechanisms.apex._protocol.assignment_bidders import (
     PreferenceReporter,
     RegularisedBidder,
 )
+from vicinal.mechanisms.apex._protocol.beta_schedule import BetaSchedule
 from vicinal.mechanisms.apex._protocol.bidding import BiddingParameters, TokenBudget, create_bidder
 from vicinal.mechanisms.apex._protocol.fixed_point import UNIT, normalise_scores, shared_random_number
 from vicinal.mechanisms.apex._protocol.market import get_cached_market
@@ -23,6 +24,7 @@ from vicinal.mechanisms.apex._protocol.regularised import CERTIFICATE_SAMPLE_ROU
 from vicinal.mechanisms.apex._protocol.schema import PUBLIC_INPUT_KEYS, typed_input, typed_rules
 from vicinal.mechanisms.apex._protocol.shared_results import reuse_last_result
 from vicinal.mechanisms.apex._protocol.token_scaling import (
+    budget_share,
     rescale_token_amounts,
     tokens_per_unit,
     uses_current_revision,
@@ -53,14 +55,17 @@ STEP_DECAY_ROUNDS, STEP_DECAY_POWER = 30.0, 0.7
 MAX_STORED_PRICES = 2_000_000
 
 
-def derive_bidding_parameters(rules: ApexRules, *, two_sided: bool) -> BiddingParameters:
-    """Derive the bidding parameters from the public rules.
+def derive_bidding_parameters(
+    rules: ApexRules, *, two_sided: bool, agent: str | None = None
+) -> BiddingParameters:
+    """Derive the bidding parameters from the public rules, for an ``agent`` or else for the mean budget.
 
     A matching starts with low bids. At high, equal bids no agent is pivotal, so charges would be 0 and bids
     would only rise.
     """
     unit, rules = tokens_per_unit(rules), rescale_token_amounts(rules)
-    budget, cap = rules["budget"], rules["cap"]
+    budget = rules["budget"] * budget_share(rules, agent)
+    cap = rules["cap"]
     start = min(rules.get("start") or (0.5 if two_sided else 2.0) * budget, cap)
     damped = (
         uses_current_revision(rules)
@@ -130,9 +135,11 @@ def normalised_preferences(agent: str, own: ApexInput) -> AgentPreferences:
     return agent, int(agent in sides[1]), normalise_scores([*scores, own.get("alone", min(scores))])
 
 
-def regulariser_settings(rules: ApexRules) -> tuple[str, float] | None:
-    """Return the regulariser's kind and weight, or None if there is no regulariser."""
-    return (rules["regulariser"], rescale_token_amounts(rules)["beta"]) if "regulariser" in rules else None
+def regulariser_settings(rules: ApexRules) -> tuple[str, BetaSchedule] | None:
+    """Return the regulariser's kind and weights, or None if there is no regulariser."""
+    if "regulariser" not in rules:
+        return None
+    return rules["regulariser"], BetaSchedule.from_rules(rules, rescale_token_amounts(rules)["beta"])
 
 
 def select_certificate_rounds(rules: ApexRules, size: int) -> list[int]:
@@ -179,7 +186,9 @@ class AssignmentSteps:
         """Return the agent's role in the bidding, given all agents' preferences."""
         rules = self._rules
         sides = self._sides
-        terms = self.terms = derive_bidding_parameters(rules, two_sided=sides is not None)
+        terms = self.terms = derive_bidding_parameters(
+            rules, two_sided=sides is not None, agent=self.part.agent
+        )
         self.market = build_market(rules, self._private, wishes)
         true = self.market.utilities(self.part.agent)
         if self._wish[2] != self._true:  # a misreporting agent evaluates outcomes by its true utilities
@@ -229,7 +238,7 @@ class AssignmentSteps:
             best=terms.unit * found.bid,
             certified=len(self.kept),
             bids=tuple(purse.bids),
-            beta=terms.unit * self._regulariser[1] if self._regulariser else 0.0,
+            beta=terms.unit * self._regulariser[1].first if self._regulariser else 0.0,
             mark=summed.mark.hex(),
             alarm=summed.alarm,
             agents=tree.agents,

@@ -39,7 +39,7 @@ def certify_voters(
     true: Matrix,
     realised: Sequence[float],
     terms: BiddingParameters,
-    beta: float,
+    beta: float | Vector,
     *,
     revised: bool,
 ) -> Iterator[GainCertificate]:
@@ -50,6 +50,7 @@ def certify_voters(
         bids: (voters, rounds) the bids, in units of 1 / UNIT.
         reported, true: (voters, alternatives) the utilities, from 0 to UNIT.
         realised: each voter's total utility.
+        beta: the weight of the entropy, for all rounds or for each.
         revised: False selects the slower search of version 0.1, which reproduces its results exactly.
     """
     budget, size = terms.budget * terms.rounds, max(1, _BATCH_ENTRIES // totals.size)
@@ -74,7 +75,9 @@ def certify_voters(
 class ConstantBidMenus:
     """The utility and the charges that each of several voters would get from a constant truthful bid."""
 
-    def __init__(self, totals: Matrix, bids: Matrix, reported: Matrix, true: Matrix, beta: float) -> None:
+    def __init__(
+        self, totals: Matrix, bids: Matrix, reported: Matrix, true: Matrix, beta: float | Vector
+    ) -> None:
         # The axes are (voter, alternative, round). A fixed memory layout fixes the order of summation.
         others = np.multiply(reported[:, :, None], -bids[:, None, :], order="C")
         others += totals.T
@@ -93,14 +96,18 @@ class ConstantBidMenus:
         ``voters`` is a mask or an array of indices, and ``bid`` has one entry for each selected voter.
         """
         true, weights = self._true[voters], self._others[voters]
-        weights += true * (bid / self._beta)[:, None, None]
+        weights += true * (bid[:, None] / self._beta)[:, None, :]
         top = weights.max(axis=1)
         weights -= top[:, None]
         whole = np.exp(weights, out=weights).sum(axis=1)
         mean = np.multiply(weights, true, out=weights).sum(axis=1) / whole
         variance = np.multiply(weights, true, out=weights).sum(axis=1) / whole - mean * mean
         costs = self._beta * (self._log_sums[voters] - top - np.log(whole)) + bid[:, None] * mean
-        return mean.sum(axis=1), costs.sum(axis=1), variance.sum(axis=1) * bid / self._beta
+        if isinstance(self._beta, np.ndarray):
+            slope = (variance / self._beta).sum(axis=1) * bid
+        else:
+            slope = variance.sum(axis=1) * bid / self._beta
+        return mean.sum(axis=1), costs.sum(axis=1), slope
 
     def find_affordable_bids(self, budget: float, guess: Vector) -> tuple[Vector, Vector, Vector]:
         """Return each voter's largest affordable constant bid, and the total utility and total charge that

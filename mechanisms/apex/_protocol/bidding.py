@@ -227,7 +227,7 @@ def create_bidder(name: str) -> Bidder:
 
 @dataclass(frozen=True, slots=True)
 class BiddingParameters:
-    """The bidding parameters that all agents share.
+    """An agent's bidding parameters. Only ``budget`` and ``start`` may differ between agents.
 
     Attributes:
         rounds: the number of rounds, T.

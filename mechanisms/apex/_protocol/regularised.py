@@ -18,6 +18,7 @@ from vicinal.mechanisms.apex._protocol.voting_lottery import CHARGE_TOLERANCE, S
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
+    from vicinal.mechanisms.apex._protocol.beta_schedule import BetaSchedule
     from vicinal.mechanisms.apex._protocol.market import AssignmentMarket
     from vicinal.node.protocol.numbers import Matrix, Vector
 
@@ -90,15 +91,16 @@ def sample_regularised_outcome(
     bids: Sequence[Sequence[int]],
     number: float,
     agent: str,
-    regulariser: tuple[str, float],
+    regulariser: tuple[str, BetaSchedule],
 ) -> int:
     """Sample a round, then sample an assignment from that round's lottery. Return the agent's item or
     partner in that assignment.
     """
     whole = number * len(bids)
-    column = sample_assignment(
-        solve_regularised_round(market, tuple(bids[int(whole)]), *regulariser).chances, whole - int(whole)
-    )
+    round_ = int(whole)
+    kind, betas = regulariser
+    chances = solve_regularised_round(market, tuple(bids[round_]), kind, betas.at(round_)).chances
+    column = sample_assignment(chances, whole - round_)
     side, k = market.seats[agent]
     return market.to_outcome_index(agent, column[k] if side == 0 else column.index(k))
 
@@ -109,17 +111,24 @@ class RegularisedMenu(SmoothVotingMenu):
 
     Args:
         bids: for each round, the bids of all agents by ascending id.
+        beta: the weight of the regulariser, for all these rounds or for each.
     """
 
     highest: ClassVar[float] = 1e3
     halvings: ClassVar[int] = 14
 
     def __init__(
-        self, market: AssignmentMarket, agent: str, bids: Sequence[Sequence[int]], kind: str, beta: float
+        self,
+        market: AssignmentMarket,
+        agent: str,
+        bids: Sequence[Sequence[int]],
+        kind: str,
+        beta: float | Vector,
     ) -> None:
         self._place = market.seats[agent]
         self._kind = kind
-        self._beta = beta
+        self._beta = float(np.min(beta))
+        self._beta_factors = np.reshape(beta, -1) / self._beta
         side, k = self._place
         others = []
         for said in bids:
@@ -127,7 +136,17 @@ class RegularisedMenu(SmoothVotingMenu):
             (own if side == 0 else theirs.T)[k] = 0.0
             others.append(own + theirs)
         self._others = np.array(others)
-        self._rest = solve_regularised_assignments(self._others, kind, beta)[1]
+        self._rest = self._solve(self._others)[1]
+
+    def _solve(self, weights: Matrix) -> tuple[Matrix, Vector]:
+        """Return each round's lottery and optimal value.
+
+        The solver takes one beta for a batch. Dividing a round's whole objective by a factor gives it that
+        beta, and leaves its lottery unchanged.
+        """
+        scaled = weights / self._beta_factors[:, None, None]
+        chances, values = solve_regularised_assignments(scaled, self._kind, self._beta)
+        return chances, values * self._beta_factors
 
     def __len__(self) -> int:
         """Return the number of rounds."""
@@ -141,6 +160,6 @@ class RegularisedMenu(SmoothVotingMenu):
         weights = self._others.copy()
         at = (slice(None), k) if side == 0 else (slice(None), slice(None), k)
         weights[at] += bid * row
-        chances, values = solve_regularised_assignments(weights, self._kind, self._beta)
+        chances, values = self._solve(weights)
         lottery: Matrix = chances[at]
         return lottery, self._rest - values + bid * (lottery @ row)

@@ -42,6 +42,8 @@ class ApexRules(TypedDict):
     start: NotRequired[float]
     eta: NotRequired[float]
     beta: NotRequired[float]
+    final_beta: NotRequired[float]
+    budget_shares: NotRequired[dict[str, float]]  # unequal budgets, as multiples of their mean, ``budget``
     regulariser: NotRequired[str]
     max_gain: NotRequired[float]
 

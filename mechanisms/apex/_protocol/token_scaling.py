@@ -30,13 +30,18 @@ def tokens_per_unit(rules: ApexRules) -> float:
     return float(rules["budget"]) if uses_current_revision(rules) else 1.0
 
 
+def budget_share(rules: ApexRules, agent: str | None) -> float:
+    """Return an agent's budget as a multiple of the mean budget. None stands for an agent with the mean."""
+    return rules["budget_shares"][agent] if agent is not None and "budget_shares" in rules else 1.0
+
+
 def rescale_token_amounts(rules: ApexRules) -> ApexRules:
     """Return the rules that affect bidding, with all amounts of tokens divided by ``tokens_per_unit``."""
     scaled = {key: value for key, value in rules.items() if key != "max_gain"}
     if uses_current_revision(rules):
         # Round the rescaled amounts, so that they are identical for every budget size. These amounts are
         # hashed to seed the final random draw, so even a floating-point error could change the outcome.
-        for key in ("budget", "cap", "start", "beta"):
+        for key in ("budget", "cap", "start", "beta", "final_beta"):
             if key in rules:
                 scaled[key] = float(f"{rules[key] / rules['budget']:.12g}")
     return typed_rules(scaled)

@@ -18,6 +18,7 @@ from vicinal.mechanisms.apex._protocol.agent import (
     sample_lottery,
 )
 from vicinal.mechanisms.apex._protocol.batch_certificates import certify_voters
+from vicinal.mechanisms.apex._protocol.beta_schedule import BetaSchedule
 from vicinal.mechanisms.apex._protocol.bidding import BiddingParameters, TokenBudget, create_bidder
 from vicinal.mechanisms.apex._protocol.fixed_point import (
     MAX_WEIGHTED_SUM,
@@ -28,6 +29,7 @@ from vicinal.mechanisms.apex._protocol.fixed_point import (
 from vicinal.mechanisms.apex._protocol.pipelined_aggregation import BiddingTimetable, aggregate_rounds
 from vicinal.mechanisms.apex._protocol.schema import list_candidates, typed_input, typed_rules
 from vicinal.mechanisms.apex._protocol.token_scaling import (
+    budget_share,
     rescale_token_amounts,
     tokens_per_unit,
     uses_current_revision,
@@ -54,9 +56,11 @@ STEP_DECAY_ROUNDS, STEP_DECAY_POWER = 50.0, 0.5
 MAX_VOTERS_WITHOUT_LAG, DEFAULT_LAG = 100, 20
 
 
-def derive_voting_parameters(rules: ApexRules, agents: int) -> tuple[BiddingParameters, float]:
+def derive_voting_parameters(
+    rules: ApexRules, agents: int, voter: str | None = None
+) -> tuple[BiddingParameters, float]:
     """Return the bidding parameters for a vote of this size, and beta, the weight of the entropy regulariser
-    that smooths the lottery.
+    that smooths the lottery in the first round. Without a ``voter``, the parameters are for the mean budget.
 
     Raises:
         ValueError: if a sum could overflow 63 bits.
@@ -70,18 +74,21 @@ def derive_voting_parameters(rules: ApexRules, agents: int) -> tuple[BiddingPara
         raise ValueError(f"{agents} voters with bids up to {cap:g}: their sum may pass 2^63")
     # Choose a first bid that costs about one round's budget. A bid costs roughly bid^2 * variance / (2 beta),
     # where the variance is that of the voter's utility and beta is the weight of the entropy regulariser.
-    start, eta = 4.0 * math.sqrt(beta * budget), rules.get("eta")
+    own_budget = budget * budget_share(rules, voter)
+    start = 4.0 * math.sqrt(beta * own_budget)
+    eta = rules.get("eta")
     if rules["rule"] == "steady":
         # This first bid cannot cost more than the budget. Bids then never fall below it, so no voter runs
         # out of tokens. A group's charges react to its bids in proportion to its size / beta, which limits
         # the step that does not overshoot.
-        start = voting_lottery.largest_safe_bid(budget, beta)
-        eta = eta or min(0.5, 2.0 * beta / (beta + agents * budget))
+        start = voting_lottery.largest_safe_bid(own_budget, beta)
+        lowest_beta = min(beta, rules.get("final_beta", beta))
+        eta = eta or min(0.5, 2.0 * lowest_beta / (lowest_beta + agents * budget))
     start = min(rules.get("start") or start, cap)
     lag = rules.get("lag") or (1 if agents <= MAX_VOTERS_WITHOUT_LAG else DEFAULT_LAG)
     return BiddingParameters(
         count_bidding_rounds(rules),
-        budget,
+        own_budget,
         cap,
         start,
         eta,
@@ -118,7 +125,7 @@ class Voter:
         self,
         row: FixedPointRow,
         true: FixedPointRow,
-        beta: float,
+        betas: BetaSchedule,
         purse: TokenBudget,
         cap: float,
         excluded: Sequence[int] = (),
@@ -126,7 +133,7 @@ class Voter:
         self._excluded = excluded
         self._row = row
         self._true = [u / UNIT for u in true]
-        self._beta = beta
+        self._betas = betas
         self.purse = purse
         self._most = math.ceil(cap * UNIT) * UNIT
 
@@ -150,13 +157,15 @@ class Voter:
     def process_total(self, total: FixedPointRow) -> Mapping[str, float]:
         """Compute a round's lottery, and record this voter's charge."""
         t = len(self.purse.charges)
-        lottery = voting_lottery.compute_lottery(total, self._beta)
+        beta = self._betas.at(t)
+        lottery = voting_lottery.compute_lottery(total, beta)
         cost = voting_lottery.compute_vcg_charge(
-            total, self._weight_utilities(self.purse.bids[t]), self._beta, lottery
+            total, self._weight_utilities(self.purse.bids[t]), beta, lottery
         )
         self.purse.record_charge(cost, math.fsum(u * x for u, x in zip(self._true, lottery, strict=True)))
         found = {f"chance.{k}": x for k, x in enumerate(include_excluded(lottery, self._excluded))}
         unit = self.purse.unit
+        found |= self._betas.measurements(t, unit)
         return {**found, "bid": unit * self.purse.bids[t] / UNIT, "charge": unit * cost}
 
     def is_valid_partial(self, part: object, agents: int) -> bool:
@@ -191,9 +200,12 @@ class VotingSteps:
     ) -> Generator[Say, Heard, WaveTotals]:
         """Run all bidding rounds."""
         rules = typed_rules(self.part.contract)
-        self._terms, self._beta = terms, beta = derive_voting_parameters(rules, tree.agents)
-        self._purse = create_token_budget(rules["rule"], terms, beta, *self._bend)
-        voter = Voter(self._row, self._true, beta, self._purse, terms.cap, self._excluded)
+        terms, beta = derive_voting_parameters(rules, tree.agents, self.part.agent)
+        self._terms = terms
+        self._betas = BetaSchedule.from_rules(rules, beta)
+        # A bid costs most at the lowest weight, so that weight bounds the charges of all rounds.
+        self._purse = create_token_budget(rules["rule"], terms, min(beta, self._betas.last), *self._bend)
+        voter = Voter(self._row, self._true, self._betas, self._purse, terms.cap, self._excluded)
         facts = initial_measurements(tree, terms.unit * beta)
         schedule = BiddingTimetable(terms.rounds, terms.lag, tree.depth, terms.warm_up_rounds)
         said = json.dumps(rescale_token_amounts(rules), sort_keys=True)
@@ -202,11 +214,13 @@ class VotingSteps:
     def build_result(self, tree: ConvergecastResult, known: None, summed: WaveTotals) -> ApexResult:
         """Compute the mean lottery, the sampled winner and the bounds on this voter's gain from deviating."""
         rules, purse = typed_rules(self.part.rules), self._purse
-        build, had = make_result_builder(rules, tree, summed, self._excluded), math.fsum(purse.utilities)
+        build = make_result_builder(rules, tree, summed, self._excluded, self.part.agent)
+        had = math.fsum(purse.utilities)
+        betas = self._betas.over(range(self._terms.rounds))
         totals: Any = np.fromiter(summed.totals, np.dtype((float, (len(self._row),))), len(summed.totals))
         bids, reported, true = (np.array([x], float) for x in (purse.bids, self._row, self._true))
         (found,) = certify_voters(
-            totals, bids, reported, true, [had], self._terms, self._beta, revised=uses_current_revision(rules)
+            totals, bids, reported, true, [had], self._terms, betas, revised=uses_current_revision(rules)
         )
         return build(purse.bids, had, purse.spent, found)
 
@@ -230,15 +244,20 @@ def initial_measurements(tree: ConvergecastResult, beta: float) -> dict[str, flo
 
 
 def make_result_builder(
-    rules: ApexRules, tree: ConvergecastResult, summed: WaveTotals, excluded: Sequence[int] = ()
+    rules: ApexRules,
+    tree: ConvergecastResult,
+    summed: WaveTotals,
+    excluded: Sequence[int] = (),
+    voter: str | None = None,
 ) -> Callable[[Sequence[int], float, float, voting_lottery.GainCertificate], ApexResult]:
     """Compute the outcome that all voters share. Return a function that builds one voter's result from its
-    bids, total utility, total charge and certificate.
+    bids, total utility, total charge and certificate. If budgets differ, it serves only ``voter``.
     """
-    terms, beta = derive_voting_parameters(rules, tree.agents)
+    terms, beta = derive_voting_parameters(rules, tree.agents, voter)
+    betas = BetaSchedule.from_rules(rules, beta)
     lotteries = np.empty((len(summed.totals[0]), len(summed.totals)))
     for t, total in enumerate(summed.totals):
-        lotteries[:, t] = voting_lottery.compute_lottery(total, beta)
+        lotteries[:, t] = voting_lottery.compute_lottery(total, betas.at(t))
     mean = tuple(
         include_excluded([math.fsum(column.tolist()) / len(column) for column in lotteries], excluded)
     )

@@ -168,10 +168,11 @@ class VotingMenu(SmoothVotingMenu):
     Args:
         totals: (rounds, alternatives) the sums over all voters, in units of 1 / UNIT^2.
         own: (rounds, alternatives) this voter's contribution, in the same units.
+        beta: the weight of the entropy, for all rounds or for each.
     """
 
-    def __init__(self, totals: Matrix, own: Matrix, beta: float) -> None:
-        scores = (totals - own) / _UNIT_SQUARED / beta
+    def __init__(self, totals: Matrix, own: Matrix, beta: float | Vector) -> None:
+        scores = (totals - own) / _UNIT_SQUARED / np.reshape(beta, (-1, 1))
         self._others = scores - scores.max(axis=1, keepdims=True)
         self._rest = np.log(np.exp(self._others).sum(axis=1))
         self._beta = beta
@@ -187,7 +188,7 @@ class VotingMenu(SmoothVotingMenu):
         Utilities range from 0 to 1. The results have the shapes (rounds, alternatives) and (rounds,).
         """
         weight = np.multiply.outer(np.broadcast_to(bid, len(self._others)), row)
-        scores = self._others + weight / self._beta
+        scores = self._others + weight / np.reshape(self._beta, (-1, 1))
         top = scores.max(axis=1, keepdims=True)
         weights = np.exp(scores - top)
         whole = weights.sum(axis=1)

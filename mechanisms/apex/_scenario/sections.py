@@ -16,6 +16,8 @@ from vicinal.topologies._sections.value_types import AgentId, Number, Uniform, c
 MAX_ALTERNATIVES = 1024
 BIDDER_NAME_PATTERN = r"^([a-z]+|[A-Za-z_][\w.]*:[A-Za-z_]\w*)$"
 BIDDER_CHOICES_TEXT = ", ".join(f'"{name}"' for name in (*BIDDING_RULES, TOTAL_RULE)) + ' or "module:Class"'
+_FINAL_BETA_TITLE = "the regulariser's weight in the last round; it changes from `beta` by a constant factor"
+_FINAL_BETA_TEXT = "a number > 0; by default the weight stays the same"
 _STATED_RANKS_TEXT = "a table: agent = a list with one rank per score, where 1 is best and 0 is not ranked"
 
 
@@ -244,6 +246,11 @@ class ApexSection(Section):
         title="each agent's tokens; the defaults scale with it, so it does not affect the outcome",
         description="a number of tokens per round, > 0",
     )
+    token_budgets: dict[AgentId, Annotated[Number, Field(gt=0)]] | None = Field(
+        default=None,
+        title="a budget for each agent, in tokens per round; they are multiplied by `budget`",
+        description="a table with a number > 0 for every agent id; by default all have the same budget",
+    )
     cap: float | None = Field(
         default=None,
         gt=0,
@@ -306,6 +313,9 @@ class VotingSection(ApexSection):
         gt=0,
         description="a number > 0, the weight of the entropy; by default a quarter of the voters, 1 to 25",
     )
+    final_beta: float | None = Field(
+        default=None, gt=0, title=_FINAL_BETA_TITLE, description=_FINAL_BETA_TEXT
+    )
     lag: int | None = Field(  # type: ignore[assignment]
         default=None,
         ge=1,
@@ -328,11 +338,15 @@ class AssignmentSection(ApexSection):
         description='"entropy", "log" or "inv"; by default every round has one assignment',
     )
     beta: float | None = Field(default=None, gt=0, description="a number > 0, the weight of the regulariser")
+    final_beta: float | None = Field(
+        default=None, gt=0, title=_FINAL_BETA_TITLE, description=_FINAL_BETA_TEXT
+    )
 
     @model_validator(mode="after")
     def _check_regulariser_weight(self) -> AssignmentSection:
-        if self.regulariser is None and self.beta is not None:
-            raise conflicting_key_error("beta", self.beta, "no such key without mechanism.regulariser")
+        for key in ("beta", "final_beta"):
+            if self.regulariser is None and (weight := getattr(self, key)) is not None:
+                raise conflicting_key_error(key, weight, "no such key without mechanism.regulariser")
         if self.regulariser is not None and self.beta is None:
             raise conflicting_key_error(
                 "beta", None, f"a number > 0, because mechanism.regulariser = {self.regulariser!r}"

@@ -10,6 +10,7 @@ import numpy as np
 from vicinal.interface.direct import MisreportDeviations, instantiate_mechanism, run_agent
 from vicinal.interface.strategies import Strategy
 from vicinal.mechanisms.apex._protocol.bidding import MIN_BID
+from vicinal.mechanisms.apex._token_budgets import split_budgets
 from vicinal.mechanisms.apex.generic._optimiser_menu import OptimiserMenu
 
 if TYPE_CHECKING:
@@ -53,8 +54,10 @@ class FixedBidMisreports(MisreportDeviations):
         if type(strategy) is not Strategy:
             inputs[agent] = problem.misreport(true, strategy.size)
         menu = OptimiserMenu(problem, inputs, agent, problem.optimiser_error)
+        unit, shares = split_budgets(problem.token_budgets)
+        budget = shares.get(agent, 1.0)
         for bids in zip(*_replay_honest_bids(game), strict=True):
-            menu.compute_next_outcome(bids)
+            menu.compute_next_outcome([bid / unit for bid in bids])
 
         def evaluate(bid: float) -> list[float]:
             outcomes = enumerate(menu.outcome_with_bid(t, bid) for t in range(problem.rounds))
@@ -64,6 +67,6 @@ class FixedBidMisreports(MisreportDeviations):
         low, high = MIN_BID, problem.cap
         for _ in range(_BISECTIONS):
             bid = math.sqrt(low * high)
-            low, high = (bid, high) if evaluate(bid)[1] <= 1.0 else (low, bid)
+            low, high = (bid, high) if evaluate(bid)[1] <= budget else (low, bid)
         utilities, prices = zip(evaluate(low), evaluate(high), strict=True)
-        return float(np.interp(1.0, prices, utilities))
+        return float(np.interp(budget, prices, utilities))

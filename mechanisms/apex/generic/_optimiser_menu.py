@@ -80,7 +80,10 @@ class OptimiserMenu(Generic[T]):
     def compute_next_outcome(self, bids: Sequence[float]) -> Vector:
         """Compute, store and return the outcome of the next round, given the bids of all agents."""
         start = self.outcomes[-1] if self.outcomes else None
-        self._objectives.append(ApexObjective(self._problem, self._inputs, self._factors * bids, start))
+        weights = self._factors * bids
+        self._objectives.append(
+            ApexObjective(self._problem, self._inputs, weights, start, len(self.outcomes), self.outcomes)
+        )
         self.outcomes.append(self._optimise(self._objectives[-1]))
         return self.outcomes[-1]
 
@@ -108,7 +111,9 @@ class OptimiserMenu(Generic[T]):
         without, best = self._others[round_]
         loss = float(best - without(outcome))
         if not math.isfinite(loss):
-            raise ValueError("principal() or utility() returned a number that is not finite")
+            raise ValueError(
+                "round_regulariser(), principal() or utility() returned a number that is not finite"
+            )
         if (missed := max(-loss, loss - bid)) > self._error + OPTIMISER_TOLERANCE * max(abs(best), 1.0):
             raise ValueError(
                 f"optimise() missed the maximum by at least {missed:.3g}; "

@@ -24,6 +24,7 @@ from vicinal.mechanisms.apex._protocol.bidding import (
     create_bidder,
 )
 from vicinal.mechanisms.apex._protocol.fixed_point import UNIT, extend_running_hash, shared_random_number
+from vicinal.mechanisms.apex._token_budgets import require_valid_budgets, split_budgets
 from vicinal.mechanisms.apex.generic._deviations import FixedBidMisreports
 from vicinal.mechanisms.apex.generic._optimiser_menu import (
     OPTIMISER_TOLERANCE,
@@ -70,10 +71,13 @@ class ApexMechanism(ApexProblem[T], SealedMechanism[T]):
     """APEX for your own problem. Implement ``optimise``, ``feasible``, ``utility`` and ``utility_range``.
 
     Attributes:
-        rounds: the number of decisions. Every agent has one token for each.
-        rule, start, cap: the bidding rule, the first bid and the highest bid.
+        rounds: the number of decisions.
+        token_budgets: each agent's tokens per decision; by default 1 for all.
+        rule: the bidding rule.
+        start, cap: the first bid as a multiple of the agent's budget, and the highest bid as a multiple of
+            the mean budget.
         charges: ``exact`` for Algorithm 1 of the paper, ``quadratic`` for Algorithm 2.
-        optimiser_error: the most by which ``optimise`` may miss the maximum, in tokens.
+        optimiser_error: the most by which ``optimise`` may miss the maximum, in the unit of ``principal``.
         max_gain: the largest certificate that passes; by default 2.5 / sqrt(rounds), at most 0.25.
     """
 
@@ -93,6 +97,7 @@ class ApexMechanism(ApexProblem[T], SealedMechanism[T]):
     charges: Literal["exact", "quadratic"] = "exact"
     optimiser_error: float = 0.0
     max_gain: float | None = None
+    token_budgets: dict[str, float] | None = None
 
     outcome = OutcomeSpec(
         payment=None,
@@ -115,7 +120,10 @@ class ApexMechanism(ApexProblem[T], SealedMechanism[T]):
         """Return the public rules, adding ``draw``: a number derived from the scenario's seed that agents use
         to sample the final outcome.
         """
-        return {**super().rules(spec), "draw": int(derive_secret(spec.seed, "")[:12], 16)}
+        rules = {**super().rules(spec), "draw": int(derive_secret(spec.seed, "")[:12], 16)}
+        if rules["parameters"].get("token_budgets") is None:  # an unset key stays out of hashes
+            rules["parameters"].pop("token_budgets", None)
+        return rules
 
     def _validate(self, values: Mapping[str, T]) -> None:
         self._require("rounds", self.rounds >= 1, "a whole number >= 1")
@@ -124,6 +132,8 @@ class ApexMechanism(ApexProblem[T], SealedMechanism[T]):
         self._require("start", 0.0 < self.start <= self.cap, "a number > 0 and at most mechanism.cap")
         self._require("optimiser_error", 0.0 <= self.optimiser_error < math.inf, "a finite number >= 0")
         self._require("max_gain", self.max_gain is None or self.max_gain > 0.0, "a number > 0")
+        if self.token_budgets is not None:
+            require_valid_budgets(self.token_budgets, values)
         for key, methods in (
             ("name", _REQUIRED_METHODS),
             ("charges", _QUADRATIC_METHODS if self.charges != "exact" else ()),
@@ -148,8 +158,11 @@ class ApexMechanism(ApexProblem[T], SealedMechanism[T]):
         with add_error_context(agent, "reading the inputs"):
             inputs = {i: json.loads(x) for i, x in texts.items()}
             menu, hint = OptimiserMenu(self, inputs, agent, self.optimiser_error), describe_odd_length(inputs)
+        # Agents compute in multiples of the mean budget, and report in tokens.
+        unit, shares = split_budgets(self.token_budgets)
+        budget = shares.get(agent, 1.0)
         terms = BiddingParameters(
-            self.rounds, 1.0, self.cap, self.start, None, 30.0, 0.7, damped=self.rule != "root"
+            self.rounds, budget, self.cap, budget * self.start, None, 30.0, 0.7, damped=self.rule != "root"
         )
         # To prevent overspending, the token account needs a function that gives a bid's largest possible
         # charge. Here that charge equals the bid, so pass `float` as the identity function.
@@ -178,8 +191,9 @@ class ApexMechanism(ApexProblem[T], SealedMechanism[T]):
             digest = extend_running_hash(digest, t, (outcome.shape, *(outcome + 0.0).ravel().tolist()))
             mean = mean + (menu.share(outcome) - mean) / (t + 1)
             record = {f"allocation.{k}": x for k, x in enumerate(mean.tolist())}
-            yield Say(None, kind="charged", accepts=_EMPTY, record={**record, "bid": bid, "charge": charge})
-        attainable, bound = yield from self._bound_deviation_utility(agent, menu)
+            record |= {"bid": unit * bid, "charge": unit * charge}
+            yield Say(None, kind="charged", accepts=_EMPTY, record=record)
+        attainable, bound = yield from self._bound_deviation_utility(agent, menu, budget)
         utility = math.fsum(account.utilities) / self.rounds
         drawn = menu.outcomes[
             int(shared_random_number(digest, self._agent_config.rules["draw"]) * self.rounds)
@@ -188,14 +202,14 @@ class ApexMechanism(ApexProblem[T], SealedMechanism[T]):
             allocation=tuple(mean.tolist()),
             sample=tuple(menu.share(drawn).tolist()),
             utility=utility,
-            mean_bid=sum(account.bids) / UNIT / self.rounds,
-            spent=account.spent,
+            mean_bid=unit * sum(account.bids) / UNIT / self.rounds,
+            spent=unit * account.spent,
             regret=attainable - utility,
             bound=bound - utility,
         )
 
     def _bound_deviation_utility(
-        self, agent: str, menu: OptimiserMenu[T]
+        self, agent: str, menu: OptimiserMenu[T], budget: float
     ) -> Generator[Say, Heard, tuple[float, float]]:
         """Estimate how well the agent could have done by deviating. Return two utilities per round: that of
         the best affordable constant bid found, and an upper bound for any strategy.
@@ -217,8 +231,8 @@ class ApexMechanism(ApexProblem[T], SealedMechanism[T]):
             # The user's optimiser may be inexact, so widen the bound on the agent's utility by twice its
             # error. The error enters once in the agent's best response, and once when the charge is clipped
             # to [0, bid].
-            bound = min(bound, utility + (1.0 - price + 2.0 * self.optimiser_error) / bid)
-            if price <= 1.0:
+            bound = min(bound, utility + (budget - price + 2.0 * self.optimiser_error) / bid)
+            if price <= budget:
                 low, attainable = bid, max(attainable, utility)
             else:
                 high = bid
@@ -226,16 +240,22 @@ class ApexMechanism(ApexProblem[T], SealedMechanism[T]):
 
     def judge(self, run: FinishedRun) -> dict[str, Any]:
         """Return the values that ``checks`` needs: the largest bound on any agent's gain from deviating,
-        the limit on that gain, and the token budget.
+        the limit on that gain, and the mean token budget. If the agents have budgets of their own, add
+        ``total_budgets``: each one's tokens for the whole run.
         """
         rules = run.game.rules
+        budgets = rules.get("token_budgets")
         limit = rules.get("max_gain", min(0.25, 2.5 / math.sqrt(rules["rounds"])))
-        return {
+        numbers = {
             "certificate": max(result["bound"] for result in run.results.values()),
             "token_budget": rules["rounds"],
             "max_gain": limit,
             "exact_charges": rules["charges"] == "exact",
         }
+        if budgets:
+            numbers["token_budget"] = split_budgets(budgets)[0] * rules["rounds"]
+            numbers["total_budgets"] = {agent: budgets[agent] * rules["rounds"] for agent in run.results}
+        return numbers
 
     def quantities(self, found: Result) -> Iterator[Quantity]:
         """Yield the default quantities to plot. The randomly drawn outcome gets the same entry labels as the
@@ -248,10 +268,11 @@ class ApexMechanism(ApexProblem[T], SealedMechanism[T]):
         """Check that no agent overspent its tokens or could have gained more than ``max_gain`` by
         deviating.
         """
-        overdraft = max(0.0, max(found.numbers["spent"].values()) - found.token_budget)
+        spent = found.numbers["spent"]
+        budgets = found.numbers.get("total_budgets") or dict.fromkeys(spent, found.token_budget)
         yield measured(
             "budget",
-            relative_error(overdraft, found.token_budget),
+            max(relative_error(max(0.0, spent[i] - budgets[i]), budgets[i]) for i in spent),
             OPTIMISER_TOLERANCE,
             "largest relative overdraft",
             statement="nobody spent more tokens than it had",

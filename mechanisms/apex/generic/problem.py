@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import math
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Mapping, Sequence
 
     from numpy.typing import ArrayLike
 
@@ -37,10 +37,19 @@ class ApexProblem(Generic[T]):
 
     def principal(self, outcome: Vector) -> float:
         """Return the part of the objective that belongs to no agent: the mechanism designer's own utility for
-        the outcome, plus any regulariser.
+        the outcome, plus any regulariser that is the same in all rounds.
 
-        The value is measured in multiples of one round's token budget. The designer's utility is also called
-        f0.
+        The value is measured in multiples of one round's mean token budget. The designer's utility is also
+        called f0.
+        """
+        return 0.0
+
+    def round_regulariser(self, objective: ApexObjective[T], outcome: Vector) -> float:
+        """Return the regulariser R_t of the paper, in the unit of ``principal``.
+
+        It may depend on ``objective.round``, ``objective.start`` and ``objective.history``. It must not
+        depend on the inputs or weights, because each agent's charge compares
+        two objectives with the same R_t.
         """
         return 0.0
 
@@ -63,24 +72,33 @@ class ApexProblem(Generic[T]):
 
 @dataclass(frozen=True, eq=False)
 class ApexObjective(Generic[T]):
-    """The objective that the optimiser maximises in one round. It is ``ApexProblem.principal`` plus the
-    sum of the agents' utilities, each weighted by the agent's bid.
+    """The objective that the optimiser maximises in one round. It is ``ApexProblem.principal`` plus
+    ``ApexProblem.round_regulariser`` plus the sum of the agents' utilities, each weighted by the agent's bid.
 
     Attributes:
         inputs: each agent's reported input, by ascending id.
         weights: in the same order, each agent's bid divided by the width of its utility range.
         start: the previous round's outcome, or None in the first round.
+        round: the number of earlier rounds.
     """
 
     _problem: ApexProblem[T]
     inputs: Mapping[str, T]
     weights: Vector
     start: Vector | None
+    round: int = 0
+    _outcomes: Sequence[Vector] = field(default=(), repr=False)  # of the whole run, so it keeps growing
+
+    @property
+    def history(self) -> Sequence[Vector]:
+        """The outcomes of all earlier rounds, in order."""
+        return self._outcomes[: self.round]
 
     def __call__(self, outcome: Vector) -> float:
         """Evaluate the objective."""
         problem = self._problem
-        return problem.principal(outcome) + math.fsum(
+        public = problem.principal(outcome) + problem.round_regulariser(self, outcome)
+        return public + math.fsum(
             self.weights[k] * problem.utility(own, problem.share(outcome, k).ravel())
             for k, own in enumerate(self.inputs.values())
         )

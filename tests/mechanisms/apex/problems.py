@@ -49,6 +49,24 @@ class Items(Voting):
         return max(map(np.array, itertools.permutations(np.eye(len(objective.inputs)))), key=objective)
 
 
+class Anchored(Voting):
+    """A vote whose regulariser pulls ever less towards the mean of the earlier lotteries."""
+
+    def principal(self, outcome):
+        return 0.0
+
+    def round_regulariser(self, objective, outcome):
+        return -5.0 / (objective.round + 1) * outcome @ np.log(outcome / self._anchor(objective))
+
+    def optimise(self, objective):
+        support = objective.weights @ list(objective.inputs.values()) * (objective.round + 1) / 5.0
+        support += np.log(self._anchor(objective))
+        return np.exp(support - np.logaddexp.reduce(support))
+
+    def _anchor(self, objective):
+        return np.mean(objective.history, axis=0) if objective.round else 1.0
+
+
 class Faulty(Voting):
     fault: str
 
