@@ -298,6 +298,19 @@ def decode_all(payload: bytes, wire: WireFormat = STANDARD_FORMAT) -> tuple[tupl
     return messages, asks
 
 
+def decode_all_checked(payload: bytes) -> list[Message]:
+    """Decode a message or a retransmission, of any format, that this process has encoded."""
+    is_retransmission = payload[:1] in _RETRANSMISSION_MARKERS
+    payloads = unpack(payload, len(payload))[1:] if is_retransmission else (payload,)
+    return [decode_checked(each) for each in payloads]
+
+
+def measure_bodies(message: Message) -> int:
+    """Return the encoded bytes of a message's broadcast and direct message. None takes no bytes."""
+    bodies = (message.body, message.told)
+    return sum(len(pack(body, typed_arrays=True)) for body in bodies if body is not None)
+
+
 def is_all_finite(value: Any, nest: int = NEST_LIMIT) -> bool:
     """Return whether every number in a value is finite.
 

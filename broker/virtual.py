@@ -47,6 +47,8 @@ class VirtualNetwork:
         seed: the seed for all delays.
         fate: the delivery model, called with (random generator, sender, receiver, topic, now).
     Attributes:
+        measure_wait: if set, returns the seconds that a payload waits for its link, before its delay begins.
+            It is called with (sender, receiver, topic, payload, whether a copy will arrive).
         now: virtual seconds since the start.
         delivered: the number of messages delivered to clients.
     """
@@ -54,6 +56,7 @@ class VirtualNetwork:
     def __init__(self, seed: int, fate: Fate | None = None) -> None:
         self.now = 0.0
         self.delivered = 0
+        self.measure_wait: Callable[[str, str, str, bytes, bool], float] | None = None
         self._rng = random.Random(seed)
         self._fate = fate if fate is not None else uniform_delay()
         self._events: list[tuple[float, int, Callable[[], None]]] = []
@@ -106,7 +109,11 @@ class VirtualNetwork:
             self._send(src, client, topic, payload)
 
     def _send(self, src: str, client: VirtualClient, topic: str, payload: bytes) -> None:
-        for delay in self._fate(self._rng, src, client.name, topic, self.now):
+        delays = self._fate(self._rng, src, client.name, topic, self.now)
+        if self.measure_wait is not None:
+            wait = self.measure_wait(src, client.name, topic, payload, bool(delays))
+            delays = [wait + delay for delay in delays]
+        for delay in delays:
             self.call_later(delay, lambda: self._deliver(client, topic, payload))
 
     def _deliver(self, client: VirtualClient, topic: str, payload: bytes) -> None:

@@ -323,7 +323,11 @@ def _uses_lockstep(loaded: LoadedScenario, chosen: Options) -> bool:
             processes for one with drift, holds or ``intercept``.
     """
     spec = loaded.spec
-    calm = spec.faults is None and spec.synchrony.mode == "rounds"
+    faults = spec.faults
+    if chosen.lockstep and faults is not None and faults.limits_only_bandwidth:
+        faults.warn_of_ignored_bandwidth("in lockstep", chosen.warn)
+        faults = None
+    calm = faults is None and spec.synchrony.mode == "rounds"
     if chosen.lockstep and loaded._has_async_agents:
         raise UserError(f"--lockstep: the async agents of {loaded.path} have no rounds; expected --virtual")
     if spec.faults is not None and spec.faults.drift and not chosen.virtual:
@@ -334,7 +338,7 @@ def _uses_lockstep(loaded: LoadedScenario, chosen: Options) -> bool:
     if loaded._has_async_agents and spec.mechanism.intercept and not chosen.virtual:
         raise UserError(f"{loaded.path}: mechanism.intercept: {INTERCEPT_NEEDS_SIMULATION}; use --virtual")
     if chosen.lockstep and not calm:
-        why = "[faults]" if spec.faults is not None else f'synchrony.mode = "{spec.synchrony.mode}"'
+        why = "[faults]" if faults is not None else f'synchrony.mode = "{spec.synchrony.mode}"'
         raise UserError(f"--lockstep: there is no network for {why} of {loaded.path}; expected --virtual")
     return chosen.lockstep or (chosen.virtual and calm and len(loaded.agents) >= LOCKSTEP_FROM)
 

@@ -286,6 +286,7 @@ class Network(NetworkMembers):
             snapshot_every=snapshot_every,
             watcher=self.trace,
         )
+        self.world.limit_bandwidth(table)
         self.world.start(events)
 
     @property

@@ -27,7 +27,7 @@ from vicinal.topologies._sections.derived_settings import omit_false_from_dumps
 from vicinal.topologies._sections.value_types import AgentId, Edge, Seed
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Iterator, Sequence
+    from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 
 
 def _validate_range(value: object) -> tuple[float, float]:
@@ -59,6 +59,9 @@ Seconds = Annotated[
 Count = Annotated[int, Field(ge=0, le=10_000, description="a whole number from 0 to 10000")]
 
 MAX_HELD_MESSAGES = 10_000
+Bandwidth = Annotated[
+    float | None, Field(gt=0, description="a number of bytes per second > 0; by default there is no limit")
+]
 DRIFT_NEEDS_SIMULATION = "expected no such key, because only the clocks of simulated async agents can drift"
 HOLD_NEEDS_SIMULATION = "expected another kind, because only simulated async agents can have messages held"
 NO_COPY_WITH_FIFO = "false, because a late copy cannot keep the order that `fifo` asks for"
@@ -209,6 +212,17 @@ class LinkFaults(Section):
         description="a probability in [0, 1]",
     )
     delay: Seconds = Field(default=None, title="the range of extra delay per message, in seconds")
+    bandwidth: Bandwidth = Field(
+        default=None, title="the bytes per second of each of these links, in virtual time"
+    )
+
+    _omit_unused_keys = omit_false_from_dumps("bandwidth")
+
+    @property
+    def limits_only_bandwidth(self) -> bool:
+        """Whether the table gives a bandwidth, and no fault rate."""
+        rates = (self.loss, self.duplicate, self.reorder, self.delay)
+        return self.bandwidth is not None and all(rate is None for rate in rates)
 
 
 class RandomFaultSchedule(Section):
@@ -248,6 +262,7 @@ class FaultsSection(Section):
         default=0.0, title="the probability that a message is held back, so that later ones overtake it"
     )
     delay: Seconds = Field(default=None, title="the range of extra delay per message, in seconds")
+    bandwidth: Bandwidth = Field(default=None, title="the bytes per second of each link, in virtual time")
     until: float | None = Field(
         default=None,
         ge=0,
@@ -280,12 +295,33 @@ class FaultsSection(Section):
         default=None, title="a random fault schedule", description="a table with `between` and counts by kind"
     )
 
-    _omit_unused_keys = omit_false_from_dumps("drift")
+    _omit_unused_keys = omit_false_from_dumps("drift", "bandwidth")
+
+    @property
+    def link_rates(self) -> tuple[LinkFaults, ...]:
+        """The tables of ``link``, without those that give only a bandwidth."""
+        return tuple(table for table in self.link if not table.limits_only_bandwidth)
+
+    @property
+    def limits_bandwidth(self) -> bool:
+        """Whether any link has a bandwidth."""
+        return bool(self.bandwidth or any(table.bandwidth for table in self.link))
+
+    @property
+    def limits_only_bandwidth(self) -> bool:
+        """Whether a bandwidth is the only fault, so that a run without a network can ignore the section."""
+        others = (self.has_random_link_faults, self.slow, self.drift, self.event, self.storm)
+        return self.limits_bandwidth and not any(others)
+
+    def warn_of_ignored_bandwidth(self, where: str, warn: Callable[[str], None]) -> None:
+        """Give notice that a bandwidth has no effect ``where``, such as "in lockstep"."""
+        if self.limits_bandwidth:
+            warn(f"faults.bandwidth has no effect {where}; it applies to `vicinal run --virtual`")
 
     @property
     def has_random_link_faults(self) -> bool:
         """Whether random message loss, duplication, reordering or delay is configured for any link."""
-        return bool(self.loss or self.duplicate or self.reorder or self.delay or self.link)
+        return bool(self.loss or self.duplicate or self.reorder or self.delay or self.link_rates)
 
     @property
     def first_hold_key(self) -> str | None:

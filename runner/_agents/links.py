@@ -6,7 +6,7 @@ import random
 from typing import TYPE_CHECKING
 
 from vicinal.broker.virtual import DEFAULT_DELAY
-from vicinal.runner._virtual.link_faults import build_delivery_model
+from vicinal.runner._virtual.link_faults import build_delivery_model, build_link_queues
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -25,6 +25,7 @@ class Links:
     changes little else, which shrinking relies on.
 
     Attributes:
+        queues: the queues of links with limited bandwidth, or None.
         outages: the cuts and partitions that were made by hand.
         broker_down_until: the time before which every message is lost.
         latest_healthy_delay: the delay that the latest message would have had without faults.
@@ -42,6 +43,7 @@ class Links:
 
     def set_faults(self, faults: FaultsSection, events: Sequence[AnyEvent]) -> None:
         """Apply these rates, cuts and partitions from now on."""
+        self.queues = build_link_queues(faults)
         faulty = faults.has_random_link_faults or any(event.kind in ("cut", "partition") for event in events)
         self._extra_delays = build_delivery_model(faults, events, base=(0.0, 0.0)) if faulty else None
 

@@ -293,6 +293,10 @@ class World:
         """Put a message on a link. It is lost if its receiver is down now or when it arrives."""
         now = self.clock.now
         delays = self.links.sample_delays(sender, receiver, now)
+        if self.links.queues is not None:
+            size = codec.measure_bodies(codec.decode_checked(payload))
+            wait = self.links.queues.enqueue(sender, receiver, size, now)
+            delays = [wait + delay for delay in delays]
         if not delays or self.members[receiver].incarnation is None:
             self.trace.add(now, LOST, receiver, sender, payload)
             if not delays and len(self.first_losses) < KEPT_EVENTS:

@@ -112,6 +112,7 @@ class FaultInjector:
     ) -> None:
         faults = loaded.spec.faults
         assert faults is not None
+        faults.warn_of_ignored_bandwidth("in processes", warn)
         self.done: list[tuple[float, AnyEvent]] = []
         self.proxy: FaultInjectingProxy | None = None
         self._faults = faults
@@ -402,7 +403,7 @@ def reject_unsupported_faults(
         )
     if "broker-kill" in kinds and not own_broker:
         raise UserError("faults: broker-kill: expected the embedded broker; an external one is never killed")
-    if loaded.spec.broker.connections == "host" and (faults.link or kinds & {"cut", "partition"}):
+    if loaded.spec.broker.connections == "host" and (faults.link_rates or kinds & {"cut", "partition"}):
         raise UserError(
             "faults: cuts, partitions and [[faults.link]] over a real broker: expected "
             'broker.connections = "agent"; a shared connection hides individual links'

@@ -30,7 +30,7 @@ def has_message_faults(faults: FaultsSection, events: Iterable[AnyEvent]) -> boo
     """Return whether any fault drops, duplicates, reorders or delays messages. Such faults need a proxy
     between the agents and the broker.
     """
-    packets = (faults.loss, faults.duplicate, faults.reorder, faults.delay, faults.link)
+    packets = (faults.loss, faults.duplicate, faults.reorder, faults.delay, faults.link_rates)
     return any(packets) or any(isinstance(event, LinkCutEvent | PartitionEvent) for event in events)
 
 

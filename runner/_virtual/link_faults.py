@@ -6,6 +6,7 @@ import math
 from dataclasses import fields, replace
 from typing import TYPE_CHECKING
 
+from vicinal.broker._faults.link_queues import LinkQueues
 from vicinal.broker._faults.virtual_links import FaultyLinks, LinkFaultRates, LinkOutage
 from vicinal.broker.virtual import DEFAULT_DELAY
 from vicinal.topologies.faults import LinkCutEvent, PartitionEvent
@@ -47,7 +48,15 @@ def read_link_rates(faults: FaultsSection) -> tuple[LinkFaultRates, dict[tuple[s
         return rates.with_overrides(**{rate.name: getattr(table, rate.name) for rate in fields(rates)})
 
     common = override(LinkFaultRates(), faults)
-    return common, {link: override(common, table) for table in faults.link for link in table.links}
+    return common, {link: override(common, table) for table in faults.link_rates for link in table.links}
+
+
+def build_link_queues(faults: FaultsSection | None) -> LinkQueues | None:
+    """Return the queues of links with limited bandwidth, or None if there are no such links."""
+    if faults is None or not faults.limits_bandwidth:
+        return None
+    by_link = {link: table.bandwidth for table in faults.link if table.bandwidth for link in table.links}
+    return LinkQueues(faults.bandwidth, by_link)
 
 
 def build_outage(event: LinkCutEvent | PartitionEvent, start: float) -> LinkOutage:

@@ -114,6 +114,7 @@ def run_virtual(
         killed=handle_kill,
         happens=happens,
     )
+    world.limit_bandwidth(faults)
     recorder = DirectRecorder(directory, run, parts, warn)
     recorder.save_start(world.began_at)
     stall_timeout = STALL_TIMEOUT + max_stall_seconds(events) if free else math.inf

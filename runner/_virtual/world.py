@@ -17,6 +17,8 @@ from vicinal.node._driver.agent import SNAPSHOT_INTERVAL_ROUNDS, AgentDriver
 from vicinal.node._driver.states import GONE
 from vicinal.node.protocol._evidence import NO_FAULT_STRUCK, Evidence
 from vicinal.runner._judge.components import MembershipLog
+from vicinal.runner._virtual.bandwidth import BandwidthModel
+from vicinal.runner._virtual.link_faults import build_link_queues
 from vicinal.runner._virtual.simulated_agent import SimulatedProcess
 from vicinal.topologies.faults import (
     BrokerRestartEvent,
@@ -38,7 +40,7 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.agent_config import AgentConfig, AgentId
     from vicinal.runner._virtual.simulated_agent import SimulationObserver
     from vicinal.runner._virtual.simulated_cpu import SimulatedCpu
-    from vicinal.topologies.faults import AnyEvent
+    from vicinal.topologies.faults import AnyEvent, FaultsSection
 
     ProtocolFactory = Callable[..., Any]  # (config, snapshot or None) -> protocol
 
@@ -140,6 +142,23 @@ class SimulatedWorld:
         self.schedule_faults(events)
         if not all(part.free for part in self.parts.values()):
             self.network.call_later(TIMER_CHECK_SECONDS, self._check_timers)
+
+    def limit_bandwidth(self, faults: FaultsSection | None) -> None:
+        """Give the links the bandwidth that these faults state, if any."""
+        if (queues := build_link_queues(faults)) is not None:
+            self.network.measure_wait = partial(self._enqueue, BandwidthModel(queues))
+
+    def _enqueue(
+        self, model: BandwidthModel, sender: str, receiver: str, topic: str, payload: bytes, arrives: bool
+    ) -> float:
+        if sender == receiver:
+            return 0.0  # the echo of an agent's own status crosses no link
+        now = self.network.now
+        wait = model.enqueue(sender, receiver, topic, payload, now)
+        if wait and arrives and sender in self.lives and receiver in self.lives:
+            # Heartbeats wait behind a long message. Its receiver sees bytes arrive, and suspects nothing.
+            self.lives[receiver].agent.neighbours.liveness.record_message(sender, now)
+        return wait
 
     def schedule_faults(self, events: Iterable[AnyEvent]) -> None:
         """Schedule fault events, with their times counted from now."""

@@ -154,6 +154,9 @@ def _load_scenario(source: str, overrides: Sequence[str]) -> LoadedScenario:
     spec = loaded.spec
     if loaded._has_async_agents:
         return loaded  # these runs end at their duration
+    if spec.faults is not None:
+        warn = make_warning_printer(Console(stderr=True, emoji=False))
+        spec.faults.warn_of_ignored_bandwidth("in `vicinal simulate`", warn)
     if spec.faults is not None and spec.faults.until is None and spec.faults.has_random_link_faults:
         raise UserError(
             f"{source}: faults.until: missing; set the time at which the faults end, to check liveness"

@@ -12,27 +12,63 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from vicinal.broker import _arrays
+from vicinal.node.protocol import Heard, Say
 
 if TYPE_CHECKING:
+    from collections.abc import Mapping
+
     from numpy.typing import NDArray
 
-    from vicinal.node.protocol import Heard, Say
+# The functions of this module run for every agent in every round. They therefore treat the usual messages
+# first, and avoid `dataclasses.replace` and `deepcopy`, each of which takes as long as a small step.
+_SCALAR_TYPES = frozenset({float, int, str, bytes, bool, type(None), np.float64})
 
 
 def copy_if_mutable(say: Say) -> Say:
     """Return ``say`` itself if its messages are immutable, and otherwise a copy with copies of them."""
-    if _are_immutable(say.body, *say.to.values()):
+    return copy_with_record(say, say.record)
+
+
+def copy_with_record(say: Say, record: Mapping[str, float] | None) -> Say:
+    """Do as ``copy_if_mutable``, and replace the measurements."""
+    body = _copy_outgoing(say.body)
+    has_mutable_direct = say.to and not _are_immutable(*say.to.values())
+    if body is say.body and record is say.record and not has_mutable_direct:
         return say
-    return replace(say, body=_copy_outgoing(say.body), to=_copy_outgoing(dict(say.to)))
+    to = {j: _copy_outgoing(message) for j, message in say.to.items()} if say.to else {}
+    if type(say) is not Say:
+        return replace(say, body=body, to=to, record=record)
+    return Say(
+        body,
+        to,
+        say.kind,
+        say.accepts,
+        say.accepts_told,
+        say.report,
+        record,
+        say.snapshot,
+        say.survives,
+        say.steady,
+        takes=say.takes,
+    )
 
 
 def copy_received(heard: Heard) -> Heard:
-    """Return ``heard`` itself if its messages are immutable, and otherwise a copy whose messages no other
-    agent holds.
-    """
-    if _are_immutable(*heard.said.values(), *heard.told.values()):
-        return heard
-    return replace(heard, said=_copy_incoming(dict(heard.said)), told=_copy_incoming(dict(heard.told)))
+    """Return a copy of ``heard`` whose mutable messages no other agent holds."""
+    direct = _copy_each_incoming(heard.told) if heard.told else {}
+    return Heard(
+        _copy_each_incoming(heard.said), direct, heard.gone, heard.report, heard.verdict, heard.skipped
+    )
+
+
+def _copy_each_incoming(bodies: Mapping[str, Any]) -> dict[str, Any]:
+    copies = dict(bodies)
+    for sender, body in bodies.items():
+        if type(body) is np.ndarray:
+            copies[sender] = body.copy("K")
+        elif type(body) not in _SCALAR_TYPES and not _are_immutable(body):
+            copies[sender] = _copy_incoming(body)
+    return copies
 
 
 def _copy_incoming(body: Any) -> Any:
@@ -51,12 +87,24 @@ def _copy_incoming(body: Any) -> Any:
 
 
 def _copy_outgoing(body: Any) -> Any:
-    """Return a deep copy whose typed arrays are laid out as on the wire.
+    """Return a deep copy whose typed arrays are laid out as on the wire, or an immutable body itself.
 
     The order of a sum follows the layout, so a transposed array would otherwise give other bits in lockstep.
     """
+    if _arrays.is_float64_array(body):
+        return body.copy("K")
+    if type(body) in _SCALAR_TYPES or _are_immutable(body):
+        return body
+    if type(body) is tuple and all(map(_is_scalar_or_float64_array, body)):
+        return tuple(map(_copy_outgoing, body))
+    if type(body) is dict and all(map(_is_scalar_or_float64_array, body.values())):
+        return dict(zip(body, map(_copy_outgoing, body.values()), strict=True))
     copies = {id(array): _arrays.to_wire_layout(array) for array in _find_typed_arrays(body)}
     return deepcopy(body, copies)
+
+
+def _is_scalar_or_float64_array(value: object) -> bool:
+    return type(value) in _SCALAR_TYPES or _arrays.is_float64_array(value)
 
 
 def _find_typed_arrays(body: object) -> list[NDArray[Any]]:

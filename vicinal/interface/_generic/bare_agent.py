@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
 from vicinal.interface._generic.measurements import add_initial_names, flatten_measurements
-from vicinal.interface._message_copies import copy_if_mutable, copy_received
+from vicinal.interface._message_copies import copy_received, copy_with_record
 from vicinal.interface.outcome import AgentResult
 from vicinal.node.protocol import Say
 from vicinal.node.protocol._contract import locate_definition, name_function, require_say, start_protocol
@@ -57,7 +57,7 @@ def run_agent(config: AgentConfig, resume: object = None) -> Protocol:
         while True:
             if say.snapshot is not None and not (resumable and protocol.gi_yieldfrom is None):
                 say = replace(say, snapshot=None)
-            heard = yield copy_if_mutable(say)
+            heard = yield say
             say = _prepare_message(protocol.send(copy_received(heard)), protocol, omitted)
     except StopIteration as stop:
         returned = stop.value
@@ -70,15 +70,14 @@ def run_agent(config: AgentConfig, resume: object = None) -> Protocol:
 
 
 def _prepare_message(say: Say, protocol: Protocol, omitted: dict[str, str]) -> Say:
-    """Check what the user's protocol has yielded, and return it with its measurements flattened."""
+    """Check what the user's protocol has yielded, and return a copy with its measurements flattened."""
     if type(say) is not Say or type(say.to) is not dict:
         require_say(say, protocol, ("to",))
     if say.record is None:
-        return say
+        return copy_with_record(say, None)
     if type(say.record) is not dict:
         require_say(say, protocol, ("record",))
-    flat = flatten_measurements(say.record, omitted)
-    return say if flat is say.record else replace(say, record=flat)
+    return copy_with_record(say, flatten_measurements(say.record, omitted))
 
 
 def _to_json_data(returned: object, function: Callable[..., Protocol]) -> Any:

@@ -1,0 +1,36 @@
+"""Apply ``faults.bandwidth`` to the messages that the drivers of protocols publish."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from vicinal.broker import codec, topics
+
+if TYPE_CHECKING:
+    from vicinal.broker._faults.link_queues import LinkQueues
+
+_STATUS_SUFFIX = f"/{topics.STATUS}"
+
+
+class BandwidthModel:
+    """The time that published messages spend on links of limited bandwidth.
+
+    As in a run's costs, only the bodies count, once for each link. Headers, statuses and retransmissions take
+    no time of their own, but wait for their turn. Otherwise heartbeats alone could fill a slow link.
+    """
+
+    def __init__(self, queues: LinkQueues) -> None:
+        self._queues = queues
+        # The incarnation, epoch and round of the newest message on each link.
+        self._newest: dict[tuple[str, str], tuple[int, int, int]] = {}
+
+    def enqueue(self, sender: str, receiver: str, topic: str, payload: bytes, now: float) -> float:
+        """Put a payload on a link, and return the seconds until it has left."""
+        size = 0
+        if not topic.endswith(_STATUS_SUFFIX) or topic.count("/") > 2:
+            for message in codec.decode_all_checked(payload):
+                number = (message.incarnation, message.epoch, message.round)
+                if number > self._newest.get((sender, receiver), (-1, -1, -1)):
+                    self._newest[sender, receiver] = number
+                    size += codec.measure_bodies(message)
+        return self._queues.enqueue(sender, receiver, size, now)
