@@ -30,8 +30,11 @@ def run_unrecorded(
     lockstep: bool,
     stopped: Callable[[], bool] = lambda: False,
     warn: Callable[[str], None] | None = None,
+    record_in: Path | None = None,
 ) -> Result:
     """Run a scenario in lockstep or over the virtual network, and evaluate it.
+
+    With ``record_in``, the record and the costs are left in that empty folder, also if the run fails.
 
     Shared state is watched only if there is a ``warn`` to receive the notice.
 
@@ -45,14 +48,15 @@ def run_unrecorded(
     precheck.require_solvable(loaded, warn)
     notices: list[str] = []
     with contextlib.ExitStack() as stack:
-        folder = None
-        if loaded._expected is not None and loaded.spec.record.every:
-            # The rate and the rounds to the tolerance come from the record, so keep one for the judge.
+        folder = record_in
+        # The rate and the rounds to the tolerance come from the record, so keep one for the judge.
+        judges_record = loaded._expected is not None and loaded.spec.record.every
+        if judges_record and folder is None:
             folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="vicinal-")))
         watch = watch_shared_state(loaded, stopped, notices.append)
         with watch if watches_state else contextlib.nullcontext(stopped) as poll:
             ended = _run_agents(loaded, folder, poll, notices.append, lockstep=lockstep)
-        result = _evaluate(loaded, ended, None if folder is None else _read_record(folder), warn)
+        result = _evaluate(loaded, ended, folder if judges_record else None, warn)
     for notice in notices:
         warn(notice)
     return replace(result, notices=notices) if notices else result
@@ -90,9 +94,12 @@ def _run_agents(
 
         reports, seconds = run_scenario_in_lockstep(parts, record_in, stopped=stopped, warn=warn)
     elif loaded._has_async_agents:
-        from vicinal.runner._async_runs.virtual_run import run_async_agents_virtually
+        from vicinal.runner._async_runs.virtual_run import RunOutput, run_async_agents_virtually
 
-        reports, seconds = run_async_agents_virtually(parts, spec.faults, roll, stopped=stopped, on_gap=warn)
+        output = None if record_in is None else RunOutput(record_in, lambda agent, progress: None, warn)
+        reports, seconds = run_async_agents_virtually(
+            parts, spec.faults, roll, output, stopped=stopped, on_gap=warn
+        )
     else:
         from vicinal.runner._virtual.virtual_time import run_virtual
 
@@ -110,9 +117,10 @@ def _run_agents(
 
 
 def _evaluate(
-    loaded: LoadedScenario, ended: RunReports, record: Record | None, warn: Callable[[str], None]
+    loaded: LoadedScenario, ended: RunReports, record_in: Path | None, warn: Callable[[str], None]
 ) -> Result:
+    record = None if record_in is None else _read_record(record_in)
     try:
-        return evaluate_reports(loaded, ended, record, warn=warn)
+        return evaluate_reports(loaded, ended, record, warn=warn, record_in=record_in)
     except UtilityError as error:
         raise RunFailed(f"the agents finished, but the optimum could not be computed: {error}") from error

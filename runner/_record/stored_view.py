@@ -62,10 +62,12 @@ def initial_view(loaded: LoadedScenario) -> dict[str, object]:
 
 def write_initial_view(directory: Path, loaded: LoadedScenario, *, live: bool) -> None:
     """Write ``view.json`` for a run that is about to start. If the run can be watched live, include the
-    target values that the agents should converge to.
+    target values that the agents should converge to. An expected answer is always included, so that the
+    error of a run that fails can be drawn.
     """
     view = initial_view(loaded)
-    if live and loaded.spec.record.every and len(loaded.agents) <= _MAX_TARGET_AGENTS:
+    needs_target = live or loaded._expected is not None
+    if needs_target and loaded.spec.record.every and len(loaded.agents) <= _MAX_TARGET_AGENTS:
         try:
             view["target"] = loaded.family.plugin_hooks.target(loaded.game())
         # Do not abort if the target values cannot be computed, because they are only for display. The run

@@ -3,9 +3,27 @@
 import asyncio
 import random
 
+import networkx as nx
 import numpy as np
 
 from vicinal.mechanisms import Say
+
+GRAPH = nx.cycle_graph(5)
+EDGES = 5
+INPUTS = {node: [float(node**2), 1.0 - node] for node in GRAPH}
+# MessagePack's "ext 8" header, the number of axes, the length of the one axis, and two float64 values.
+MESSAGE_BYTES = 3 + 1 + 4 + 2 * 8
+
+
+def compute_errors(steps):
+    """Return the largest error after each step of gossip, by a loop that uses nothing of vicinal."""
+    x = np.array(list(INPUTS.values()))
+    target = x.mean(axis=0)
+    errors = []
+    for step in steps:
+        x = x + step * (np.roll(x, 1, axis=0) + np.roll(x, -1, axis=0) - 2 * x)
+        errors.append(np.abs(x - target).max() / np.abs(target).max())
+    return np.array(errors)
 
 
 def exact(config):
@@ -27,6 +45,14 @@ def random_steps(config):
         heard = yield Say(None if k % 2 else x, kind="gossip", record={"estimate": x})
         if k % 2 == 0:
             x = x + draw_step(config.seed, k) * sum(y - x for y in heard.messages.values())
+    return x
+
+
+def halve(config):
+    x = config.private
+    for _ in range(config.rules["rounds"]):
+        yield Say(x, kind="halve", record={"estimate": x})
+        x /= 2
     return x
 
 

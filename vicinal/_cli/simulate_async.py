@@ -43,6 +43,9 @@ def simulate_async_agents(loaded: LoadedScenario, seeds: Sequence[int], argument
     if arguments.trace or (arguments.jobs > 1 and not arguments.explore):
         option = "--trace" if arguments.trace else f"--jobs {arguments.jobs}"
         raise UserError(f"{option}: async agents are searched seed by seed until one fails; omit it")
+    if loaded._expected is not None:
+        warn = make_warning_printer(Console(stderr=True, emoji=False))
+        warn("simulate checks only the conditions; to check mechanism.expected over seeds, use vicinal sweep")
     report = _explore(loaded, seeds[0], arguments) if arguments.explore else _search(loaded, seeds, arguments)
     if arguments.json:
         text = json.dumps({**report.data, "replay": report.replay}, allow_nan=False)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import warnings
+from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -45,7 +46,7 @@ def prepare_error_bands(runs: Sequence[PlottedRun], scale: str) -> Drawing:
     Raises:
         UserError: if the runs measure different kinds of error, or one recorded none.
     """
-    convergence.require_comparable_errors(runs)
+    convergence.require_comparable_errors([replace(run, label=str(run.directory)) for run in runs])
     groups = [list(map(convergence.trace_error_line, group)) for group in group_by_label(runs).values()]
     tolerances = {run.result.numbers.get("tolerance") for run in runs if run.ended}
     return partial(

@@ -86,7 +86,7 @@ def draw_bands(axes: Axes, groups: Sequence[Sequence[RunLine]], scale: str = "au
     floor = _find_floor(drawn) if log else -ceiling
     marks: set[str] = set()
     for k, lines in enumerate(groups):
-        clipped = [RunLine(line.x, line.y.clip(floor, ceiling), line.failed) for line in lines if line.x.size]
+        clipped = [_clip_line(line, floor, ceiling) for line in lines if line.x.size]
         if clipped:
             _draw_band(axes, k, compute_band(clipped, log=log))
             marks |= _mark_endings(axes, k, clipped, ceiling)
@@ -117,9 +117,25 @@ def _spans_decades(lines: Sequence[RunLine]) -> bool:
 
 def _find_ceiling(lines: Sequence[RunLine]) -> float:
     """Return the magnitude from which a curve counts as diverged, or infinity if none can."""
-    start = max((abs(float(line.y[0])) for line in lines), default=0.0)
-    passed = max((float(np.abs(line.y).max()) for line in lines if not line.failed), default=0.0)
-    return max(_DIVERGENCE_FACTOR * start, 2 * passed) or np.inf
+    bounded = [np.abs(line.y) for line in lines if not _has_diverged(line)]
+    if bounded:
+        start = max(float(y[0]) for y in bounded)
+        return max(_DIVERGENCE_FACTOR * start, 2 * max(float(y.max()) for y in bounded)) or np.inf
+    return _DIVERGENCE_FACTOR * min((abs(float(line.y[0])) for line in lines), default=np.inf)
+
+
+def _has_diverged(line: RunLine) -> bool:
+    return line.failed and 0 < abs(line.y[0]) < np.abs(line.y).max() / _DIVERGENCE_FACTOR
+
+
+def _clip_line(line: RunLine, floor: float, ceiling: float) -> RunLine:
+    """Return the part of a curve that the axis shows, up to the point at which it diverges.
+
+    Later points may look good again, because values that overflow are not recorded.
+    """
+    beyond = np.flatnonzero(np.abs(line.y) >= ceiling)
+    end = beyond[0] + 1 if beyond.size else None
+    return RunLine(line.x[:end], line.y[:end].clip(floor, ceiling), line.failed)
 
 
 def _find_floor(lines: Sequence[RunLine]) -> float:
@@ -152,12 +168,10 @@ def _mark_endings(axes: Axes, k: int, lines: Sequence[RunLine], ceiling: float) 
     for line in lines:
         if abs(line.y[-1]) >= ceiling:
             marker = "^"
-            at = int(np.argmax(np.abs(line.y) >= ceiling))
         elif line.failed or line.x[-1] < last:
             marker = "x" if line.failed else "|"
-            at = -1
         else:
             continue
-        axes.plot(line.x[at], line.y[at], linestyle="none", marker=marker, markeredgewidth=1.3, **style)
+        axes.plot(line.x[-1], line.y[-1], linestyle="none", marker=marker, markeredgewidth=1.3, **style)
         used.add(marker)
     return used

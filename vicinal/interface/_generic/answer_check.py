@@ -9,10 +9,11 @@ import numpy as np
 
 from vicinal.interface._convergence_rate import fit_convergence_rate, fit_growth_rate
 from vicinal.interface._generic.expected_answer import to_number_array
-from vicinal.interface._generic.measurements import ESTIMATE, MAX_RECORDED_ENTRIES
+from vicinal.interface._generic.measurements import ESTIMATE
 from vicinal.interface.checks import Check, measured, shown, unchecked
 from vicinal.interface.errors import format_for_error, format_name_list
 from vicinal.interface.legend import Quantity
+from vicinal.node.protocol._measurement_names import MAX_RECORDED_ENTRIES
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping

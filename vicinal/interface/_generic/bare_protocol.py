@@ -16,13 +16,14 @@ from vicinal.broker.codec import MAX_MESSAGE_MIB
 from vicinal.interface import _default_evaluation
 from vicinal.interface._generic import answer_check
 from vicinal.interface._generic.expected_answer import EXCEPT_KEY, KEY, ExpectedAnswer
-from vicinal.interface._generic.measurements import ESTIMATE, INITIAL_PREFIX, MAX_RECORDED_ENTRIES
+from vicinal.interface._generic.measurements import ESTIMATE, INITIAL_PREFIX
 from vicinal.interface.checks import shown, unchecked
 from vicinal.interface.errors import invalid
 from vicinal.interface.game import Precheck
 from vicinal.interface.mechanism import Mechanism
 from vicinal.interface.outcome import Column, OutcomeSpec
 from vicinal.interface.section import Section
+from vicinal.node.protocol._measurement_names import MAX_RECORDED_ENTRIES
 from vicinal.node.protocol.imports import import_object
 
 if TYPE_CHECKING:
@@ -79,8 +80,8 @@ class BareProtocolSection(Section):
     @model_serializer(mode="wrap")
     def _omit_absent_keys(self, handler: SerializerFunctionWrapHandler) -> Any:
         """Dump a scenario that uses none of these keys as the versions without them did."""
-        optional = ("max_message_mib", "typed_arrays", "expected", "record_initial")
-        optional += ("expected_except", "intercept", "datagram_kind", "history")
+        optional = {"max_message_mib", "typed_arrays", "expected", "expected_except", "record_initial"}
+        optional |= {"intercept", "datagram_kind", "history"}
         return {key: x for key, x in handler(self).items() if x is not None or key not in optional}
 
 

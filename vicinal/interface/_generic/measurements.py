@@ -7,14 +7,13 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
+from vicinal.node.protocol._measurement_names import MAX_RECORDED_ENTRIES
+
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
 # The measurement that is compared with the expected answer in every round.
 ESTIMATE = "estimate"
-# Longer arrays are not recorded. Each entry is a row of the record for every agent and round, so the weights
-# of a model would take more time and space than the run itself.
-MAX_RECORDED_ENTRIES = 1000
 # Measurements from before the first round have this prefix. They are stored in round 0, where they would
 # otherwise be overwritten by the measurements after that round.
 INITIAL_PREFIX = "initial."
