@@ -118,6 +118,7 @@ nav:
       - Run your own algorithm: guides/your-algorithm.md
       - Test an async protocol: guides/async-agents.md
       - Find and debug rare bugs: guides/find-bugs.md
+      - Test an existing library: guides/existing-libraries.md
       - Rules for async agents: guides/async-rules.md
       - Study a mechanism: guides/study-a-mechanism.md
       - Schedule and bill shared energy: guides/bills.md

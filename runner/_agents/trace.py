@@ -9,6 +9,7 @@ from collections import Counter, deque
 from typing import NamedTuple
 
 from vicinal.broker import codec
+from vicinal.runner._agents.interception.udp import DATAGRAM, describe_datagram
 
 DELIVERED = "delivered"
 LOST = "lost"
@@ -246,7 +247,9 @@ def _annotate(event: TraceEvent, remark: str) -> TraceEvent:
 def _describe(data: bytes | str) -> str:
     if isinstance(data, str):
         return shorten(data, _NOTE_CHARS)
-    return shorten(repr(codec.decode_checked(data).body), _DESCRIPTION_CHARS)
+    message = codec.decode_checked(data)
+    text = describe_datagram(message.body) if message.kind == DATAGRAM else repr(message.body)
+    return shorten(text, _DESCRIPTION_CHARS)
 
 
 def shorten(text: str, width: int) -> str:

@@ -119,6 +119,14 @@ class UdpStack:
         return word or DATAGRAM
 
 
+def describe_datagram(body: Any) -> str:
+    """Return a datagram for a diagram: its word, its port, and its text or else its size."""
+    word, _, target, data = body
+    text = data.decode("latin-1")
+    content = text if data and text.isascii() and text.isprintable() else f"{len(data):,} bytes"
+    return f"{word!r} to port {target}, {content}"
+
+
 class _Transport(asyncio.DatagramTransport):
     """One endpoint. With a ``peer`` it is connected, and receives only from there."""
 

@@ -53,7 +53,7 @@ def test_a_bug_of_a_library_is_found_shrunk_and_replayed():
         explore(PAIR, counter, without=["crash"], **OPTIONS)
     found = caught.value
     assert len(found.faults.get("event", ())) <= 1
-    assert "('increment', 49152, 7000, " in found.diagram
+    assert "'increment' to port 7000, {" in found.diagram
     assert "intercept=True, datagram_kind=name_kind" in str(found)
     with pytest.raises(Failure) as replayed:
         Simulation(PAIR, counter, seed=found.seed, faults=found.faults, **OPTIONS).run()
