@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from vicinal.runner._show.figures.bands import describe_group
+from vicinal.runner._show.figures.bands import describe_group, remove_captions
 from vicinal.runner._show.figures.canvas import blank_control_characters, create_empty_figure
 from vicinal.runner._show.figures.convergence import draw_error_bands
 from vicinal.runner._show.figures.figure import MAX_RUNS, add_figure_legend
@@ -60,6 +60,8 @@ def build_curve_figure(
         lines = [[read_line(row, x) for row in group] for group in groups.values()]
         draw_error_bands(panel, inches, groups=lines, scale=look.scale, label=label, tolerance=tolerance)
         format_horizontal_axis([panel], x)
+    if not look.headline:
+        remove_captions(panels)
     entries = [
         describe_group(
             name, [not row["kept"] for row in group], sum(not row.get(CURVE_ERROR) for row in group)

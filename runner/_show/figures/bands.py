@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 # one run that diverges would flatten all others.
 _DIVERGENCE_FACTOR = 1e3
 _MAX_POINTS = 2000  # of a median; a figure cannot show more
-_MARKS = {"|": "| ended earlier", "x": "× failed", "^": "▲ diverged"}
+_MARKS = {"|": "| ended earlier", "x": "× failed", "*": "★ diverged"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -107,6 +107,12 @@ def _write_caption(axes: Axes, groups: Sequence[Sequence[RunLine]], marks: set[s
     axes.set_title(caption, loc="right", fontsize="small", color=GREY)
 
 
+def remove_captions(every: Sequence[Axes]) -> None:
+    """Remove the captions of ``draw_bands``, for a figure that is explained elsewhere."""
+    for axes in every:
+        axes.set_title("", loc="right")
+
+
 def _spans_decades(lines: Sequence[RunLine]) -> bool:
     """Return whether the values are magnitudes, and those of some run need a logarithmic axis."""
     if any((line.y < 0).any() for line in lines):
@@ -167,7 +173,7 @@ def _mark_endings(axes: Axes, k: int, lines: Sequence[RunLine], ceiling: float) 
     used = set()
     for line in lines:
         if abs(line.y[-1]) >= ceiling:
-            marker = "^"
+            marker = "*"
         elif line.failed or line.x[-1] < last:
             marker = "x" if line.failed else "|"
         else:

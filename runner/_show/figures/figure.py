@@ -11,6 +11,7 @@ import numpy as np
 
 from vicinal.interface.suggestions import did_you_mean
 from vicinal.runner._show.figures import band_panels, convergence, graph, lines, outcome_panels
+from vicinal.runner._show.figures.bands import remove_captions
 from vicinal.runner._show.figures.canvas import (
     FigureStyle,
     PlotUnavailable,
@@ -234,6 +235,8 @@ def build_figure(
         )
         every = list(figure.subplots(len(panels), 1, height_ratios=heights, squeeze=False)[:, 0])
         _draw_panels(every, panels, heights, runs, titles=len(panels) > 1 or look.headline)
+        if runs[0].in_band and not look.headline:
+            remove_captions(every)
         if names := _list_legend_entries(runs, panels):
             add_figure_legend(figure, every, names)
         elif look.headline:

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 from vicinal.runner._judge.result import Result
 from vicinal.runner._show.figures import figure, graph
+from vicinal.runner._show.figures.bands import remove_captions
 from vicinal.runner._show.figures.canvas import (
     PlotUnavailable,
     make_figure_style,
@@ -89,6 +90,8 @@ def plot(
             # consist of several plots.
             shown = min(asked or figure.default_panel_names(opened, axes), key=lambda name: name == "outcome")
             figure.draw_panel_on_axes(ax, opened, shown, agents=agents, nodes=nodes, scale=scale, x=axes)
+            if opened[0].in_band and not headline:
+                remove_captions([ax])
             return ax
         look = make_figure_style(width, font, font_size, headline=headline, scale=scale)
         asked = asked or figure.default_panel_names(opened, axes)
