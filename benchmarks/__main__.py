@@ -16,6 +16,7 @@ PARTS = {
     "exchange": "peers.table",
     "runs": "whole_runs",
     "launchers": "launchers",
+    "own": "own_protocol",
     "scale": "scale",
     "central": "beside_central",
     "meters": "meter_files",

@@ -85,7 +85,11 @@ def _run_agents(
     if record_in is None:
         parts = {i: replace(part, record_every=0) for i, part in parts.items()}
     if lockstep:
-        if spec.faults is not None or spec.synchrony.mode != "rounds":
+        faults = spec.faults
+        if faults is not None and faults.limits_only_bandwidth:
+            faults.warn_of_ignored_bandwidth("in lockstep", warn)
+            faults = None
+        if faults is not None or spec.synchrony.mode != "rounds":
             raise UserError(
                 "there is no network in lockstep, but [faults] and asynchronous mode need one; omit "
                 "--lockstep"

@@ -7,6 +7,7 @@ import time
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
+from vicinal.broker._system.blas_threads import limit_to_one_thread
 from vicinal.interface._default_evaluation import REPLAY_CHECK
 from vicinal.interface._generic.async_agents import Verdicts, judge_conditions
 from vicinal.interface.checks import measured, unchecked
@@ -187,7 +188,8 @@ def _collect_reports(
 
 def _run_and_judge_always(world: World, rules: Mapping[str, Any]) -> dict[str, str | None]:
     try:
-        world.run()
+        with limit_to_one_thread(any(config._exact for config in world.setup.configs.values())):
+            world.run()
     except Nondeterministic as error:
         raise AsyncRunFailed(str(error), world.summarise()) from error
     except Failure as failure:

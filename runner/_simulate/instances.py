@@ -20,6 +20,8 @@ from vicinal.interface import plugins
 from vicinal.interface.game import Game
 from vicinal.interface.registry import protocol_of
 from vicinal.node.protocol import AgentConfig, AgentId, lockstep
+from vicinal.node.protocol._lockstep_wire import LockstepWire
+from vicinal.node.protocol.block import BlockMessages, step_protocols_in_turn
 from vicinal.runner._judge import simulated_run
 from vicinal.runner._virtual.world import SimulatedWorld
 from vicinal.topologies._graphs.generators import numbered_agent_ids
@@ -113,15 +115,21 @@ class SimulationInstance:
         words: dict[AgentId, list[int]] = {i: [] for i in self.parts}
         records: list[dict[AgentId, Mapping[str, float]]] = []
 
-        def observe(round_: int, says: Mapping[AgentId, Say]) -> None:
+        def observe(round_: int, messages: BlockMessages) -> None:
+            says = messages.says
             for i, say in says.items():
                 words[i].append(hash_message(say))
             records.append({i: say.record for i, say in says.items() if say.record is not None})
 
         protocols = {i: self.protocol(part, None) for i, part in self.parts.items()}
         hears = {i: part.hears for i, part in self.parts.items()}
+        # The runs that are compared with this one get decoded messages.
+        is_user_protocol = any(part._is_user_protocol for part in self.parts.values())
+        wire = LockstepWire(self.parts, exact=True) if is_user_protocol else None
         try:
-            end = lockstep.run(protocols, hears, observe)
+            end = lockstep.run_block(
+                step_protocols_in_turn(protocols, hears, validate=True, _codec=wire), observe
+            )
             broken = list(self.guarantee_check(self.parts, end.results, records))
             results, rounds = end.results, end.rounds
         except Exception as error:  # report any exception in the fault-free run as a violated guarantee

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import math
 from typing import TYPE_CHECKING, Any
 
@@ -17,6 +18,7 @@ ESTIMATE = "estimate"
 # Measurements from before the first round have this prefix. They are stored in round 0, where they would
 # otherwise be overwritten by the measurements after that round.
 INITIAL_PREFIX = "initial."
+_PLAIN_NUMBERS = (float, int)
 
 
 def flatten_measurements(record: Mapping[str, Any], omitted: dict[str, str]) -> Mapping[str, float]:
@@ -25,7 +27,10 @@ def flatten_measurements(record: Mapping[str, Any], omitted: dict[str, str]) -> 
     None stands for a value that was not measured. Anything else that cannot be recorded is entered in
     ``omitted``, as name -> what it was.
     """
-    if all(isinstance(value, float | int) for value in record.values()):
+    for value in record.values():  # `all` with a generator would take longer than the rest of this function
+        if not isinstance(value, _PLAIN_NUMBERS):
+            break
+    else:
         return record
     flat: dict[str, float] = {}
     for name, value in record.items():
@@ -39,13 +44,19 @@ def flatten_measurements(record: Mapping[str, Any], omitted: dict[str, str]) -> 
         elif entries.size == 1:
             flat[name] = float(entries[0])
         else:
-            flat.update({f"{name}.{k}": entry for k, entry in enumerate(entries.astype(float).tolist())})
+            numbers = entries.astype(float, copy=False).tolist()
+            flat.update(zip(_name_entries(name, len(numbers)), numbers, strict=True))
     return flat
+
+
+@functools.lru_cache(maxsize=256)
+def _name_entries(name: str, count: int) -> tuple[str, ...]:
+    return tuple(f"{name}.{k}" for k in range(count))
 
 
 def _list_entries(value: Any) -> Any:
     """Return the numbers in a value as a flat array, or None if it holds anything else."""
-    if _is_number(value):
+    if not (type(value) is np.ndarray and value.ndim) and _is_number(value):
         return np.array([float(value)])
     try:
         array = np.asarray(value)
