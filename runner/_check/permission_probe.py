@@ -25,6 +25,7 @@ from vicinal.broker.transport import Address, BrokerError, NotPermitted
 from vicinal.interface.checks import Check, measured, unchecked
 from vicinal.runner._check.run_checks import PROBE_CHECK
 from vicinal.runner._launch.broker_users import create_agent_grant, create_host_grant
+from vicinal.runner._launch.platform_support import require_client_support, require_server_support
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
@@ -132,6 +133,8 @@ async def probe_embedded_broker(loaded: LoadedScenario, run: str) -> Check:
         users = [
             ProbedUser(create_agent_grant(run, parts[i]), (i,)) for i in _abbreviate_agents(loaded.agents)
         ]
+    require_client_support(loaded.spec.broker.client)
+    require_server_support(loaded.spec.broker.server)
     witness = access.recorder_grant(run)
     embedded = EmbeddedBroker([*(user.grant for user in users), witness], server=loaded.spec.broker.server)
     try:
@@ -162,6 +165,7 @@ async def probe_running_broker(
             "--access: only the recorder's file was given; add the file of at least one agent or host"
         )
     run, client = str(processes[0]["run"]), processes[0]["client"]
+    require_client_support(client)
     parts = loaded.parts(run)
     users = [user for message in processes for user in _extract_users(run, parts, message)]
     recorder = next((message["recorder"] for message in told if "recorder" in message), None)

@@ -61,7 +61,7 @@ def check_packages() -> list[Diagnosis]:
     for requirement in needed:
         parts = _REQUIREMENT.match(requirement)
         assert parts is not None, requirement
-        if not _applies_here(parts["marker"] or ""):
+        if not _applies_here(parts["marker"] or "") and not any(metadata.distributions(name=parts["name"])):
             continue
         extra = _EXTRA.search(parts["marker"] or "")
         if extra is not None and extra[1] in _POSIX_EXTRAS and not is_posix():

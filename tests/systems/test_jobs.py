@@ -74,26 +74,28 @@ def test_protocol_function_gives_the_bits_of_lockstep(user):
         "environment.values = { a = { x = 0.1 }, b = { x = 0.7 } }\n"
         'mechanism = { name = "protocol", function = "users_code:average" }\n'
     )
-    results = user.result_of("mine.toml")["results"]
+    results = user.result_of("mine.toml")["values"]
     assert results == pytest.approx({"a": 0.4, "b": 0.4}, abs=1e-6)  # the gap halves in each round
-    assert results == user.result_of("mine.toml", "--lockstep")["results"]
+    assert results == user.result_of("mine.toml", "--lockstep")["values"]
 
 
 # Like Jupyter, this calls `launch` inside a selector loop, which cannot start processes on Windows.
 LAUNCH_IN_NOTEBOOK = """
 import asyncio, json, users_code
-from vicinal.agents import launch
+from vicinal.agents import KeyValue, launch, linearizable
 async def cell():
     faults = {"event": [{"kind": "crash", "at": 3.0, "agents": ["b"], "down": 0.1}]}
-    print(json.dumps(launch([("a", "b")], users_code.count_starts, faults=faults, duration=300).results))
+    options = {"faults": faults, "duration": 300, "history": True, "eventually": [linearizable(KeyValue())]}
+    snapshot = launch([("a", "b")], users_code.count_starts, **options)
+    print(json.dumps([snapshot.results, len(snapshot.history)]))
 if hasattr(asyncio, "WindowsSelectorEventLoopPolicy"):
     asyncio.set_event_loop_policy(asyncio.WindowsSelectorEventLoopPolicy())
 asyncio.run(cell())
 """
 
 
-def test_async_agent_restarts_with_its_store(user):
-    assert json.loads(user.run("python", "-c", LAUNCH_IN_NOTEBOOK).out) == {"a": 2, "b": "sent"}
+def test_async_agent_restarts_with_its_store_and_its_history_is_kept(user):
+    assert json.loads(user.run("python", "-c", LAUNCH_IN_NOTEBOOK).out) == [{"a": 2, "b": "sent"}, 3]
 
 
 def test_page_is_served_and_ctrl_c_leaves_no_process(user):

@@ -17,10 +17,13 @@ def average(config):
 async def count_starts(node):
     """Agent b is crashed in its first life. Then it tells a how often it has started."""
     if node.id == "a":
-        return (await node.receive()).body
+        with node.operation("read", "starts") as operation:
+            operation.result = (await node.receive()).body
+        return operation.result
     node.store["starts"] = node.store.get("starts", 0) + 1
-    if node.store["starts"] == 1:
-        await asyncio.Event().wait()
+    with node.operation("write", "starts", node.store["starts"]):
+        if node.store["starts"] == 1:
+            await asyncio.Event().wait()
     node.send("a", node.store["starts"])
     return "sent"
 

@@ -74,10 +74,22 @@ def test_versions_are_compared_as_numbers(version: str, bounds: str, kept: bool)
 
 def test_every_requirement_of_the_package_is_looked_at() -> None:
     found = {finding.name for finding in software_checks.check_packages()}
-    needed = [line for line in metadata.requires("vicinal") or [] if "extra ==" not in line]
+    needed = [line for line in metadata.requires("vicinal") or [] if ";" not in line]
     assert needed
     for line in needed:
         assert any(line.startswith(name) for name in found), line
+
+
+def test_only_the_packages_of_this_system_and_python_are_missed(monkeypatch: pytest.MonkeyPatch) -> None:
+    requirements = [
+        "absent-a>=1; sys_platform == 'no-such-system'",
+        "absent-b>=1; sys_platform != 'no-such-system'",
+        "absent-c>=1; python_version < '3.9'",
+        "absent-d>=1; python_version >= '3.9'",
+    ]
+    monkeypatch.setattr(metadata, "requires", lambda name: requirements)
+    missed = [finding.name for finding in software_checks.check_packages() if finding.verdict == "broken"]
+    assert missed == ["absent-b", "absent-d"]
 
 
 def test_a_package_that_is_missing_is_broken_or_absent() -> None:
