@@ -67,6 +67,12 @@ class SweepPlan:
         return _limits.ExecutionMode("lockstep" if self.lockstep else "virtual", recorded=False)
 
 
+def load_cell(plan: SweepPlan, cell: SweepCell) -> LoadedScenario:
+    """Load the scenario with one combination of parameter values and a seed."""
+    with _limits.enforce_limits_on_load(plan._execution, again=True):
+        return load_sweep_scenario(plan.source, [*plan.settings, *cell.overrides], cell.seed)
+
+
 def run_cell(plan: SweepPlan, cell: SweepCell, stopped: Callable[[], bool] = lambda: False) -> MetricsRow:
     """Run the scenario for one combination of parameter values and a seed, and return a row of metrics. An
     exception from the run is stored in the row's ``error`` column.
@@ -82,8 +88,7 @@ def run_cell(plan: SweepPlan, cell: SweepCell, stopped: Callable[[], bool] = lam
         row[CURVE_ERROR] = None  # so that a run which has none is not repeated for it
     began = time.process_time()
     try:
-        with _limits.enforce_limits_on_load(plan._execution, again=True):
-            loaded = load_sweep_scenario(plan.source, [*plan.settings, *cell.overrides], cell.seed)
+        loaded = load_cell(plan, cell)
         row["hash"] = loaded.hash
         if loaded._expected is not None:
             row[EXPECTED_COLUMN] = True

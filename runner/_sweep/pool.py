@@ -21,13 +21,14 @@ def run_all_cells(
     """Run every cell (a combination of parameter values and a seed), and yield (cell, result row) pairs in
     order of completion. A cell whose worker is killed twice is recorded as an error.
     """
-    return map_in_processes(partial(_run_cell_in_worker, plan), cells, jobs, if_killed=_killed_worker_row)
+    return map_in_processes(partial(_run_cell_in_worker, plan), cells, jobs, if_killed=killed_worker_row)
 
 
 def _run_cell_in_worker(plan: SweepPlan, cell: SweepCell) -> MetricsRow:
     return run_cell(plan, cell, is_stopping)
 
 
-def _killed_worker_row() -> MetricsRow:
+def killed_worker_row() -> MetricsRow:
+    """Return the row of a run whose process was killed twice."""
     error = "the worker process was killed twice during this run"
     return {**dict.fromkeys(METRICS), **dict.fromkeys(STATUS_COLUMNS), "error": error}

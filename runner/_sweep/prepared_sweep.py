@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import sys
 from collections import Counter
+from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -24,9 +25,12 @@ from vicinal.runner.errors import UserError
 from vicinal.topologies import LoadedScenario, ScenarioError
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable, Iterator, Sequence
 
     from vicinal.runner._sweep.cell import MetricsRow, SweepPlan
+
+    # A function that runs cells, and yields each with its row in order of completion.
+    _CellRunner = Callable[[Sequence[grids.SweepCell]], Iterator[tuple[grids.SweepCell, MetricsRow]]]
 
 _MAX_VERDICT_NOTICES = 5  # a reason may contain numbers, and then differs from run to run
 
@@ -53,23 +57,34 @@ class PreparedSweep:
         return self.variants[0]
 
     def run(
-        self, jobs: int, *, again: bool, progress: bool | None, warn: Callable[[str], None]
+        self,
+        jobs: int,
+        *,
+        again: bool,
+        progress: bool | None,
+        warn: Callable[[str], None],
+        workers: str | None = None,
     ) -> tuple[list[MetricsRow], Path]:
         """Execute the sweep's unfinished runs, and save each result as soon as it arrives. Return the result
         rows of all runs and the path of the Parquet file that holds them.
+
+        ``workers`` is the address of a Dask scheduler, whose workers then replace the local ``jobs``.
         """
         plan = self.plan
         cells = self.cells
         out = self.out
         for warning in grids.overwritten_set_warnings(plan.overrides, self.grid):
             warn(warning)
-        with FinishedCells(out, resumed_identity(out, plan, self.variants), self.grid, self.seeds) as journal:
+        with (
+            self._open_runner(jobs, workers, warn) as run_cells,
+            FinishedCells(out, resumed_identity(out, plan, self.variants), self.grid, self.seeds) as journal,
+        ):
             left = [cell for cell in cells if _needs_run(journal.done.get(cell), plan, again=again)]
             if len(left) < len(cells) and progress:
                 sys.stderr.write(f"{out}: {len(cells) - len(left)} of {len(cells)} runs are already done\n")
             failed = 0
             with show_finished_runs(len(left), progress=progress) as advance:
-                for cell, row in run_all_cells(plan, left, min(jobs, max(1, len(left)))):
+                for cell, row in run_cells(left):
                     journal.add(cell, _keep_optional_columns(journal.done.get(cell), row))
                     failed += row["error"] is not None
                     advance(f"{failed} failed" if failed else "")
@@ -82,6 +97,20 @@ class PreparedSweep:
         for verdict, count in inconclusive.most_common(_MAX_VERDICT_NOTICES):
             warn(f"{count} of {len(rows)} runs {verdict}")
         return rows, path
+
+    @contextmanager
+    def _open_runner(
+        self, jobs: int, workers: str | None, warn: Callable[[str], None]
+    ) -> Iterator[_CellRunner]:
+        """Yield the function that runs cells, in local processes or on Dask workers."""
+        if workers is None:
+            yield lambda cells: run_all_cells(self.plan, cells, min(jobs, max(1, len(cells))))
+            return
+        from vicinal.runner._sweep.workers.connection import connect_to_workers
+        from vicinal.runner._sweep.workers.dispatcher import CellDispatcher
+
+        with connect_to_workers(workers, warn) as connection:
+            yield lambda cells: CellDispatcher(connection, self.plan, cells, warn).run_all_cells()
 
 
 def _needs_run(row: MetricsRow | None, plan: SweepPlan, *, again: bool) -> bool:

@@ -62,6 +62,7 @@ def sweep(
     gain: bool = False,
     curves: bool = False,
     jobs: int = 1,
+    workers: str | None = None,
     out: str | Path | None = None,
     again: bool = False,
     progress: bool | None = None,
@@ -82,6 +83,7 @@ def sweep(
         gain: add a column ``gain``, the most that ``search_false_inputs`` finds an agent to gain in that run.
         curves: keep each run's error curve, as lists in the columns ``curve.*``, for ``plot_sweep(x=...)``.
         jobs: the number of processes. With more than one, a script needs ``if __name__ == "__main__":``.
+        workers: the address of a Dask scheduler, ``dask://HOST:PORT``, whose workers execute the runs.
         out: the directory to write to or resume from; by default ``runs/sweep-...``.
         again: retry the runs that raised an error.
         progress: whether to show progress; by default only in a notebook.
@@ -103,6 +105,10 @@ def sweep(
         )
     if not 1 <= jobs <= MAX_JOBS:
         raise UserError(f"jobs = {jobs}: expected 1 to {MAX_JOBS}")
+    if workers is not None and not isinstance(workers, str):
+        raise UserError(f"workers = {workers!r}: expected dask://HOST:PORT; for local processes, use jobs")
+    if workers is not None and jobs != 1:
+        raise UserError(f"jobs = {jobs}: each thread of the workers executes one run; omit jobs or workers")
     chosen_library = choose_frame_library(library)
     if isinstance(overrides, Mapping):
         overrides = [f"{key}={_format_as_argument(value)}" for key, value in overrides.items()]
@@ -124,7 +130,7 @@ def sweep(
         _warn(note)
     if prepared.alike:
         _warn(SEEDS_IRRELEVANT_NOTICE)
-    rows, path = prepared.run(jobs, again=again, progress=progress, warn=_warn)
+    rows, path = prepared.run(jobs, again=again, progress=progress, warn=_warn, workers=workers)
     if failed := [row["error"] or row["verdict"] for row in rows if not row["kept"]]:
         _warn(f"{len(failed)} of {len(rows)} runs failed; the first: {failed[0]}")
     return arrow_to_frame(pq.ParquetFile(path).read(), chosen_library)

@@ -71,6 +71,11 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument("--jobs", type=int, metavar="N", help="worker processes (default: one per processor)")
     parser.add_argument(
+        "--workers",
+        metavar="URL",
+        help="spread the runs over the workers of this Dask scheduler: dask://HOST:PORT",
+    )
+    parser.add_argument(
         "--lockstep", action="store_true", help="run without a network: faster, but does not count bytes"
     )
     parser.add_argument(
@@ -130,6 +135,11 @@ def main(arguments: argparse.Namespace) -> int:
     from vicinal.runner._sweep.statistics import has_convergence_metrics
 
     jobs = worker_count(arguments)
+    workers = getattr(arguments, "workers", None)
+    if workers is not None and arguments.jobs is not None:
+        raise UserError(
+            f"--jobs {jobs}: each thread of the workers executes one run; omit --jobs or --workers"
+        )
     if arguments.seed is not None:
         raise UserError(f"--seed {arguments.seed}: a sweep takes a range of seeds; use --seeds A-B")
     seeds = parse_seed_range(arguments.seeds)
@@ -162,8 +172,15 @@ def main(arguments: argparse.Namespace) -> int:
         say(f"note: --seeds {seed} runs that one seed; for {seed} seeds, use --seeds 0-{seed - 1}")
     if alike:
         say(f"warning: {SEEDS_IRRELEVANT_NOTICE}")
+    if workers is not None:  # the notices say which of the user's files the workers will lack
+        for note in dict.fromkeys(note for variant in sweep.variants for note in variant.notes):
+            say(f"warning: {note}")
     rows, result = sweep.run(
-        jobs, again=arguments.again, progress=not arguments.quiet, warn=lambda text: say(f"warning: {text}")
+        jobs,
+        again=arguments.again,
+        progress=not arguments.quiet,
+        warn=lambda text: say(f"warning: {text}"),
+        workers=workers,
     )
     if not arguments.metrics and has_convergence_metrics(rows):
         metrics = CONVERGENCE_METRICS

@@ -85,13 +85,13 @@ def run_agent_process(run: str, message: bytes, files: Mapping[str, bytes], dura
     start = json.loads(zlib.decompress(message))
     if not start["life"] and (closed := _describe_unreachable_broker(start["broker"])):
         return TaskExit(2, closed)
-    with _long_running_task(run) as wanted, tempfile.TemporaryDirectory(prefix="vicinal-") as name:
+    with long_running_task(run) as wanted, tempfile.TemporaryDirectory(prefix="vicinal-") as name:
         stores = _state_directory(run, get_worker())
         if not _is_first_execution(stores):
             return TaskExit(-signal.SIGKILL, "its worker was killed")
         open_files.raise_open_file_limit(len(start["agents"]), 1)
         folder = Path(name)
-        _write_files(folder, files)
+        write_files(folder, files)
         for key in ("ca", "cert", "key"):
             if start["broker"][key] is not None:
                 start["broker"][key] = str(folder / start["broker"][key])
@@ -147,11 +147,11 @@ def run_broker_server(
         restart: whether to restart the server if it is killed.
         workload: what the server's limits must allow for.
     """
-    with _long_running_task(run) as wanted, tempfile.TemporaryDirectory(prefix="vicinal-") as name:
+    with long_running_task(run) as wanted, tempfile.TemporaryDirectory(prefix="vicinal-") as name:
         open_files.raise_open_file_limit(len(grants), 1)
         identity = None
         if papers is not None:
-            _write_files(Path(name), {CA_FILE: papers[2]})
+            write_files(Path(name), {CA_FILE: papers[2]})
             identity = TlsCredentials(papers[0], papers[1], str(Path(name) / CA_FILE))
         broker = EmbeddedBroker(
             grants, port=port, host=host, identity=identity, member=member, workload=workload
@@ -201,7 +201,7 @@ async def stop_run_tasks(run: str, dask_worker: Worker) -> None:
 
 
 @contextlib.contextmanager
-def _long_running_task(run: str) -> Iterator[Callable[[], bool]]:
+def long_running_task(run: str) -> Iterator[Callable[[], bool]]:
     """Move the current task out of the Dask worker's thread pool, so that it blocks no other tasks. Yield a
     function that returns whether the task should keep running.
     """
@@ -256,7 +256,8 @@ def _agents(start: Mapping[str, Any]) -> list[str]:
     return [entry["part"]["agent"] for entry in start["agents"]]
 
 
-def _write_files(folder: Path, files: Mapping[str, bytes]) -> None:
+def write_files(folder: Path, files: Mapping[str, bytes]) -> None:
+    """Write files, given by relative name, into a temporary folder."""
     for name, content in files.items():
         (folder / name).parent.mkdir(parents=True, exist_ok=True)
         # The file's permissions need not be restricted, because only the owner can access the directory.

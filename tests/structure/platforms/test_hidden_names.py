@@ -99,6 +99,7 @@ def test_windows_refuses_the_rest_in_one_line(python, tmp_path):
         "run star-9 --set faults.slow.a01=2.0",
         'run star-9 --set faults.event=[{kind="pause",at=0,agents=["a00"],lasts=1.0}]',
         "run star-9 --workers local",
+        "sweep star-9 --workers local --seeds 0",
         "network digest network.toml",
     ]
     results = json.loads(python("windows", "-c", COMMANDS, *commands))

@@ -1,0 +1,1 @@
+"""Spread the runs of a sweep over Dask workers."""

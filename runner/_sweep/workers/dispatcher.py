@@ -1,0 +1,150 @@
+"""Keep every thread of the Dask workers busy with a run of the sweep, while workers come and go."""
+
+from __future__ import annotations
+
+import time
+from collections import Counter, deque
+from concurrent import futures
+from typing import TYPE_CHECKING
+
+from vicinal.runner._sweep.cell import load_cell, run_cell
+from vicinal.runner._sweep.pool import killed_worker_row
+from vicinal.runner._sweep.workers.request import RunRequest
+from vicinal.runner._sweep.workers.tasks import ProcessKilled, UnusableWorker
+from vicinal.runner.errors import RunFailed, UserError
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Iterator
+
+    from vicinal.runner._sweep.cell import MetricsRow, SweepPlan
+    from vicinal.runner._sweep.grid import SweepCell
+    from vicinal.runner._sweep.workers.connection import WorkerConnection
+
+# Seconds between two looks at the scheduler's list of workers.
+REFRESH_SECONDS = 1.0
+# Seconds to wait for a new worker after the last one was lost. Dask restarts a killed worker much sooner.
+NO_WORKER_TIMEOUT = 60.0
+# A run's task is tried this often if Dask raises an error for it, which a lost worker may also cause.
+_MAX_TASK_ERRORS = 3
+_RESUME_ADVICE = "the finished runs are saved, so repeat the command to resume"
+
+
+class CellDispatcher:
+    """The runs of a sweep that wait for a worker, and those in progress."""
+
+    def __init__(
+        self,
+        connection: WorkerConnection,
+        plan: SweepPlan,
+        cells: Iterable[SweepCell],
+        warn: Callable[[str], None],
+    ) -> None:
+        self._connection = connection
+        self._plan = plan
+        self._warn = warn
+        self._waiting = deque(cells)
+        self._running: dict[futures.Future[object], tuple[SweepCell, str]] = {}  # with the worker's address
+        self._threads: dict[str, int] = {}
+        self._resting: set[str] = set()  # workers that get no run until the next look at the list
+        self._killed_once: set[SweepCell] = set()
+        self._task_errors: Counter[SweepCell] = Counter()
+        self._refreshed_at = -REFRESH_SECONDS
+        self._last_worker_seen_at = time.monotonic()
+
+    def run_all_cells(self) -> Iterator[tuple[SweepCell, MetricsRow]]:
+        """Yield each cell with its row, in order of completion. The runs of a lost worker start again on
+        another. As in a local sweep, a run whose own process is killed twice is recorded as an error.
+
+        Raises:
+            UserError: if a worker has another build.
+            RunFailed: if the scheduler or all workers are lost.
+        """
+        while self._waiting or self._running:
+            if time.monotonic() - self._refreshed_at >= REFRESH_SECONDS:
+                self._refresh_workers()
+            yield from self._start_waiting_cells()
+            if not self._running:
+                time.sleep(REFRESH_SECONDS if self._waiting else 0.0)
+                continue
+            for future in futures.wait(self._running, REFRESH_SECONDS, futures.FIRST_COMPLETED).done:
+                cell, worker = self._running.pop(future)
+                if (row := self._read_outcome(future, cell, worker)) is None:
+                    self._waiting.appendleft(cell)
+                else:
+                    yield cell, row
+
+    def _refresh_workers(self) -> None:
+        """Update the list of workers, and take back the runs of those that were lost."""
+        try:
+            threads = self._connection.list_workers()
+        except RunFailed as error:
+            raise RunFailed(f"{error}; {_RESUME_ADVICE}") from None
+        for worker in sorted(self._threads.keys() - threads.keys()):
+            others = "the others" if threads else f"one that joins within {NO_WORKER_TIMEOUT:g} s"
+            self._warn(f"worker {worker} was lost; its runs go to {others}")
+        for future, (cell, worker) in list(self._running.items()):
+            if worker not in threads and future.cancel():
+                del self._running[future]
+                self._waiting.appendleft(cell)
+        self._threads = threads
+        self._resting.clear()
+        self._refreshed_at = time.monotonic()
+        if threads:
+            self._last_worker_seen_at = self._refreshed_at
+        elif self._refreshed_at - self._last_worker_seen_at > NO_WORKER_TIMEOUT:
+            raise RunFailed(
+                f"the Dask scheduler at {self._connection.url} has no workers left; {_RESUME_ADVICE}"
+            )
+
+    def _start_waiting_cells(self) -> Iterator[tuple[SweepCell, MetricsRow]]:
+        """Give a run to each free thread. Yield the rows of the cells that have no valid scenario."""
+        for worker in self._list_free_threads():
+            while self._waiting:
+                cell = self._waiting.popleft()
+                try:
+                    loaded = load_cell(self._plan, cell)
+                except Exception:
+                    # Loading fails again in `run_cell`, which words the error as in a local sweep.
+                    yield cell, run_cell(self._plan, cell)
+                    continue
+                request = RunRequest.from_scenario(self._plan, loaded)
+                self._running[self._connection.submit(worker, request, loaded._bundle)] = (cell, worker)
+                break
+
+    def _list_free_threads(self) -> list[str]:
+        """Return a worker's address for each free thread, in an order that spreads few runs evenly."""
+        busy = Counter(worker for _, worker in self._running.values())
+        free = [
+            (thread, worker)
+            for worker, count in self._threads.items()
+            if worker not in self._resting
+            for thread in range(busy[worker], count)
+        ]
+        return [worker for _, worker in sorted(free)]
+
+    def _read_outcome(
+        self, future: futures.Future[object], cell: SweepCell, worker: str
+    ) -> MetricsRow | None:
+        """Return the row of a finished task, or None if its run must start again."""
+        try:
+            outcome = future.result()
+        except Exception as error:  # Dask passes on whatever the task or a connection raised
+            self._task_errors[cell] += 1
+            if self._task_errors[cell] == _MAX_TASK_ERRORS:
+                raise RunFailed(
+                    f"worker {worker} could not execute a run ({type(error).__name__}: {error}); "
+                    f"{_RESUME_ADVICE}"
+                ) from error
+            outcome = None
+        match outcome:
+            case dict():
+                return outcome
+            case UnusableWorker(reason):
+                raise UserError(f"worker {worker} {reason}")
+            case ProcessKilled() if cell in self._killed_once:
+                return killed_worker_row()
+            case ProcessKilled():
+                self._killed_once.add(cell)
+            case _:  # the worker is probably closing
+                self._resting.add(worker)
+        return None

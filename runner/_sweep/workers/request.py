@@ -1,0 +1,64 @@
+"""One run of a sweep in a form that another machine can execute.
+
+The command loads each scenario itself, and sends what a run directory would store: the resolved scenario and
+the user's files. Graphs and tables are then part of the scenario, wherever their files lie.
+"""
+
+from __future__ import annotations
+
+import json
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING
+
+from vicinal.runner._sweep.cell import run_cell
+from vicinal.runner._sweep.grid import SweepCell
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+    from pathlib import Path
+
+    from vicinal.runner._sweep.cell import MetricsRow, SweepPlan
+    from vicinal.topologies import LoadedScenario
+
+_SCENARIO_FILE = "resolved.json"  # the user's files cannot have this name
+
+
+@dataclass(frozen=True, slots=True)
+class RunRequest:
+    """A resolved scenario, and what to measure in its run.
+
+    Attributes:
+        plan: the sweep's plan, without its scenario and overrides.
+        scenario: the resolved scenario, as JSON text.
+        seed: the scenario's seed.
+        original_paths: the name of each file in the worker's folder -> its path on the user's machine.
+    """
+
+    plan: SweepPlan
+    scenario: str
+    seed: int
+    original_paths: Mapping[str, str]
+
+    @classmethod
+    def from_scenario(cls, plan: SweepPlan, loaded: LoadedScenario) -> RunRequest:
+        """Return the request for a scenario that was loaded with a cell's values and seed."""
+        paths = {name: str(path.resolve()) for name, path in loaded._bundle.paths.items()}
+        return cls(
+            replace(plan, source="", overrides=(), defaults=None),
+            json.dumps(loaded.resolved()),
+            loaded.spec.seed,
+            paths | {_SCENARIO_FILE: str(loaded.path)},
+        )
+
+    def run(self, folder: Path) -> MetricsRow:
+        """Run the scenario in a folder that holds the user's files, and return its row."""
+        path = folder / _SCENARIO_FILE
+        path.write_text(self.scenario, encoding="utf-8")
+        row = run_cell(replace(self.plan, source=str(path)), SweepCell((), self.seed))
+        return {key: self._restore_paths(x, folder) if isinstance(x, str) else x for key, x in row.items()}
+
+    def _restore_paths(self, message: str, folder: Path) -> str:
+        """Make a message name the user's own files instead of their copies."""
+        for name in sorted(self.original_paths, key=len, reverse=True):  # one name may start with another
+            message = message.replace(str(folder / name), self.original_paths[name])
+        return message

@@ -1,0 +1,50 @@
+"""The process in which a Dask worker executes the runs of one sweep, one after another.
+
+Its working directory holds the user's files. Its arguments are two descriptors: a connection to the worker,
+and a pipe that closes when the worker ends.
+It sends its build id, and then a row for each ``RunRequest`` that it receives.
+"""
+
+from __future__ import annotations
+
+import os
+import shutil
+import sys
+import threading
+from multiprocessing.connection import Connection
+from pathlib import Path
+
+from vicinal.node._build import build_id
+
+
+def serve_requests(connection: Connection, folder: Path) -> None:
+    """Answer requests until the worker closes the connection."""
+    connection.send(build_id())
+    while True:
+        try:
+            request = connection.recv()
+        except EOFError:
+            return
+        connection.send(request.run(folder))
+
+
+def _exit_with_worker(pipe: int, folder: Path) -> None:
+    """Wait until the worker's end of a pipe closes, then clean up and exit. A killed worker cannot do so."""
+    os.read(pipe, 1)
+    shutil.rmtree(folder, ignore_errors=True)
+    os._exit(1)
+
+
+def main() -> None:
+    """Serve the worker that started this process."""
+    folder = Path.cwd()
+    watchdog = threading.Thread(target=_exit_with_worker, args=(int(sys.argv[2]), folder), daemon=True)
+    watchdog.start()
+    try:
+        serve_requests(Connection(int(sys.argv[1])), folder)
+    finally:
+        shutil.rmtree(folder, ignore_errors=True)
+
+
+if __name__ == "__main__":
+    main()
