@@ -9,6 +9,7 @@ import functools
 import itertools
 import random
 from collections import defaultdict, deque
+from enum import Enum
 from types import MemberDescriptorType, ModuleType, SimpleNamespace
 from typing import TYPE_CHECKING, Any
 
@@ -58,7 +59,7 @@ def _list_children(value: Any, is_users: Callable[[type], bool]) -> Iterable[obj
             return base.__iter__(value)
     if kind is functools.partial:
         return value.func, value.args, value.keywords
-    if issubclass(kind, type | ModuleType):
+    if issubclass(kind, type | ModuleType | Enum):
         return ()
     if kind is SimpleNamespace or is_users(kind):
         return _list_attributes(value)
@@ -105,6 +106,8 @@ def _summarise(part: Any) -> Hashable:
         return len(part), bytes(part[:MAX_ARRAY_ENTRIES])
     if issubclass(kind, np.ndarray):
         array = np.asarray(part)
+        if array.dtype.kind not in "biufcSU":  # the bytes of other types hold addresses or padding
+            return array.shape
         return array.shape, array.flat[:: array.size // MAX_ARRAY_ENTRIES + 1].tobytes()
     if kind in _GENERATORS:
         return summarise_generator(part)

@@ -90,7 +90,7 @@ class AgentCode:
         """Yield the label and value of what functions keep between calls: defaults, closures, attributes."""
         for function in list(self._functions):
             code = function.__code__
-            name = Variable(function.__module__, (code.co_qualname,), function).label
+            name = Variable(function.__globals__["__name__"], (code.co_qualname,), function).label
             positional = reversed(code.co_varnames[: code.co_argcount])
             defaults = dict(zip(positional, reversed(function.__defaults__ or ()), strict=False))
             for parameter, value in (defaults | (function.__kwdefaults__ or {})).items():
@@ -136,7 +136,8 @@ class AgentCode:
 
     def _add(self, value: Any) -> None:
         kind = type(value)
-        if kind is FunctionType and self._is_users_module(value.__module__):
+        # A library's decorator gives its wrapper the user's ``__module__``, but not the user's globals.
+        if kind is FunctionType and self._is_users_module(value.__globals__.get("__name__")):
             self._add_function(value)
         if (wrapped := _list_wrapped(value)) is not None:
             for inner in wrapped:
@@ -159,10 +160,8 @@ class AgentCode:
         self._functions[function] = None
         mentions = _list_mentions(function.__code__)
         self._attributes |= mentions.attributes
-        # A decorator of a library gives its wrapper the user's module name, but keeps its own globals.
         namespace = function.__globals__
-        if self._is_users_module(module := namespace.get("__name__", "")):
-            self._globals.setdefault(module, (namespace, set()))[1].update(mentions.globals)
+        self._globals.setdefault(namespace["__name__"], (namespace, set()))[1].update(mentions.globals)
         for name in mentions.imports & sys.modules.keys():
             self._add(sys.modules[name])
 

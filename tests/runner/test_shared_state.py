@@ -81,6 +81,8 @@ def test_changed_state_is_named(write_protocol, notices_of, top, step, named):
             "import functools\nclass Data:\n    x = functools.cached_property(lambda self: 1)\nD = Data()",
             "D.x",
         ),
+        ("import functools\n@functools.singledispatch\ndef show(x): return x", "show(config.agent)"),
+        ("import enum\nclass Mode(enum.Flag):\n    A = 1\n    B = 2", "~Mode.A"),
         ("import logging\nlog = logging.getLogger('mine')", "log.debug('step')"),
         ("import networkx\nG = networkx.path_graph(3)", "G.degree[0], G.edges, G.nodes"),
         ("import collections\nCOSTS = collections.defaultdict(float)", "COSTS[config.agent]"),
