@@ -20,6 +20,8 @@ if TYPE_CHECKING:
 # The vertical axis ends this factor above the curves' first values if a failed run grows further. Otherwise
 # one run that diverges would flatten all others.
 _DIVERGENCE_FACTOR = 1e3
+# A run ends early if it covers less than this part of its group's longest. Random delays make up the rest.
+_EARLY_FRACTION = 0.97
 _MAX_POINTS = 2000  # of a median; a figure cannot show more
 _MARKS = {"|": "| ended earlier", "x": "× failed", "*": "★ diverged"}
 
@@ -174,7 +176,7 @@ def _mark_endings(axes: Axes, k: int, lines: Sequence[RunLine], ceiling: float) 
     for line in lines:
         if abs(line.y[-1]) >= ceiling:
             marker = "*"
-        elif line.failed or line.x[-1] < last:
+        elif line.failed or line.x[-1] < _EARLY_FRACTION * last:
             marker = "x" if line.failed else "|"
         else:
             continue

@@ -44,6 +44,8 @@ if TYPE_CHECKING:
     from vicinal.runner._record.costs import Costs
     from vicinal.runner._show.figures.plotted_run import PlottedRun
 
+_TOLERANCE_STYLE: dict[str, Any] = {"color": "black", "linewidth": 1.0, "linestyle": (0, (5, 3))}
+
 
 @dataclass(frozen=True, slots=True)
 class ErrorCurve:
@@ -165,7 +167,19 @@ def draw_error_bands(
     """Draw each group's errors as a median with a band, and a line at any tolerance."""
     draw_bands(axes, groups, scale)
     if tolerance:
-        _draw_tolerance_line(axes, tolerance, "tolerance", 0)
+        axes.axhline(tolerance, **_TOLERANCE_STYLE)
+        # Fast runs cross the line at its left end, and slow ones often stop just above its right end.
+        is_below = axes.get_yscale() == "log"
+        axes.annotate(
+            f"tolerance {format_scientific(tolerance)}",
+            (1.0, tolerance),
+            xycoords=axes.get_yaxis_transform(),
+            xytext=(0, -3 if is_below else 3),
+            textcoords="offset points",
+            ha="right",
+            va="top" if is_below else "bottom",
+            path_effects=[white_text_outline()],
+        )
     label_y_axis(axes, label, inches)
     _draw_grid(axes)
 
@@ -320,11 +334,8 @@ def _draw_tolerance(axes: Axes, run: PlottedRun, x: float) -> None:
         # given range.
         return
     promised = run.result.numbers.get("guaranteed", True)
-    _draw_tolerance_line(axes, tolerance, "tolerance" if promised else "tolerance (not guaranteed)", x)
-
-
-def _draw_tolerance_line(axes: Axes, tolerance: float, word: str, x: float) -> None:
-    axes.axhline(tolerance, color="black", linewidth=1.0, linestyle=(0, (5, 3)))
+    word = "tolerance" if promised else "tolerance (not guaranteed)"
+    axes.axhline(tolerance, **_TOLERANCE_STYLE)
     text = f"{word} {format_scientific(tolerance)}"
     axes.annotate(
         text,
