@@ -39,7 +39,8 @@ _FUNCTIONS = {
 _SEED_CODE = random.Random.seed.__code__
 _GLOBAL_GENERATOR = random.seed.__self__  # type: ignore[attr-defined]
 # Log records carry the wall time, and a module may read it while it is imported. Neither affects the agent.
-_EXEMPT_PACKAGES = ("logging", "importlib", "_frozen_importlib")
+# `tempfile` seeds its names once in a process, so only the first run that asks for one would be refused.
+_EXEMPT_PACKAGES = ("logging", "importlib", "_frozen_importlib", "tempfile")
 
 
 def needs_audit(setup: Setup) -> bool:

@@ -8,6 +8,7 @@ import os
 import random
 import secrets
 import sys
+import tempfile
 import threading
 import time
 import uuid
@@ -144,6 +145,18 @@ def test_logging_conditions_and_other_threads_keep_the_real_clock(caplog):
     thread.join()
     assert len(seen) == 2
     assert min(caplog.records[0].created, *seen) >= began
+
+
+def test_a_temporary_folder_gets_a_new_name_in_each_run(tmp_path, monkeypatch):
+    async def agent(node):
+        return tempfile.mkdtemp(dir=tmp_path)
+
+    folders = set()
+    for _ in range(2):
+        monkeypatch.setattr(tempfile, "_name_sequence", None)  # as in a new process
+        folders.add(run(agent, {"a": []}).results["a"])
+        os.rmdir(max(tmp_path.iterdir()))
+    assert len(folders) == 2
 
 
 class Timer:
