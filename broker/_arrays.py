@@ -59,14 +59,20 @@ def pack_float64(value: Any) -> msgpack.ExtType:
     """Encode a float64 array. Raise ``TypeError`` for any other value."""
     if not is_float64_array(value):
         raise TypeError(f"cannot encode {type(value).__name__}: {value!r:.100}")
-    data = _encode_float64_header(value.shape) + value.tobytes()
+    return _pack_checked_float64(value)
+
+
+def _pack_checked_float64(array: NDArray[np.float64]) -> msgpack.ExtType:
+    data = _encode_float64_header(array.shape) + array.tobytes()
     # Bypass the ExtType constructor, whose argument checks take as long as the packing itself.
     return tuple.__new__(msgpack.ExtType, (_FLOAT64_ARRAY, data))
 
 
 def pack_typed(value: Any) -> msgpack.ExtType:
     """Encode an array or scalar of any portable type. Raise ``TypeError`` for any other value."""
-    if is_float64_array(value) or not has_portable_type(value) or value.ndim > _MAX_TYPED_DIMS:
+    if is_float64_array(value):
+        return _pack_checked_float64(value)
+    if not has_portable_type(value) or value.ndim > _MAX_TYPED_DIMS:
         return pack_float64(value)
     array = np.asarray(value, _TYPES[value.dtype.kind, value.dtype.itemsize])
     header = _TYPED_HEADER.pack(array.dtype.kind.encode(), array.itemsize, array.ndim)

@@ -9,6 +9,7 @@ from __future__ import annotations
 import heapq
 import random
 from collections.abc import Callable, Iterator, Sequence
+from functools import partial
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
@@ -31,7 +32,7 @@ def uniform_delay(low: float = DEFAULT_DELAY[0], high: float = DEFAULT_DELAY[1])
         raise ValueError(f"expected 0 <= low <= high, got [{low}, {high}]")
 
     def sample_delays(rng: random.Random, src: str, dst: str, topic: str, now: float) -> Sequence[float]:
-        return (rng.uniform(low, high),)
+        return (low + (high - low) * rng.random(),)  # `rng.uniform`, without its call
 
     return sample_delays
 
@@ -105,7 +106,7 @@ class VirtualNetwork:
                 self._retained[topic] = (src, payload)
             else:
                 self._retained.pop(topic, None)
-        for client in self._subscribers(topic):
+        for client in self._subscribers(topic) if self._filters else self._exact.get(topic, ()):
             self._send(src, client, topic, payload)
 
     def _send(self, src: str, client: VirtualClient, topic: str, payload: bytes) -> None:
@@ -114,7 +115,7 @@ class VirtualNetwork:
             wait = self.measure_wait(src, client.name, topic, payload, bool(delays))
             delays = [wait + delay for delay in delays]
         for delay in delays:
-            self.call_later(delay, lambda: self._deliver(client, topic, payload))
+            self.call_later(delay, partial(self._deliver, client, topic, payload))
 
     def _deliver(self, client: VirtualClient, topic: str, payload: bytes) -> None:
         if client.connected:

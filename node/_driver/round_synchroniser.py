@@ -189,6 +189,14 @@ class RoundSynchroniser(Synchroniser):
                     f"agent {agent.id}, round {agent.round}: neighbour {j} sent kind {message.kind[:64]!r}, "
                     f"expected {kind!r}"
                 )
+        say = instance.current_message
+        if (
+            say is not None
+            and say.accepts is None
+            and say.accepts_told is None
+            and not instance.rejections.latest
+        ):
+            return True
         accepts = instance.accepts
         for j in agent.hears:
             if not accepts(self._now[j]):

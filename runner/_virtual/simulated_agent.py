@@ -60,6 +60,7 @@ class SimulatedProcess:
         # This is true while the agent waits for the simulated CPU in order to run its expired timers.
         self._waits = False
         part = world.parts[name]
+        self._is_asynchronous = part.free
         self.agent = world.make_agent(
             part,
             world.protocol,
@@ -167,7 +168,7 @@ class SimulatedProcess:
         """
         agent = self.agent
         if (agent.state is GONE and not agent.sends_heartbeats_when_done) or not (
-            agent.is_asynchronous or (self._world.prompt and agent.needs_precise_timer)
+            self._is_asynchronous or (self._world.prompt and agent.needs_precise_timer)
         ):
             return
         network, at = self._world.network, agent.deadline

@@ -124,6 +124,7 @@ class SimulatedWorld:
         self._numbers = dict.fromkeys(sorted(parts), 0)
         self._broker_back = -math.inf
         self._unfinished = set(parts)
+        self._laggard: SimulatedProcess | None = None  # the agent that `all_finished` last found unfinished
         self.lost: set[AgentId] = set()
         self.roll = MembershipLog()
         self.faults_struck: Counter[str] = Counter()
@@ -192,9 +193,13 @@ class SimulatedWorld:
         """Return whether every agent has finished, except those that died or left permanently."""
         # This method is called after every simulation event, so it stops at the first unfinished agent
         # instead of scanning all agents.
+        laggard = self._laggard
+        if laggard is not None and laggard.alive and laggard.agent.state is not GONE:
+            return False
         while self._unfinished:
             name = next(iter(self._unfinished))
             if not self._has_left(name):
+                self._laggard = self.lives.get(name)
                 return False
             self._unfinished.discard(name)
         # Check all agents again, because an agent that had finished may since have restarted the computation.

@@ -19,6 +19,7 @@ ESTIMATE = "estimate"
 # otherwise be overwritten by the measurements after that round.
 INITIAL_PREFIX = "initial."
 _PLAIN_NUMBERS = (float, int)
+_FLOAT64 = np.dtype(float)
 
 
 def flatten_measurements(record: Mapping[str, Any], omitted: dict[str, str]) -> Mapping[str, float]:
@@ -36,6 +37,10 @@ def flatten_measurements(record: Mapping[str, Any], omitted: dict[str, str]) -> 
     for name, value in record.items():
         if value is None:
             continue
+        if type(value) is np.ndarray and value.dtype is _FLOAT64 and 1 < value.size <= MAX_RECORDED_ENTRIES:
+            # This is the usual case. It needs none of the conversions below.
+            flat.update(zip(_name_entries(name, value.size), value.ravel().tolist(), strict=True))
+            continue
         entries = _list_entries(value)
         if entries is None:
             omitted[name] = f"a value of type {type(value).__name__}"
@@ -44,8 +49,7 @@ def flatten_measurements(record: Mapping[str, Any], omitted: dict[str, str]) -> 
         elif entries.size == 1:
             flat[name] = float(entries[0])
         else:
-            numbers = entries.astype(float, copy=False).tolist()
-            flat.update(zip(_name_entries(name, len(numbers)), numbers, strict=True))
+            flat.update(zip(_name_entries(name, entries.size), entries.astype(float).tolist(), strict=True))
     return flat
 
 
@@ -56,7 +60,7 @@ def _name_entries(name: str, count: int) -> tuple[str, ...]:
 
 def _list_entries(value: Any) -> Any:
     """Return the numbers in a value as a flat array, or None if it holds anything else."""
-    if not (type(value) is np.ndarray and value.ndim) and _is_number(value):
+    if _is_number(value):
         return np.array([float(value)])
     try:
         array = np.asarray(value)
