@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import copy
 import itertools
+import logging
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
@@ -44,9 +45,10 @@ def check_no_lie_pays(loaded: LoadedScenario) -> Finding:
     finding = liar.finding()
     if finding.broken:
         return finding
-    if liar.open_question:
-        log_unchecked(liar.open_question)
-        return replace(finding, reason=NOT_CHECKED + liar.open_question)
+    if liar.gaps:
+        for gap in liar.gaps:
+            log_unchecked(gap)
+        return replace(finding, reason=NOT_CHECKED + "; ".join(liar.gaps))
     evidence = Evidence()
     evidence.count(f"no report of {liar.agent} was changed, so no misreport was tested", liar.changed_reports)
     evidence.report()
@@ -59,21 +61,18 @@ def _has_default_misreports(loaded: LoadedScenario) -> bool:
     """Return whether the mechanism is a user's one-class mechanism that leaves the choice of lies to vicinal.
     One that overrides ``misreport`` or ``deviations`` has said which lies are possible.
     """
+    from vicinal.runner._deviate.input_trials import states_its_lies
+
     family = loaded.family
-    return (
-        isinstance(family, DirectMechanism)
-        and not is_bundled(family)
-        and type(family).misreport is DirectMechanism.misreport
-        and type(family.plugin_hooks.deviations) is MisreportDeviations
-    )
+    return isinstance(family, DirectMechanism) and not is_bundled(family) and not states_its_lies(family)
 
 
 class _Liar:
     """The first agent of a scenario, with the lies that it has tried and the best of them.
 
     Attributes:
-        open_question: describes a gain from changing a record, in which some fields may be public, such as
-            the size in a knapsack auction. Only the mechanism's author knows whether that is a possible lie.
+        gaps: why there is no verdict. One reason is a gain from changing a record, in which some fields may
+            be public, such as the size in a knapsack auction. Only the author knows if that is a lie.
     """
 
     def __init__(self, loaded: LoadedScenario) -> None:
@@ -82,7 +81,8 @@ class _Liar:
 
         self._loaded = loaded
         self.agent = loaded.agents[0]
-        self.open_question = ""
+        self.gaps: list[str] = []
+        self._is_exact = False
         self._setup = ExperimentSetup.of(loaded)
         self._honest, self._payoffs = run_honest_baseline(self._setup, (self.agent,))
         self._worst = WorstCase()
@@ -113,7 +113,17 @@ class _Liar:
         # Whole runs are slow, so only the extreme sizes get one.
         extremes = {*kind.sizes[:1], *kind.sizes[-1:], *([] if kind.honest is None else [kind.honest])}
         options = DeviateOptions((agent,), name, tuple(sorted(extremes)), rounds=MAX_DEVIATION_ROUNDS)
-        report = measure_deviation_gains(self._setup, options, known=(self._honest, self._payoffs))
+        baseline = (self._honest, self._payoffs)
+        try:
+            report = measure_deviation_gains(self._setup, options, known=baseline)
+        except (Exception, SystemExit) as error:
+            if is_interrupt(error) or type(self._setup.lies) is not MisreportDeviations:
+                raise
+            # The protocol refuses an extreme report, as a budget does. Below, that counts as a failed lie.
+            extremes = {kind.honest}
+            report = measure_deviation_gains(
+                self._setup, replace(options, sizes=(kind.honest,)), known=baseline
+            )
         gains = {point.size: point.held[agent] for point in report.points}
         for size in sorted(set(kind.sizes) - extremes):
             try:
@@ -141,8 +151,10 @@ class _Liar:
 
     def try_false_inputs(self) -> None:
         """Search as ``vicinal deviate --search`` does, among inputs of the same kind as the true ones."""
+        from vicinal.runner._deviate import coverage
         from vicinal.runner._deviate.climb import Climb
-        from vicinal.runner._deviate.input_search import DEFAULT_RUNS, RESHAPING_RUNS
+        from vicinal.runner._deviate.domain_search import DomainSearch
+        from vicinal.runner._deviate.input_search import DEFAULT_RUNS, RESHAPING_RUNS, search_domain
         from vicinal.runner._deviate.input_trials import InputTrials
 
         trials = InputTrials(self._loaded)
@@ -150,16 +162,28 @@ class _Liar:
         steps = itertools.chain(itertools.islice(climb.change_numbers(), DEFAULT_RUNS), climb.reshape())
         for _ in itertools.islice(steps, DEFAULT_RUNS + RESHAPING_RUNS):
             pass
+        search = None if trials.domain is None else DomainSearch(trials, climb)
+        for _ in search_domain(trials, climb, search, None, is_thorough=True):
+            pass
         self._false_inputs = climb.usable_runs
+        self._is_exact = search is not None and search.is_exact
+        self.gaps = coverage.list_search_gaps(trials, climb)
+        for notice in coverage.list_search_notices(trials, self.agent):
+            logging.getLogger("vicinal").warning("%s", notice)
         if not climb.pays:
             return
-        lie = format_values(trials.list_false_values(self.agent, climb.best_entry))
-        if has_several_fields(self._loaded.game().private[self.agent]["value"]):
-            self.open_question = (
-                f"{self.agent} gains {climb.gain:.3g} with {lie}, if that can be misreported; "
-                "override misreport to state the possible lies"
+        domain = trials.domain
+        changes_role = (
+            domain is not None
+            and not domain.may_have_roles  # otherwise such a change is doubtful, and never the best
+            and domain.changes_role(climb.start_entry, climb.best_entry)
+        )
+        if changes_role or has_several_fields(self._loaded.game().private[self.agent]["value"]):
+            self.gaps.insert(
+                0, coverage.describe_open_question(trials, self.agent, climb.gain, climb.best_entry)
             )
         else:
+            lie = format_values(trials.list_false_values(self.agent, climb.best_entry))
             self._see(climb.gain, f"with {lie}")
 
     def _see(self, gain: float, how: str) -> None:
@@ -176,6 +200,8 @@ class _Liar:
         if self._false_inputs:
             attempts.append(f"with {self._false_inputs} of the search's false inputs")
         text = f"only {self.agent} lied, {', and '.join(attempts)}"
+        if self._is_exact:
+            text += "; this is exact, since the declared type allows no other"
         if self._failures:
             text += f"; {len(self._failures)} more failed, such as {self._failures[0]}"
         return text

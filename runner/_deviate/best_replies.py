@@ -3,6 +3,9 @@
 An *iteration* gives every agent one turn. Most iterations only adjust the numbers of each report. A *wide*
 one tries every kind of false input. The first is wide, and so is any that follows one without a change. Only
 a wide iteration can show that play has settled.
+
+The declared domain joins in only when play would otherwise end, and then stays. So it changes no equilibrium
+that it does not refute, and costs a smooth game few runs.
 """
 
 from __future__ import annotations
@@ -14,6 +17,9 @@ from typing import TYPE_CHECKING, Any, Literal
 
 from vicinal.interface._input_changes import collect_numbers
 from vicinal.runner._deviate.climb import Climb
+from vicinal.runner._deviate.coverage import describe_joint_changes, find_rough_spot
+from vicinal.runner._deviate.declared_domain import with_values
+from vicinal.runner._deviate.domain_search import DomainSearch
 
 if TYPE_CHECKING:
     import random
@@ -44,10 +50,16 @@ _MAX_RANDOM_FACTOR = 4.0
 
 @dataclass(frozen=True, slots=True)
 class PlaySettings:
-    """The arguments of ``find_equilibria`` that govern one play."""
+    """The arguments of ``find_equilibria`` that govern one play.
+
+    Attributes:
+        runs: the limit for the search for one reply.
+        runs_with_domain: that limit for a wide search that includes the declared domain.
+    """
 
     agents: Sequence[str]
     runs: int
+    runs_with_domain: int
     iterations: int
     tolerance: float
     any_sign: bool
@@ -77,6 +89,9 @@ class BestReplies:
     Attributes:
         trials, result: the trials that start from the present reports, and the run with those reports.
         last_searches: each agent's search in the latest iteration.
+        has_domain: whether the input's type or the class's ``misreport`` names further reports.
+        domain_searches: by agent, the latest search of the declared domain.
+        gaps: by agent, why its latest search may have missed a reply.
     """
 
     def __init__(
@@ -85,6 +100,10 @@ class BestReplies:
         self.trials = trials
         self.result = result
         self.last_searches: list[Climb] = []
+        self.domain_searches: dict[str, DomainSearch] = {}
+        self.gaps: dict[str, str] = {}
+        self.has_domain = trials.domain is not None or trials.states_its_lies
+        self._uses_domain = False
         self._settings = settings
         self._progress = progress
         self._runs = 0
@@ -101,13 +120,29 @@ class BestReplies:
             entry = self.trials.entry_of(agent)
             candidates = self.trials.list_candidates(agent, entry, rng.uniform(1.0, _MAX_RANDOM_FACTOR))
             candidates += self.trials.list_reshaped_candidates(entry)
+            members = [member for member in self._list_members(entry) if member not in candidates]
+            candidates += members
             rng.shuffle(candidates)
             for candidate in candidates:
                 trial = self._start_search(agent)
+                trial.uses_domain = candidate in members
                 self._spend(trial.try_entries([candidate]), trial)
                 if trial.last_usable_result is not None:
                     self._adopt(agent, candidate, trial.last_usable_result)
                     break
+
+    def _list_members(self, entry: object) -> list[object]:
+        """Return the entries with another member of a ``Literal``, an enum or a bool, or another subset."""
+        domain = self.trials.domain
+        if domain is None:
+            return []
+        changes = [
+            with_values(entry, {part.place: value})
+            for part in domain.list_parts(entry)
+            if part.is_finite and part.bounds == (None, None)
+            for value in part.list_other_values()
+        ]
+        return [changed for changed in changes if not domain.is_doubtful(entry, changed)]
 
     def play(self) -> Play:
         """Play until the reports settle, or until it is clear that they will not."""
@@ -116,13 +151,25 @@ class BestReplies:
         is_wide = True
         while ending is None:
             has_changed = self._iterate(is_wide)
+            if is_wide and not has_changed and self.has_domain and not self._uses_domain:
+                has_changed = self._extend_searches()
             if has_changed:
                 ending = self._review_iteration()
             elif is_wide:
                 ending = self._judge_rest()
             is_wide = not has_changed
+            if ending == "cycles" and self._may_leave_cycle():
+                self._uses_domain = True
+                self._step = 1.0
+                self._step_changed_at = len(self._gains)
+                ending = None
+                is_wide = True
         gains = [gain if math.isfinite(gain) else None for gain in self._gains]
         return Play(ending, self._history, gains, self._runs)
+
+    def _may_leave_cycle(self) -> bool:
+        """Return whether the declared domain is still unused, and there are iterations left for it."""
+        return self.has_domain and not self._uses_domain and len(self._gains) < self._settings.iterations
 
     def _list_reports(self) -> dict[str, Any]:
         return {agent: self.trials.entry_of(agent) for agent in self._settings.agents}
@@ -133,16 +180,57 @@ class BestReplies:
         has_changed = False
         for agent in self._settings.agents:
             search = self._start_search(agent)
-            steps = self._search_widely(search) if is_wide else search.adjust_numbers()
+            steps = self._search_widely(search) if is_wide else self._search_nearby(search)
             self._spend(itertools.islice(steps, self._settings.runs), search)
+            if is_wide and self._uses_domain:
+                self._spend_remaining_runs(self._search_domain(search), search)
             self.last_searches.append(search)
             if search.gain > self._tolerated_gain(agent):
                 self._move(search)
                 has_changed = True
         return has_changed
 
+    def _extend_searches(self) -> bool:
+        """Continue the searches of an iteration without a change in the declared domain, until an agent
+        gains. Return whether one did.
+        """
+        self._uses_domain = True
+        for search in self.last_searches:
+            self._spend_remaining_runs(self._search_domain(search), search)
+            if search.gain > self._tolerated_gain(search.agent):
+                self._move(search)
+                return True
+        return False
+
+    def _search_nearby(self, search: Climb) -> Iterator[None]:
+        if self._uses_domain and self.trials.domain is not None:
+            return DomainSearch(self.trials, search).adjust_amounts()
+        return search.adjust_numbers()
+
+    def _spend_remaining_runs(self, steps: Iterator[None], search: Climb) -> None:
+        self._spend(itertools.islice(steps, max(self._settings.runs_with_domain - search.runs, 0)), search)
+
+    def _search_domain(self, search: Climb) -> Iterator[None]:
+        agent = search.agent
+        was_cut_short = search.runs >= self._settings.runs
+        domain = self.trials.domain
+        self.gaps.pop(agent, None)
+        if domain is None:
+            yield from search.try_entries(self.trials.list_stated_lies(agent))
+        else:
+            self.domain_searches[agent] = DomainSearch(self.trials, search)
+            yield from self.domain_searches[agent].run()
+        if search.gain > self._tolerated_gain(agent):
+            return
+        if was_cut_short:
+            yield from self._search_widely(search)
+        if domain is not None:
+            amounts = domain.list_amounts(search.start_entry)
+            if reason := (yield from find_rough_spot(self.domain_searches[agent], amounts)):
+                self.gaps[agent] = describe_joint_changes(self.trials, agent, reason)
+
     def _start_search(self, agent: str) -> Climb:
-        return Climb(
+        search = Climb(
             self.trials,
             agent,
             self.result,
@@ -150,6 +238,8 @@ class BestReplies:
             keep_rankings=True,
             negligible_gain=_NEGLIGIBLE_FRACTION * self._tolerated_gain(agent),
         )
+        search.uses_domain = self._uses_domain
+        return search
 
     def _search_widely(self, search: Climb) -> Iterator[None]:
         agent = search.agent
@@ -232,6 +322,8 @@ class BestReplies:
         """Return what it means that a wide iteration changed no report."""
         if not all(math.isfinite(search.start_payoff) for search in self.last_searches):
             return "undefined"
+        for domain_search in self.domain_searches.values():
+            self._spend_remaining_runs(domain_search.try_doubtful_values(), domain_search.climb)
         return "settled" if any(search.usable_runs for search in self.last_searches) else "untested"
 
 

@@ -41,7 +41,11 @@ class Climb:
         sign_keeping_entry, sign_keeping_payoff: the same among the entries without a foreign sign.
         last_usable_result: the latest usable run, whether or not it helped.
         noise: the gain that the inaccuracy of the runs can explain.
-        runs, skipped: the number of runs, and how many of them were unusable.
+        runs, skipped, cut_off: the number of runs, how many were unusable, and how many of those too long.
+        stake: the size of the agent's utility and payment at the start.
+        uses_domain: whether a sign counts as possible if the declared domain admits it.
+        is_in_doubt: whether the entries now tried may be no possible lies. They never become the best entry.
+        doubtful_entry, doubtful_payoff: the best of those.
     """
 
     def __init__(
@@ -61,8 +65,10 @@ class Climb:
         self.start_payoff = trials.payoff(start, agent)
         self.start_noise = trials.estimate_error(start, agent) if math.isfinite(self.start_payoff) else 0.0
         # Rounding must not count as progress, or the search would wander along directions without effect.
-        self._negligible_gain = max(negligible_gain, 1e-6 * self.start_noise)
-        self.best_entry = trials.entry_of(agent)
+        self.negligible_gain = max(negligible_gain, 1e-6 * self.start_noise)
+        self.stake = trials.measure_stake(start, agent)
+        self.start_entry = trials.entry_of(agent)
+        self.best_entry = self.start_entry
         self.best_result = start
         self.best_payoff = self.start_payoff
         self.sign_keeping_entry = self.best_entry
@@ -71,7 +77,12 @@ class Climb:
         self.noise = self.start_noise
         self.runs = 0
         self.skipped = 0
-        self._seen = {json.dumps(self.best_entry, sort_keys=True)}
+        self.cut_off = 0
+        self.uses_domain = False
+        self.is_in_doubt = False
+        self.doubtful_entry = self.start_entry
+        self.doubtful_payoff = -math.inf
+        self._payoffs = {json.dumps(self.start_entry, sort_keys=True): self.start_payoff}
 
     @property
     def gain(self) -> float:
@@ -87,6 +98,12 @@ class Climb:
     def usable_runs(self) -> int:
         """The number of other entries that were tested."""
         return self.runs - self.skipped
+
+    @property
+    def doubtful_gain(self) -> float:
+        """The gain from the best doubtful entry, or 0 unless that beats the best entry by more than noise."""
+        is_better = self.doubtful_payoff > self.best_payoff + self.noise
+        return self.doubtful_payoff - self.start_payoff if is_better else 0.0
 
     def try_entries(self, entries: Iterable[object]) -> Iterator[None]:
         """Try the given entries in turn."""
@@ -157,42 +174,70 @@ class Climb:
         return self._trials.list_candidates(self.agent, self.best_entry, factor)
 
     def _attempt(self, entry: object) -> Generator[None, None, bool]:
-        """Run an entry, unless it is invalid or was tried before. Return whether it is the best so far."""
-        key = json.dumps(entry, sort_keys=True)
-        if key in self._seen:
-            return False
-        self._seen.add(key)
-        has_foreign_sign = self._trials.has_foreign_sign(entry)
-        if self._keep_signs and has_foreign_sign:
-            return False
+        """Measure an entry, unless it breaks a ranking. Return whether it has become the best."""
         if self._keep_rankings and self._trials.breaks_ranking(entry):
             return False
+        payoff_before = self.best_payoff
+        yield from self.measure(entry)
+        return self.best_payoff > payoff_before
+
+    def measure(self, entry: object) -> Generator[None, None, float]:
+        """Return the payoff of an entry, or minus infinity if it is invalid or unusable. Run it unless it was
+        tried before, and keep it if it is the best so far.
+        """
+        key = json.dumps(entry, sort_keys=True)
+        if key in self._payoffs:
+            return self._payoffs[key]
+        if self._keep_signs and self._has_impossible_sign(entry):
+            return -math.inf
         scenario = self._trials.load_with_entry(self.agent, entry)
         if scenario is None:
-            return False
+            self._payoffs[key] = -math.inf
+            return -math.inf
         result = self._run(scenario, entry)
         payoff = -math.inf if result is None else self._trials.payoff(result, self.agent)
+        self._payoffs[key] = payoff
         self.runs += 1
-        if math.isfinite(payoff):
-            self.last_usable_result = result
-        else:
+        if result is None or not math.isfinite(payoff):
             self.skipped += 1
-        if not has_foreign_sign and payoff > self.sign_keeping_payoff + self._negligible_gain:
+        else:
+            self._record(entry, result, payoff)
+        yield
+        return payoff
+
+    def has_dealt_with(self, entry: object) -> bool:
+        """Return whether an entry was run, or is known to be invalid."""
+        is_excluded = self._keep_signs and self._has_impossible_sign(entry)
+        return is_excluded or json.dumps(entry, sort_keys=True) in self._payoffs
+
+    def _has_impossible_sign(self, entry: object) -> bool:
+        domain = self._trials.domain
+        if not self._trials.has_foreign_sign(entry):
+            return False
+        return not self.uses_domain or domain is None or domain.has_undeclared_sign(entry)
+
+    def _record(self, entry: object, result: Result, payoff: float) -> None:
+        self.last_usable_result = result
+        if self.is_in_doubt:
+            if payoff > self.doubtful_payoff + self.negligible_gain:
+                self.doubtful_entry = entry
+                self.doubtful_payoff = payoff
+            return
+        keeps_signs = not self._trials.has_foreign_sign(entry)
+        if keeps_signs and payoff > self.sign_keeping_payoff + self.negligible_gain:
             self.sign_keeping_entry = entry
             self.sign_keeping_payoff = payoff
-        helps = payoff > self.best_payoff + self._negligible_gain
-        if helps and result is not None:
+        if payoff > self.best_payoff + self.negligible_gain:
             self.best_entry = entry
             self.best_result = result
             self.best_payoff = payoff
             self.noise = self.start_noise + self._trials.estimate_error(result, self.agent)
-        yield
-        return helps
 
     def _run(self, scenario: LoadedScenario, entry: object) -> Result | None:
         try:
             return self._trials.try_scenario(scenario)
         except CutOff:
+            self.cut_off += 1
             if self._trials.has_foreign_sign(entry):
                 self._keep_signs = True  # the next entry with that sign would be cut off too
             logging.getLogger("vicinal").warning(

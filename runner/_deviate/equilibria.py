@@ -14,8 +14,9 @@ from vicinal.interface._comparison import relative_difference
 from vicinal.interface._input_changes import collect_numbers
 from vicinal.interface.claims import get_claims
 from vicinal.interface.direct import DirectMechanism
-from vicinal.node.protocol._evidence import Evidence, log_unchecked
+from vicinal.node.protocol._evidence import log_unchecked
 from vicinal.runner._deviate.best_replies import BestReplies, Play, PlaySettings
+from vicinal.runner._deviate.coverage import list_reply_gaps, list_search_gaps, list_search_notices
 from vicinal.runner._deviate.input_search import find_liars, load_problem, resolve_agent_names
 from vicinal.runner._deviate.input_trials import InputTrials
 from vicinal.runner.errors import RunFailed, UserError
@@ -30,6 +31,8 @@ if TYPE_CHECKING:
 
 # Enough for the search for one reply to end by itself if a report has a few numbers.
 DEFAULT_REPLY_RUNS = 200
+# The same with the declared domain, where a budget has to be located and each number may be 0 or not.
+DEFAULT_DOMAIN_RUNS = 1000
 DEFAULT_ITERATIONS = 60
 # Near a smooth optimum, a report's error is about the square root of the gain that is left. A one-class
 # mechanism usually computes its outcome exactly, so it gets this fraction of the scenario's tolerance.
@@ -49,6 +52,7 @@ class Equilibrium:
         remaining_gain: the largest gain that an agent still found. It is within the tolerance.
         welfare: the sum of the true utilities, minus the cost of the allocation.
         welfare_ratio: the welfare divided by the optimal one, or None unless that is known and positive.
+        exact: whether each agent that may lie has tried every report that the declared type allows.
     """
 
     reports: dict[str, Any]
@@ -57,6 +61,7 @@ class Equilibrium:
     remaining_gain: float
     welfare: float
     welfare_ratio: float | None
+    exact: bool = False
 
     def as_dict(self) -> dict[str, object]:
         """Return the equilibrium as JSON data."""
@@ -129,7 +134,8 @@ def find_equilibria(
     Args:
         source: a scenario or a graph, as for ``run``, with the true inputs.
         agents: the agents that may lie, in the order of their turns. By default all.
-        runs: the largest number of runs in the search for one reply. By default 200.
+        runs: the largest number of runs in the search for one reply. By default 200, and 1000 where it
+            includes the values that the input type of a user's mechanism declares.
         starts: how often to start from random reports, after starting from the truth. They follow ``seed``.
         iterations: how often each agent may change its report in one play.
         tolerance: the gain for which an agent keeps its report, relative to the size of its utility and
@@ -209,6 +215,8 @@ def search_equilibria(
     gaps = _list_gaps(settled, settings)
     for gap in gaps:
         log_unchecked(gap)
+    for notice in dict.fromkeys(notice for i in settings.agents for notice in list_search_notices(trials, i)):
+        _log.warning("%s", notice)
     return Equilibria(sorted(found, key=lambda one: one.welfare), plays, gaps, optimal_welfare, loaded)
 
 
@@ -220,6 +228,7 @@ def _choose_settings(trials: InputTrials, options: EquilibriumOptions) -> PlaySe
     return PlaySettings(
         agents=able or fixed,
         runs=options.runs or DEFAULT_REPLY_RUNS,
+        runs_with_domain=options.runs or DEFAULT_DOMAIN_RUNS,
         iterations=options.iterations,
         tolerance=options.tolerance or tolerance,
         any_sign=options.any_sign,
@@ -252,13 +261,15 @@ def _describe_equilibrium(replies: BestReplies, optimal_welfare: float | None) -
     trials = replies.trials
     allocation = trials.read_allocation(replies.result)
     welfare = trials.measure_welfare(replies.result)
+    searches = replies.domain_searches.values()
     return Equilibrium(
-        reports={i: trials.entry_of(i) for i in trials.base.agents if trials.entry_of(i) is not None},
+        reports={i: trials.entry_of(i) for i in trials.base.agents if trials.has_entry(i)},
         allocation=allocation,
         payment={i: trials.read_payment(replies.result, i) for i in allocation},
         remaining_gain=max(search.gain for search in replies.last_searches),
         welfare=welfare,
         welfare_ratio=welfare / optimal_welfare if optimal_welfare and optimal_welfare > 0 else None,
+        exact=len(searches) == len(replies.last_searches) and all(search.is_exact for search in searches),
     )
 
 
@@ -275,22 +286,26 @@ def _have_same_outcome(first: Equilibrium, second: Equilibrium) -> bool:
 
 def _list_gaps(settled: Sequence[BestReplies], settings: PlaySettings) -> list[str]:
     """Return a sentence for each reason why an agent may have a better reply to an equilibrium."""
-    evidence = Evidence()
+    gaps = []
     cut_short: dict[str, None] = {}
-    has_several_numbers = False
+    limit = settings.runs
     for replies in settled:
+        trials = replies.trials
+        if replies.has_domain:
+            limit = settings.runs_with_domain
         for search in replies.last_searches:
-            name = replies.trials.base.labels.get(search.agent, search.agent)
-            evidence.count(f"{name} had no other usable report", search.usable_runs)
-            if search.runs >= settings.runs:
+            name = trials.name_of(search.agent)
+            if search.runs >= limit:
                 cut_short[name] = None
-            has_several_numbers |= len(list(collect_numbers(search.best_entry))) > 1
-    gaps = evidence.list_gaps()
+            if search.usable_runs:
+                gaps += list_search_gaps(trials, search)
+            else:
+                gaps.append(f"{name} had no other usable report")
+            gaps += list_reply_gaps(trials, search.agent)
+        gaps += replies.gaps.values()
     if cut_short:
-        gaps.append(f"the last search of {', '.join(cut_short)} ended at the limit of {settings.runs} runs")
-    if has_several_numbers:
-        gaps.append("most replies that change several numbers of a report at once; one of them may gain")
-    return gaps
+        gaps.append(f"the last search of {', '.join(cut_short)} ended at the limit of {limit} runs")
+    return list(dict.fromkeys(gaps))
 
 
 def describe_unsettled_plays(plays: Sequence[Play]) -> list[str]:

@@ -4,28 +4,32 @@ from __future__ import annotations
 
 import logging
 import math
-from dataclasses import asdict, dataclass, replace
+from dataclasses import asdict, dataclass, field, replace
 from itertools import islice
 from typing import TYPE_CHECKING, Any
 
 from vicinal.interface._input_changes import collect_numbers, format_values, vary_numbers
 from vicinal.interface.suggestions import did_you_mean
-from vicinal.node.protocol._evidence import Evidence, log_unchecked
+from vicinal.node.protocol._evidence import NOT_CHECKED, Evidence, log_unchecked
 from vicinal.runner._deviate.climb import FIRST_FACTOR, Climb
+from vicinal.runner._deviate.coverage import has_only_labels, list_search_gaps, list_search_notices
+from vicinal.runner._deviate.domain_search import DomainSearch
 from vicinal.runner._deviate.input_trials import InputTrials
 from vicinal.runner.errors import RunFailed, UserError
 from vicinal.topologies import LoadedScenario
 from vicinal.topologies._python_api.from_python import DATA_ARGUMENTS, scenario_from_arguments
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable, Iterator, Sequence
 
     from vicinal.runner._judge.result import Result
 
 DEFAULT_RUNS = 40
-# Reshaped entries come last, and by default get this many runs beyond the others'. That covers every tail of
+# Reshaped entries come next, and by default get this many further runs. That covers every tail of
 # a list of seven bids, and every move of one item to either end of a ranking of seven.
 RESHAPING_RUNS = 12
+# After one run for each value that the input's type declares, moving amounts gets this many by default.
+DOMAIN_RUNS = 100
 DEFAULT_AGENTS = 3
 # With a one-class mechanism, this many further agents get a few runs each. In an auction, the best lie is
 # often that of a loser, or of the winner who barely wins.
@@ -48,6 +52,11 @@ class FalseInput:
         noise: the gain that the inaccuracy of the runs can explain.
         sign_keeping_gain, sign_keeping_input: if ``input`` has a sign that no true input has, the best that
             was found without such a sign. Otherwise None.
+        doubtful_gain, doubtful_input: a larger gain from a change that may be no possible lie, such as that
+            of a role in a record. Otherwise None.
+        exact: whether every input that the declared type allows was tried, so that no larger gain exists.
+        not_checked: sentences that say why this finding may have missed a gain.
+        notices: sentences about parts of the input that were not varied.
     """
 
     agent: str
@@ -60,6 +69,11 @@ class FalseInput:
     noise: float
     sign_keeping_gain: float | None = None
     sign_keeping_input: dict[str, object] | None = None
+    doubtful_gain: float | None = None
+    doubtful_input: dict[str, object] | None = None
+    exact: bool = False
+    not_checked: list[str] = field(default_factory=list)
+    notices: list[str] = field(default_factory=list)
 
     @property
     def pays(self) -> bool:
@@ -84,8 +98,8 @@ def search_false_inputs(
     Args:
         source: a scenario or a graph, as for ``run``, with the true inputs.
         agents: the agents that lie, one at a time. By default those with most at stake.
-        runs: the largest number of runs for each agent. By default 40, and 12 more for the lists and rankings
-            of a user's mechanism.
+        runs: the largest number of runs for each agent. By default 40. A user's mechanism gets one more for
+            each value that its input type declares, and up to 112 for lists and rankings.
         problem: the arguments of ``run`` that describe the problem, with ``overrides`` and ``seed``.
     Returns:
         One finding for each agent that was tried, the largest gain first.
@@ -105,10 +119,18 @@ def search_false_inputs(
 
 
 def report_evidence(findings: Sequence[FalseInput]) -> None:
-    """Log that nothing was checked, if no finding rests on a usable run."""
+    """Log what the search has left out, and that nothing was checked if no run was usable."""
     evidence = Evidence()
     evidence.count("no false input was usable", sum(one.usable_runs for one in findings))
     evidence.report()
+    for line in list_caveats(findings):
+        logging.getLogger("vicinal").warning("%s", line)
+
+
+def list_caveats(findings: Sequence[FalseInput]) -> list[str]:
+    """Return the gaps and then the notices of all findings, each once."""
+    gaps = [NOT_CHECKED + gap for finding in findings for gap in finding.not_checked]
+    return list(dict.fromkeys([*gaps, *(notice for finding in findings for notice in finding.notices)]))
 
 
 def describe_foreign_sign(finding: FalseInput, loaded: LoadedScenario) -> str | None:
@@ -162,9 +184,17 @@ def search_scenario(
     climbs = {i: _start_climb(trials, i, honest) for i in (*chosen, *probed)}
     _change_numbers(climbs, chosen, probed, runs or DEFAULT_RUNS, progress)
     _reshape_entries(trials, climbs, runs, progress)
+    searches = {i: DomainSearch(trials, climb) for i, climb in climbs.items() if trials.domain is not None}
+    for agent, climb in climbs.items():
+        is_thorough = agent in chosen or climb.pays
+        for _ in search_domain(trials, climb, searches.get(agent), runs, is_thorough=is_thorough):
+            progress(f"{agent} gains {climb.gain:.3g}")
     if able and not any(climb.runs for climb in climbs.values()):
         raise UserError(f"{loaded.path}: no other private input is valid; use --strategy instead of --search")
-    findings = [_describe_climb(trials, climb, bounds.get(i)) for i, climb in climbs.items()]
+    findings = [
+        _add_coverage(_describe_climb(trials, climb, bounds.get(i)), trials, climb, searches.get(i))
+        for i, climb in climbs.items()
+    ]
     return sorted(findings, key=lambda one: (not one.pays, not one.usable_runs, -one.gain))
 
 
@@ -176,6 +206,11 @@ def find_liars(trials: InputTrials, agents: Sequence[str]) -> tuple[list[str], l
     able = [i for i in every if trials.can_lie(i)]
     fixed = [i for i in every if i not in able and any(vary_numbers(trials.entry_of(i), FIRST_FACTOR))]
     if (mute := set(agents) - {*able, *fixed}) or not (able or fixed):
+        if has_only_labels(trials, min(mute or every)):
+            raise UserError(
+                f"{trials.base.path}: lies are not checked, since the type of the input lists no other word; "
+                "declare the possible words with Literal or an enum"
+            )
         who = f"agent {min(mute)} has no" if agents else "no agent has a"
         raise UserError(
             f"{trials.base.path}: {who} private number to change; use --strategy instead of --search"
@@ -278,6 +313,47 @@ def _reshape_entries(
             f"the limit of {limit} runs left none for {name} to reorder a list or reduce its tail; "
             "raise the limit, or leave it out"
         )
+
+
+def search_domain(
+    trials: InputTrials, climb: Climb, search: DomainSearch | None, runs: int | None, *, is_thorough: bool
+) -> Iterator[None]:
+    """Continue a climb in the declared domain, or with the lies that the class states. Yield after each run.
+
+    Args:
+        trials, climb: the search so far.
+        search: its continuation, or None if there is no declared domain.
+        runs: the limit on all runs of the climb, or None for the default.
+        is_thorough: whether to move amounts too, and not only to try the declared values.
+    """
+
+    def limited(steps: Iterator[None], default: int | None) -> Iterator[None]:
+        return islice(steps, default if runs is None else max(runs - climb.runs, 0))
+
+    if search is None:
+        yield from limited(climb.try_entries(trials.list_stated_lies(climb.agent)), None)
+        return
+    allowance = search.count_declared_values() + DOMAIN_RUNS
+    yield from limited(search.run() if is_thorough else search.try_declared_values(), allowance)
+    yield from limited(search.try_doubtful_values(), allowance)
+
+
+def _add_coverage(
+    finding: FalseInput, trials: InputTrials, climb: Climb, search: DomainSearch | None
+) -> FalseInput:
+    """Return the finding with what the search has covered and left out."""
+    gaps = list_search_gaps(trials, climb)
+    notices = list_search_notices(trials, climb.agent)
+    if search is not None and not search.has_tried_declared_values and not climb.pays:
+        untried = "the limit of runs left too few for {}; raise the limit, or leave it out"
+        if trials.domain is not None and trials.domain.has_choices(climb.start_entry):
+            gaps.append(untried.format("the values that the input's type declares"))
+        else:
+            notices.append(untried.format("reports of 0"))
+    if climb.doubtful_gain:
+        lie = trials.list_false_values(climb.agent, climb.doubtful_entry)
+        finding = replace(finding, doubtful_gain=climb.doubtful_gain, doubtful_input=lie)
+    return replace(finding, exact=search is not None and search.is_exact, not_checked=gaps, notices=notices)
 
 
 def _describe_climb(trials: InputTrials, climb: Climb, bound: float | None) -> FalseInput:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import copy
+import json
 import math
 import time
 from dataclasses import replace
@@ -20,17 +21,20 @@ from vicinal.interface._input_changes import (
 )
 from vicinal.interface._input_domain import breaks_ranking, has_foreign_sign
 from vicinal.interface._input_reshaping import reshape_input
-from vicinal.interface.direct import DirectMechanism
+from vicinal.interface.direct import DirectMechanism, MisreportDeviations, instantiate_mechanism
 from vicinal.interface.environment import Environment
 from vicinal.interface.errors import Invalid
 from vicinal.interface.mechanism import PRIVATE_INPUTS
 from vicinal.node.protocol._user_code import is_bundled
 from vicinal.runner import _limits
 from vicinal.runner._deviate.cpu_limit import CpuLimit, CutOff
+from vicinal.runner._deviate.declared_domain import DeclaredDomain
+from vicinal.runner._deviate.input_schema import InputSchema
 from vicinal.runner._deviate.interrupts import is_interrupt
 from vicinal.runner._unrecorded_run import run_unrecorded
 from vicinal.runner.errors import RunFailed, UserError
 from vicinal.topologies import ScenarioError
+from vicinal.topologies._sections.overrides import to_builtin_types
 from vicinal.topologies.scenario import resolve_scenario
 
 if TYPE_CHECKING:
@@ -48,6 +52,16 @@ CUT_OFF_FACTOR = 100
 MIN_CUT_OFF_SECONDS = 10.0
 
 
+def states_its_lies(mechanism: object) -> bool:
+    """Return whether a user's one-class mechanism has said which lies are possible, by overriding
+    ``misreport`` or ``deviations``.
+    """
+    if not isinstance(mechanism, DirectMechanism) or is_bundled(mechanism):
+        return False
+    has_own_model = type(mechanism.plugin_hooks.deviations) is not MisreportDeviations
+    return has_own_model or type(mechanism).misreport is not DirectMechanism.misreport
+
+
 class InputTrials:
     """Runs copies of a scenario in which one agent's entry differs, and scores them by the true inputs.
 
@@ -57,6 +71,9 @@ class InputTrials:
     Attributes:
         base: the scenario with the present entries. They are the true ones, except after ``with_entry``.
         is_direct: whether the mechanism is a ``DirectMechanism`` whose inputs the scenario lists.
+        states_its_lies: whether it also overrides ``misreport`` or ``deviations``.
+        domain: what an input may be. It is None for a bundled mechanism, and if the user's mechanism or
+            environment chooses the lies.
         cut_off_seconds: the CPU time after which a trial of a user's mechanism is cut off.
     """
 
@@ -87,6 +104,11 @@ class InputTrials:
             self._entries = loaded.private
         self._true_entries = self._entries
         self._is_bundled = is_bundled(loaded.family)
+        self.states_its_lies = self.is_direct and states_its_lies(loaded.family)
+        self.domain: DeclaredDomain | None = None
+        if self._may_change_lists() and not self.states_its_lies:
+            schema = InputSchema.of(type(loaded.family)) if self.is_direct else InputSchema({}, {})
+            self.domain = DeclaredDomain(schema, list(self._true_entries.values()))
         self._cpu_limit = CpuLimit()
         self.cut_off_seconds = MIN_CUT_OFF_SECONDS
 
@@ -109,6 +131,21 @@ class InputTrials:
         for key in self._path:
             table = table.get(key) if isinstance(table, dict) else None
         return table if self._path and isinstance(table, dict) else None
+
+    @property
+    def is_users_mechanism(self) -> bool:
+        return not self._is_bundled
+
+    def name_of(self, agent: str) -> str:
+        return self.base.labels.get(agent, agent)
+
+    def has_entry(self, agent: str) -> bool:
+        """Return whether the agent has an input. In a one-class mechanism, None is an input too."""
+        return self.is_direct or self.entry_of(agent) is not None
+
+    def measure_largest_number(self) -> float:
+        """Return the size of the largest number in any present or true entry."""
+        return max(map(abs, collect_numbers([self._entries, self._true_entries])), default=0.0)
 
     def entry_of(self, agent: str) -> object:
         return self._entries.get(agent)
@@ -171,11 +208,33 @@ class InputTrials:
         """
         return list(scale_whole_number_lists(entry, factor)) if self._may_change_lists() else []
 
+    def list_stated_lies(self, agent: str) -> list[object]:
+        """Return what an overridden ``misreport`` makes of the true entry, at the default factors."""
+        if (
+            not self.states_its_lies
+            or type(self._loaded.family.plugin_hooks.deviations) is not MisreportDeviations
+        ):
+            return []
+        mechanism = instantiate_mechanism(self._game.rules)
+        true = self._game.private[agent]["value"]
+        lies = []
+        for factor in MisreportDeviations().strategies["scale"].sizes:
+            try:
+                lie = to_builtin_types(mechanism.misreport(copy.deepcopy(true), factor))
+                lies.append(json.loads(json.dumps(lie, allow_nan=False)))
+            except (Exception, SystemExit) as error:
+                if not self._is_refusal(error):
+                    raise
+        return [lie for lie in lies if lie != true]
+
     def _may_change_lists(self) -> bool:
         return not self._is_bundled and type(self._environment).vary_entry is Environment.vary_entry
 
     def can_lie(self, agent: str) -> bool:
-        return self.can_change_numbers(agent) or bool(self.list_reshaped_candidates(self.entry_of(agent)))
+        entry = self.entry_of(agent)
+        if self.can_change_numbers(agent) or self.list_reshaped_candidates(entry):
+            return True
+        return bool(self.list_stated_lies(agent)) if self.domain is None else self.domain.has_choices(entry)
 
     def can_change_numbers(self, agent: str) -> bool:
         entry = self.entry_of(agent)

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 from vicinal.interface._default_evaluation import flatten_numbers
 from vicinal.interface._generic.answer_check import CONVERGENCE_MEASURES
 from vicinal.interface.direct import DirectMechanism
+from vicinal.node.protocol._user_code import is_bundled
 from vicinal.runner._judge.verdict_summary import list_gap_notices
 from vicinal.runner._unrecorded_run import run_unrecorded
 from vicinal.runner.errors import RunFailed, UserError
@@ -35,7 +36,7 @@ def measure_scenario(
         loaded: the scenario.
         lockstep: run without a network, instead of over the virtual one.
         gain: add the metric ``gain``, the most that a false input is found to gain. It is None if no false
-            input could be tested.
+            input could be tested, or if none gains and all those of one agent failed.
         out: the directory in which to record the run, if any.
         stopped: polled during unrecorded runs.
         warn: called with each notice.
@@ -60,7 +61,7 @@ def measure_scenario(
 def _search_gain(
     loaded: LoadedScenario, stopped: Callable[[], bool], warn: Callable[[str], None]
 ) -> float | None:
-    from vicinal.runner._deviate.input_search import describe_foreign_sign, search_scenario
+    from vicinal.runner._deviate.input_search import describe_foreign_sign, list_caveats, search_scenario
 
     try:
         findings = search_scenario(loaded, stopped=stopped)
@@ -72,7 +73,14 @@ def _search_gain(
         return None
     if notice := describe_foreign_sign(findings[0], loaded):
         warn(notice)
-    return findings[0].gain if findings[0].pays else 0.0
+    for caveat in list_caveats(findings):
+        warn(caveat)
+    if findings[0].pays:
+        return findings[0].gain
+    if not is_bundled(loaded.family) and any(one.runs and not one.usable_runs for one in findings):
+        warn("the gain was not measured: every false input of an agent failed, and no other agent gains")
+        return None
+    return 0.0
 
 
 def list_payments(result: Result) -> list[float] | None:

@@ -109,6 +109,8 @@ def _print_equilibrium(equilibrium: Equilibrium, found: Equilibria, console: Con
         table.add_row(*map(Text, cells))
     console.print(table)
     gain = f"the largest further gain that was found is {equilibrium.remaining_gain:.2g}"
+    if equilibrium.exact:
+        gain += "; this is exact, since every report of the declared type was tried"
     console.print(
         gain if len(found) == 1 else f"{_describe_welfare(equilibrium, found)}; {gain}", soft_wrap=True
     )
@@ -120,7 +122,9 @@ def _list_remarks(found: Equilibria, loaded: LoadedScenario) -> list[str]:
         return [*lines, "That is no proof that there is none."]
     if honest := [found.names.get(i, i) for i in found[0].reports if i not in found.plays[0].reports[0]]:
         lines.append(f"Held to the truth, whether or not a lie would pay: {', '.join(honest)}.")
-    scope = "as far as the search can see"
+    scope = (
+        "among all declared reports" if all(one.exact for one in found) else "as far as the search can see"
+    )
     if not isinstance(loaded.family, DirectMechanism):
         scope += ", and within the scenario's family of utilities"
     others = (

@@ -69,6 +69,7 @@ def format_findings(findings: list[FalseInput], loaded: LoadedScenario) -> list[
     unusable = ""
     if skipped := sum(one.skipped for one in findings):
         unusable = f" {format_count(skipped, 'further run')} failed or gave an unusable allocation."
+    is_exact = len(findings) == len(loaded.agents) and all(one.exact for one in findings)
     if findings[0].pays:
         first = f"best false input: {described.pop(0)} {effort}"
         last = f"These gains are lower bounds.{unusable}"
@@ -78,6 +79,8 @@ def format_findings(findings: list[FalseInput], loaded: LoadedScenario) -> list[
     else:
         first = "nothing was tested: no false input gave an allocation that its agent can use"
         last = "Choose other agents with --agent, or use --strategy."
+    if is_exact:
+        last = f"This is exact: each agent tried every input of the declared type.{unusable}"
     notices = [notice for finding in findings if (notice := describe_foreign_sign(finding, loaded))]
     return [first, *(f"  {line}" for line in [*described, *notices]), last]
 
@@ -95,6 +98,11 @@ def _describe_finding(finding: FalseInput, loaded: LoadedScenario) -> str:
     else:
         text = f"{name} gains nothing"
         text += f" beyond the accuracy of the runs, {finding.noise:.1e}" if finding.noise else ""
+    if finding.exact:
+        text += ", after trying every input"
+    if finding.doubtful_input is not None:
+        lie = format_values(finding.doubtful_input)
+        text += f"; it gains {finding.doubtful_gain:.3g} with {lie}, if that can be misreported"
     if finding.bound is not None:
         capped = getattr(loaded.spec.environment, "price_cap", None) is not None
         which = "false input that keeps prices within price_cap" if capped else "false input"

@@ -30,7 +30,7 @@ def has_foreign_sign(entry: object, true_entries: Sequence[object]) -> bool:
 def breaks_ranking(entry: object, true_entries: Sequence[object]) -> bool:
     """Return whether a list of whole numbers, which is a ranking in the true inputs, has other items."""
     for value, true_values in _pair_fields(entry, true_entries):
-        if isinstance(value, list) and _are_numbered_rankings(true_values):
+        if isinstance(value, list) and are_numbered_rankings(true_values):
             true_items = [sorted(ranking) for ranking in true_values]
             if sorted(value) not in true_items:
                 return True
@@ -57,7 +57,7 @@ def _ranks_counted_items(items: Sequence[object]) -> bool:
     return numbers in (list(range(len(items))), list(range(1, len(items) + 1)))
 
 
-def _are_numbered_rankings(values: Sequence[Any]) -> bool:
+def are_numbered_rankings(values: Sequence[Any]) -> bool:
     """Return whether the values are rankings of numbered items, as opposed to lists of amounts.
 
     Each must count from 0 or 1, or list the items of another in a different order. Lists that all fall are

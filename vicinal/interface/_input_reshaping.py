@@ -11,7 +11,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
 # A ranking of up to this many items is also tried in every order. Four items have 24 orders, and five 120.
-_MAX_FULLY_PERMUTED = 4
+MAX_FULLY_PERMUTED = 4
 
 
 def reshape_input(entry: object, others: Sequence[object]) -> list[object]:
@@ -74,5 +74,5 @@ def _reorder(ranking: list[Any], *, may_shorten: bool) -> Iterator[object]:
         yield from (ranking[:kept] for kept in range(1, len(ranking)))
     for k in range(len(ranking) - 1):
         yield [*ranking[:k], ranking[k + 1], ranking[k], *ranking[k + 2 :]]
-    if len(ranking) <= _MAX_FULLY_PERMUTED:
+    if len(ranking) <= MAX_FULLY_PERMUTED:
         yield from map(list, itertools.permutations(ranking))

@@ -1,0 +1,106 @@
+"""Mechanisms whose best lies follow from the declared type of their input."""
+
+import enum
+from typing import Annotated, Literal, TypedDict
+
+from annotated_types import Interval
+
+from benchmarks.random_game_rules import Duel
+from tests.runner.deviate import textbook
+from vicinal.mechanisms import Allocation, DirectMechanism
+
+
+class Routes:
+    """Braess's paradox: drivers get their travel time, and the bridge is always the fastest route."""
+
+    def decide(self, agent, own, other):
+        first = sum(route != "down" for route in (own, other)) / 2
+        second = sum(route != "up" for route in (own, other)) / 2
+        return Allocation([{"up": first + 1.1, "down": second + 1.1, "bridge": first + second}[own]])
+
+    def utility(self, route, allocation):
+        return -allocation[0]
+
+
+class Braess(Routes, Duel[Literal["up", "down", "bridge"]]):
+    pass
+
+
+class BraessWithEnum(Routes, Duel[enum.Enum("Route", {route: route for route in ("up", "down", "bridge")})]):
+    pass
+
+
+class BraessWithText(Routes, Duel[str]):
+    pass
+
+
+class BraessWithoutBridge(Braess):
+    def misreport(self, route, factor):
+        return "up" if factor < 1 else "down"
+
+
+class BrokenBridge(Braess):
+    def require_valid(self, route):
+        if route == "bridge":
+            raise KeyError(route)
+
+
+class EntryFee(Duel[float]):
+    """Any positive report costs 5, and wins nothing."""
+
+    def decide(self, agent, own, other):
+        return Allocation([0.0], 5.0 * (own != 0))
+
+    def utility(self, value, allocation):
+        return 0.0
+
+
+class FirstCannotLie(EntryFee):
+    def decide(self, agent, own, other):
+        if agent == "a" and own != 3:
+            raise RuntimeError("a mistake in the protocol")
+        return Allocation([0.0])
+
+
+class PrizeAtTheBound(Duel[Annotated[float, Interval(ge=-7.5, lt=900)]]):
+    def decide(self, agent, own, other):
+        return Allocation([float(own == -7.5 if agent == "a" else own > 899.99)])
+
+    def utility(self, value, allocation):
+        return allocation[0]
+
+
+class Order(TypedDict):
+    side: Literal["buy", "sell"]
+    price: float
+    owner: str
+
+
+class TradeReduction(DirectMechanism[Order]):
+    """McAfee's double auction, in which truth is dominant if everybody knows who buys and who sells."""
+
+    reduced: bool = True
+    protocol = textbook.DoubleAuction.protocol
+    utility = textbook.DoubleAuction.utility
+
+
+class Ticket(TypedDict):
+    student: bool
+
+
+class Discount(Duel[Ticket]):
+    def decide(self, agent, own, other):
+        return Allocation([1.0], 1.0 if own["student"] else 2.0)
+
+    def utility(self, ticket, allocation):
+        return 3 * allocation[0]
+
+
+class Complements(Duel[dict[str, float]]):
+    """An agent gets the smaller of its two numbers, up to 1000, and pays a quarter of their sum."""
+
+    def decide(self, agent, own, other):
+        return Allocation([min(*own.values(), 1000.0)], sum(own.values()) / 4)
+
+    def utility(self, own, allocation):
+        return allocation[0]

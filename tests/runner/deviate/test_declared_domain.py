@@ -1,0 +1,204 @@
+"""Test the search of the values that an input's type declares, and what it says about the rest."""
+
+import random
+from dataclasses import dataclass
+from typing import Annotated, Literal
+
+import pytest
+from pydantic import Field
+
+import vicinal
+from benchmarks import random_game_rules as rules
+from benchmarks import random_games
+from tests.runner.deviate import declared
+from vicinal._cli.deviate_search import format_findings
+from vicinal.mechanisms import DirectMechanism
+from vicinal.mechanisms.testing import check_scenario
+from vicinal.runner._deviate.declared_domain import DeclaredDomain
+from vicinal.runner._deviate.input_schema import InputSchema
+from vicinal.topologies._python_api.from_python import scenario_from_arguments
+
+ROUTES = ["up", "down"]
+
+
+def load(mechanism, inputs):
+    private = dict(zip("abcd", inputs, strict=False))
+    return scenario_from_arguments(
+        [("a", i) for i in private if i != "a"], mechanism=mechanism, private=private
+    )
+
+
+def check(mechanism, inputs):
+    return check_scenario(load(mechanism, inputs), storms=0)["no profitable misreport"]
+
+
+@pytest.mark.parametrize("kind", [kind for kind in random_games.KINDS if kind.startswith("finite")])
+def test_no_report_refutes_an_equilibrium_of_a_random_finite_game(kind):
+    counts = random_games.count_outcomes(kind, seed=0, games=4)
+    assert counts["exact"] == counts["equilibria"] > 0
+    assert counts["refuted"] == counts["not checked"] == 0
+
+
+@pytest.mark.parametrize("kind", ["fixed cost, 1 market", "budget, 2 goods"])
+def test_scipy_refutes_no_equilibrium_of_a_random_game(kind):
+    counts = random_games.count_outcomes(kind, seed=0, games=1)
+    assert (counts["equilibria"], counts["refuted"], counts["not checked"]) == (1, 0, 0)
+
+
+@pytest.mark.parametrize("kind", ["budget with prices", "quadratic budget", "budget with fees"])
+def test_the_search_follows_the_edge_of_a_budget_to_the_reply_that_scipy_finds(kind):
+    game = random_games.KINDS[kind](random.Random(0))
+    loaded = load(game.mechanism, game.private.values())
+    (found,) = vicinal.find_equilibria(loaded, ["a"])
+    payoff = rules.TradingPost().utility(game.private["a"], found.allocation["a"]) - found.payment["a"]
+    assert payoff == pytest.approx(game.best_payoff("a", game.private["b"]), rel=random_games.TOLERANCE)
+
+
+def test_the_generators_refute_a_search_without_the_declared_values(monkeypatch):
+    monkeypatch.setattr(DeclaredDomain, "list_declared_entries", lambda self, entry: [])
+    assert random_games.count_outcomes("finite, words", seed=0, games=12)["refuted"]
+
+
+@pytest.mark.parametrize("mechanism", [declared.Braess, declared.BraessWithEnum])
+def test_every_declared_word_is_tried_and_the_result_is_exact(mechanism, caplog):
+    loaded = load(mechanism, ROUTES)
+    (equilibrium,) = vicinal.find_equilibria(loaded, starts=2)
+    assert (equilibrium.reports, equilibrium.exact) == ({"a": "bridge", "b": "bridge"}, True)
+    findings = vicinal.search_false_inputs(loaded)
+    assert [one.gain for one in findings] == pytest.approx([0.1, 0.1])
+    assert format_findings(findings, loaded)[-1].startswith("This is exact")
+    assert not caplog.text
+
+
+def test_the_kit_fails_on_a_declared_word_that_nobody_holds():
+    finding = check(declared.Braess, ["up", "up"])
+    assert (finding.broken, finding.reason[:11]) == (True, "a gains 0.6")
+
+
+def test_plain_text_is_not_checked(caplog):
+    loaded = load(declared.BraessWithText, ROUTES)
+    found = vicinal.find_equilibria(loaded)
+    (gap,) = found.not_checked
+    assert "Literal" in gap
+    assert not found[0].exact
+    assert vicinal.search_false_inputs(loaded)[0].not_checked == [gap]
+    assert check(declared.BraessWithText, ROUTES).reason == f"not checked: {gap}"
+    assert caplog.text.count(f"not checked: {gap}") == 3
+
+
+def test_an_overridden_misreport_limits_the_lies():
+    assert not check(declared.BraessWithoutBridge, ROUTES).broken
+    (found,) = vicinal.find_equilibria(load(declared.BraessWithoutBridge, ["up", "up"]))
+    assert (sorted(found.reports.values()), found.exact) == (["down", "up"], False)
+
+
+def test_an_exception_only_discards_its_candidate():
+    (found,) = vicinal.search_false_inputs(load(declared.BrokenBridge, ROUTES), ["a"])
+    assert (found.runs, found.skipped, found.pays) == (2, 1, False)
+
+
+def test_a_limit_that_leaves_out_a_declared_word_is_not_checked(caplog):
+    (found,) = vicinal.search_false_inputs(load(declared.Braess, ROUTES), ["a"], runs=1)
+    assert (found.runs, found.exact) == (1, False)
+    assert "not checked: the limit of runs left too few" in caplog.text
+
+
+def test_a_report_of_zero_avoids_a_fee():
+    (found,) = vicinal.search_false_inputs(load(declared.EntryFee, [3.0, 7.0]), ["a"])
+    assert (found.gain, found.input) == (5, {"value": 0})
+
+
+def test_declared_bounds_are_tried_even_with_another_sign():
+    (found,) = vicinal.find_equilibria(load(declared.PrizeAtTheBound, [1.0, 1.5]))
+    assert found.reports == pytest.approx({"a": -7.5, "b": 900})
+
+
+def test_a_full_budget_is_rearranged_in_the_search_and_in_the_kit(caplog):
+    post = {"name": rules.TradingPost, "prices": [1.0, 1.0]}
+    (found,) = vicinal.search_false_inputs(load(post, [[5.0, 5.0], [9.0, 1.0]]), ["a"])
+    best = max(5 * x / (x + 9.5) + 5 * (10 - x) / (11.5 - x) for x in (k / 1000 for k in range(10_000)))
+    assert found.gain == pytest.approx(best - 25 / 14.5 - 25 / 6.5, rel=1e-3)
+    assert f"a gains {found.gain:.3g}" in check(post, [[5.0, 5.0], [9.0, 1.0]]).reason
+    assert "not checked: a gains" in caplog.text
+
+
+def test_a_gain_from_another_role_is_named_but_does_not_count(caplog):
+    sides = {"sell": (20.0, 1.0, 2.0), "buy": (12.0,)}
+    orders = [{"side": side, "price": x, "owner": "x"} for side, prices in sides.items() for x in prices]
+    # As a buyer, the first seller would outbid the only other one and pay 12.
+    (found,) = vicinal.search_false_inputs(load(declared.TradeReduction, orders), ["a"])
+    assert (found.pays, found.doubtful_gain, found.doubtful_input) == (False, 8, {"side": "buy"})
+    assert "the search did not vary owner" in caplog.text
+    assert "not checked: the search did not vary" not in caplog.text
+    finding = check(declared.TradeReduction, orders)
+    assert not finding.broken
+    assert finding.reason.startswith("not checked: a gains 8 with side = buy")
+
+
+def test_a_record_of_choices_alone_is_searched_but_fails_no_check(caplog):
+    tickets = [{"student": False}] * 2
+    assert vicinal.search_false_inputs(load(declared.Discount, tickets))[0].gain == 1
+    assert not check(declared.Discount, tickets).broken
+    assert "not checked: a gains 1 with student = True" in caplog.text
+
+
+def test_a_comparison_has_no_gain_if_every_lie_of_an_agent_fails(caplog):
+    arguments = {"utilities": {"a": 3.0, "b": 7.0}, "lockstep": True, "library": "pandas"}
+    table = vicinal.compare([("a", "b")], [declared.FirstCannotLie], gain=True, **arguments)
+    assert table["gain"].isna().all()
+    assert "not checked: the gain of a, whose" in caplog.text
+
+
+def test_a_kink_among_several_numbers_is_named(caplog):
+    loaded = load(declared.Complements, [{"x": 250.0, "y": 250.0}] * 2)
+    found = vicinal.find_equilibria(loaded, ["a"])
+    assert found[0].reports["a"] == {"x": 1000, "y": 1000}
+    assert "a's report at once: the payoff has a kink or a jump in x" in found.not_checked[0]
+    assert found.not_checked[0] in caplog.text
+
+
+@dataclass
+class Offer:
+    size: Literal[1, 5]
+    limit: float | None
+
+
+def describe(input_type, entries):
+    class Mechanism(DirectMechanism[input_type]):
+        pass
+
+    return DeclaredDomain(InputSchema.of(Mechanism), entries)
+
+
+@pytest.mark.parametrize(
+    ("input_type", "entry", "others", "is_enumerable"),
+    [
+        (Annotated[int, Field(gt=0, lt=4)], 2, [1, 3], True),
+        (Annotated[float, Field(ge=0, le=0.3, multiple_of=0.1)], 0.1, [0.0, 0.2, 0.3], True),
+        (Annotated[int, Field(ge=1, le=10**6)], 2, [0, 1, 10**6], False),
+        (Literal["x"] | None, "x", [None], True),
+        (Literal["out"] | float, "out", [0.0, 1.0], False),
+        (tuple[bool, Literal[0, 1]], [True, 0], [[False, 0], [True, 1], [False, 1]], True),
+        (set[Literal["x", "y"]], ["x"], [[], ["y"], ["x", "y"]], True),
+        (list[bool], [True], [[False]], False),
+        (list[int], [1, 0, 2], [], False),
+        (dict, {"on": True, "name": "x"}, [{"on": False, "name": "x"}], False),
+        (
+            Offer,
+            {"size": 1, "limit": 2.0},
+            [{"size": 5, "limit": 2.0}, {"size": 1, "limit": None}, {"size": 1, "limit": 0.0}],
+            False,
+        ),
+    ],
+)
+def test_the_candidates_follow_from_the_type(input_type, entry, others, is_enumerable):
+    domain = describe(input_type, [entry])
+    candidates = {repr(other) for other in domain.list_declared_entries(entry)} - {repr(entry)}
+    assert candidates == set(map(repr, others))
+    assert domain.is_enumerable(entry) == is_enumerable
+
+
+def test_a_ranking_with_an_item_twice_or_of_a_new_length_is_doubtful():
+    domain = describe(list[Literal["x", "y", "z"]], [["x", "y"], ["y", "x"]])
+    doubts = [domain.is_doubtful(["x", "y"], other) for other in (["x", "x"], ["x"], ["z", "y"])]
+    assert doubts == [True, True, False]
