@@ -179,6 +179,7 @@ nav:
       - Size limits: reference/sizes.md
       - The run directory: reference/run-directory.md
       - Protocol functions: reference/protocol-functions.md
+      - False inputs: reference/false-inputs.md
       - Commands: reference/commands.md
       - Scenario file: reference/scenario.md
       - Running from Python: reference/runner.md
