@@ -11,13 +11,14 @@ import reprlib
 import sys
 from abc import ABCMeta
 from collections import Counter
+from collections.abc import Mapping, Sequence
 from numbers import Number
 from typing import TYPE_CHECKING, Any
 
 from vicinal.node._shared_state.variables import AgentCode
 
 if TYPE_CHECKING:
-    from collections.abc import Container, Iterable, Iterator, Sequence
+    from collections.abc import Container, Iterable, Iterator
 
     from vicinal.node._shared_state.variables import Variable
     from vicinal.topologies._user_code.bundle import UserCodeBundle
@@ -29,7 +30,7 @@ _LITERAL_NODES = (
 )
 # Code that calls one of these functions may assign any variable.
 _DYNAMIC_ASSIGNERS = frozenset(("globals", "locals", "vars", "exec", "setattr"))
-_READING_METHODS = frozenset(("get", "items", "keys", "values", "index", "count", "copy"))
+_READING_METHODS = frozenset((*dir(Mapping), *dir(Sequence), "copy"))
 _READING_FUNCTIONS = frozenset(("len", "sum", "min", "max", "sorted", "enumerate", "zip", "list", "dict"))
 
 

@@ -9,6 +9,7 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from vicinal.node.protocol._evidence import NOT_CHECKED
 from vicinal.runner import _limits
 from vicinal.runner._judge.verdict_summary import summarise_verdict
 from vicinal.runner._sweep.measurement import measure_scenario
@@ -29,6 +30,8 @@ MetricsRow = dict[str, Any]
 STATUS_COLUMNS = ("kept", "verdict", "error", "hash")
 # The key of a row that words its verdict if the run was not fully checked. It is no column of the table.
 INCONCLUSIVE_KEY = "inconclusive verdict"
+# The key of a row that lists its run's other notices, if there are any. It is not stored.
+NOTICES_KEY = "notices of the run"
 
 
 @dataclass(frozen=True, slots=True)
@@ -96,6 +99,8 @@ def run_cell(plan: SweepPlan, cell: SweepCell, stopped: Callable[[], bool] = lam
         measure = partial(measure_scenario, loaded, lockstep=plan.lockstep, gain=gain, stopped=stopped)
         result, metrics = _measure_with_curve(measure, loaded, plan, row) if plan.curves else measure()
         row |= metrics
+        if notices := [notice for notice in result.notices if not notice.startswith(NOT_CHECKED)]:
+            row[NOTICES_KEY] = notices
         if (verdict := summarise_verdict(result)).is_inconclusive:
             row[INCONCLUSIVE_KEY] = str(verdict)
         if plan.counts_steps and row["steps"] is not None:

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 from vicinal.runner import _limits
 from vicinal.runner._show.python_progress import show_finished_runs
 from vicinal.runner._sweep import grid as grids
-from vicinal.runner._sweep.cell import INCONCLUSIVE_KEY
+from vicinal.runner._sweep.cell import INCONCLUSIVE_KEY, NOTICES_KEY
 from vicinal.runner._sweep.finished_cells import FinishedCells
 from vicinal.runner._sweep.options import CURVE_COLUMNS, CURVE_ERROR
 from vicinal.runner._sweep.pool import run_all_cells
@@ -21,6 +21,7 @@ from vicinal.runner._sweep.resuming import (
     restore_original_settings,
     resumed_identity,
 )
+from vicinal.runner._user_state import warn_of_changed_constants
 from vicinal.runner.errors import UserError
 from vicinal.topologies import LoadedScenario, ScenarioError
 
@@ -82,13 +83,19 @@ class PreparedSweep:
             left = [cell for cell in cells if _needs_run(journal.done.get(cell), plan, again=again)]
             if len(left) < len(cells) and progress:
                 sys.stderr.write(f"{out}: {len(cells) - len(left)} of {len(cells)} runs are already done\n")
+            if workers is not None or min(jobs, len(left)) > 1:
+                warn_of_changed_constants(self.loaded, warn)
             failed = 0
+            notices = Counter[str]()
             with show_finished_runs(len(left), progress=progress) as advance:
                 for cell, row in run_cells(left):
+                    notices.update(row.pop(NOTICES_KEY, ()))
                     journal.add(cell, _keep_optional_columns(journal.done.get(cell), row))
                     failed += row["error"] is not None
                     advance(f"{failed} failed" if failed else "")
             rows, path = list(journal.rows(cells, self.grid)), journal.write_parquet(cells, self.grid)
+        for notice, count in notices.most_common(_MAX_VERDICT_NOTICES):
+            warn(f"in {count} of {len(left)} runs: {notice}")
         if plan.counts_steps and any(row.get("steps") is not None for row in rows):
             warn(f"{out} was begun by version 0.1, so its column play_rounds counts steps")
         if plan.gain and (untested := sum(bool(row["kept"]) and row.get("gain") is None for row in rows)):
