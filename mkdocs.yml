@@ -116,6 +116,7 @@ nav:
   - Guides:
       - Launch a network: guides/running.md
       - Run your own algorithm: guides/your-algorithm.md
+      - Compare algorithms for a paper: guides/experiments.md
       - Test an async protocol: guides/async-agents.md
       - Find and debug rare bugs: guides/find-bugs.md
       - Test an existing library: guides/existing-libraries.md

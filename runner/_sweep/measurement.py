@@ -27,6 +27,7 @@ def measure_scenario(
     lockstep: bool,
     gain: bool,
     out: Path | None = None,
+    record_in: Path | None = None,
     stopped: Callable[[], bool] = lambda: False,
     warn: Callable[[str], None] = lambda text: None,
 ) -> tuple[Result, dict[str, Any]]:
@@ -38,13 +39,14 @@ def measure_scenario(
         gain: add the metric ``gain``, the most that a false input is found to gain. It is None if no false
             input could be tested, or if none gains and all those of one agent failed.
         out: the directory in which to record the run, if any.
+        record_in: without ``out``, an empty folder in which to leave only the record.
         stopped: polled during unrecorded runs.
         warn: called with each notice.
     Raises:
         UserError, RunFailed, Interrupted: as ``run_unrecorded``.
     """
     if out is None:
-        result = run_unrecorded(loaded, lockstep=lockstep, stopped=stopped, warn=warn)
+        result = run_unrecorded(loaded, lockstep=lockstep, stopped=stopped, warn=warn, record_in=record_in)
         for notice in list_gap_notices(result):
             warn(notice)
     else:
