@@ -84,6 +84,11 @@ class DaskScheduler:
     ) -> None:
         await self._client.close(timeout=REPLY_TIMEOUT)
 
+    @property
+    def is_closed(self) -> bool:
+        """Whether the connection has ended, for example because the scheduler has."""
+        return self._client.status in ("closing", "closed")
+
     async def threads_by_worker(self) -> dict[str, int]:
         """Return the number of threads of each connected worker, by address.
 

@@ -20,7 +20,7 @@ from vicinal.node._build import build_id
 from vicinal.runner._deploy.dask.scheduler import DaskScheduler
 from vicinal.runner._launch.platform_support import require_worker_support
 from vicinal.runner._sweep.workers import tasks
-from vicinal.runner.errors import UserError
+from vicinal.runner.errors import RunFailed, UserError
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Coroutine, Iterator
@@ -46,6 +46,11 @@ class WorkerConnection:
         self._running: set[Future[object]] = set()
         self._uploads: dict[tuple[str, str], Future[object]] = {}  # by worker and hash of the files
 
+    @property
+    def is_closed(self) -> bool:
+        """Whether Dask's client has given up its connection to the scheduler."""
+        return self._scheduler.is_closed
+
     def list_workers(self) -> dict[str, int]:
         """Return the number of threads of each worker, by address. Check those that are new.
 
@@ -53,7 +58,12 @@ class WorkerConnection:
             UserError: if a worker has another version or build.
             RunFailed: if the scheduler is unreachable.
         """
-        return self._schedule(self._list_checked_workers()).result()
+        if self.is_closed:
+            raise RunFailed(f"the Dask scheduler at {self.url} is no longer reachable")
+        try:
+            return self._schedule(self._list_checked_workers()).result()
+        except OSError as error:
+            raise RunFailed(f"the Dask workers at {self.url} cannot be checked: {error}") from None
 
     def submit(self, worker: str, request: RunRequest, bundle: UserCodeBundle) -> futures.Future[object]:
         """Start a run on a worker. The future gets the value of ``tasks.execute_request``. It may stay
@@ -65,7 +75,7 @@ class WorkerConnection:
     async def stop_tasks(self) -> None:
         """Stop the runs in progress, and remove the sweep's processes and files from the workers."""
         started = [*self._running, *self._uploads.values()]
-        if started:
+        if started and not self.is_closed:  # otherwise the processes end by themselves
             await self._scheduler.cancel_tasks(self._sweep, started, tasks.stop_sweep_tasks)
 
     def _schedule(self, work: Coroutine[Any, Any, T]) -> futures.Future[T]:

@@ -22,8 +22,9 @@ if TYPE_CHECKING:
 
 # Seconds between two looks at the scheduler's list of workers.
 REFRESH_SECONDS = 1.0
-# Seconds to wait for a new worker after the last one was lost. Dask restarts a killed worker much sooner.
-NO_WORKER_TIMEOUT = 60.0
+# Seconds to wait for a silent scheduler, or for a new worker after the last one was lost. A scheduler that is
+# only busy answers much sooner, and Dask restarts a killed worker much sooner.
+OUTAGE_TIMEOUT = 60.0
 # A run's task is tried this often if Dask raises an error for it, which a lost worker may also cause.
 _MAX_TASK_ERRORS = 3
 _RESUME_ADVICE = "the finished runs are saved, so repeat the command to resume"
@@ -78,9 +79,12 @@ class CellDispatcher:
         try:
             threads = self._connection.list_workers()
         except RunFailed as error:
-            raise RunFailed(f"{error}; {_RESUME_ADVICE}") from None
+            if self._connection.is_closed or self._is_outage_too_long():
+                raise RunFailed(f"{error}; {_RESUME_ADVICE}") from None
+            self._refreshed_at = time.monotonic()
+            return
         for worker in sorted(self._threads.keys() - threads.keys()):
-            others = "the others" if threads else f"one that joins within {NO_WORKER_TIMEOUT:g} s"
+            others = "the others" if threads else f"one that joins within {OUTAGE_TIMEOUT:g} s"
             self._warn(f"worker {worker} was lost; its runs go to {others}")
         for future, (cell, worker) in list(self._running.items()):
             if worker not in threads and future.cancel():
@@ -91,10 +95,13 @@ class CellDispatcher:
         self._refreshed_at = time.monotonic()
         if threads:
             self._last_worker_seen_at = self._refreshed_at
-        elif self._refreshed_at - self._last_worker_seen_at > NO_WORKER_TIMEOUT:
+        elif self._is_outage_too_long():
             raise RunFailed(
                 f"the Dask scheduler at {self._connection.url} has no workers left; {_RESUME_ADVICE}"
             )
+
+    def _is_outage_too_long(self) -> bool:
+        return time.monotonic() - self._last_worker_seen_at > OUTAGE_TIMEOUT
 
     def _start_waiting_cells(self) -> Iterator[tuple[SweepCell, MetricsRow]]:
         """Give a run to each free thread. Yield the rows of the cells that have no valid scenario."""

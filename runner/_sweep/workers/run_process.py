@@ -1,8 +1,8 @@
 """The process in which a Dask worker executes the runs of one sweep, one after another.
 
-Its working directory holds the user's files. Its arguments are two descriptors: a connection to the worker,
-and a pipe that closes when the worker ends.
-It sends its build id, and then a row for each ``RunRequest`` that it receives.
+Its working directory holds the user's files. Its arguments are the descriptor of a connection to the worker,
+that of a pipe which closes when the worker ends, and the temporary folder to delete at the end. It sends its
+build id, and then a row for each ``RunRequest`` that it receives.
 """
 
 from __future__ import annotations
@@ -37,11 +37,11 @@ def _exit_with_worker(pipe: int, folder: Path) -> None:
 
 def main() -> None:
     """Serve the worker that started this process."""
-    folder = Path.cwd()
-    watchdog = threading.Thread(target=_exit_with_worker, args=(int(sys.argv[2]), folder), daemon=True)
+    connection, lifeline, folder = sys.argv[1:]
+    watchdog = threading.Thread(target=_exit_with_worker, args=(int(lifeline), Path(folder)), daemon=True)
     watchdog.start()
     try:
-        serve_requests(Connection(int(sys.argv[1])), folder)
+        serve_requests(Connection(int(connection)), Path.cwd())
     finally:
         shutil.rmtree(folder, ignore_errors=True)
 

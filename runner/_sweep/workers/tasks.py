@@ -65,15 +65,18 @@ class _RunProcess:
         self.build: str | None = None
         self._files: dict[str, bytes] = {}
         self._folder = Path(tempfile.mkdtemp(prefix="vicinal-"))
+        self._user_folder = self._folder / "files"
+        self._user_folder.mkdir()
         self._connection, other_end = multiprocessing.Pipe()
         watched, self._lifeline = os.pipe()
         descriptors = (other_end.fileno(), watched)
         try:
             # What the user's code prints goes to the worker's own output.
             self._process = subprocess.Popen(
-                [sys.executable, "-P", "-m", _PROCESS_MODULE, *map(str, descriptors)],
+                [sys.executable, "-P", "-m", _PROCESS_MODULE, *map(str, descriptors), str(self._folder)],
                 stdin=subprocess.DEVNULL,
-                cwd=self._folder,
+                cwd=self._user_folder,
+                env=os.environ | {"TMPDIR": str(self._folder)},  # so that a killed run leaves no files
                 pass_fds=descriptors,
                 start_new_session=True,  # Ctrl-C in the worker's terminal must reach only the worker
             )
@@ -86,7 +89,7 @@ class _RunProcess:
 
     def send(self, request: RunRequest, files: Mapping[str, bytes]) -> None:
         """Write the files that the process lacks, and start a run."""
-        write_files(self._folder, {name: x for name, x in files.items() if self._files.get(name) != x})
+        write_files(self._user_folder, {name: x for name, x in files.items() if self._files.get(name) != x})
         self._files |= files
         self._connection.send(request)
 

@@ -3,13 +3,15 @@
 import sys
 import tempfile
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
 import vicinal
 from vicinal._cli.entry_point import main
 from vicinal.runner._sweep.finished_cells import FinishedCells
-from vicinal.runner._sweep.workers import connection, tasks
+from vicinal.runner._sweep.workers import connection, dispatcher, tasks
+from vicinal.runner.errors import RunFailed, UserError
 
 pytestmark = pytest.mark.processes
 
@@ -151,6 +153,18 @@ def test_a_worker_whose_files_changed_after_its_start_is_refused(url, scenario, 
 def test_unusable_options_are_refused(scenario, options, message, capsys):
     assert main(["sweep", scenario, *options]) == 2
     assert message in capsys.readouterr().err
+
+
+@pytest.mark.parametrize(("timeout", "code"), [(60.0, 2), (0.0, 1)])
+def test_a_silent_scheduler_ends_the_sweep_only_after_a_while(
+    url, scenario, monkeypatch, capsys, timeout, code
+):
+    answers = [{"worker": 1}, RunFailed("no answer"), UserError("the next answer")]
+    monkeypatch.setattr(connection.WorkerConnection, "list_workers", Mock(side_effect=answers))
+    monkeypatch.setattr(dispatcher, "OUTAGE_TIMEOUT", timeout)
+    monkeypatch.setattr(dispatcher, "REFRESH_SECONDS", 0.0)
+    assert main(["sweep", scenario, "--workers", url, "--seeds", "0"]) == code
+    assert ("the next answer" if timeout else "repeat the command to resume") in capsys.readouterr().err
 
 
 def test_the_runs_of_a_lost_worker_start_again_on_another(url, cluster, scenario, monkeypatch):
