@@ -50,7 +50,10 @@ def check_no_lie_pays(loaded: LoadedScenario) -> Finding:
             log_unchecked(gap)
         return replace(finding, reason=NOT_CHECKED + "; ".join(liar.gaps))
     evidence = Evidence()
-    evidence.count(f"no report of {liar.agent} was changed, so no misreport was tested", liar.changed_reports)
+    cause = f"no report of {liar.agent} was changed"
+    if liar.failures:
+        cause = f"the lies of {liar.agent} failed, such as {liar.failures[0]}"
+    evidence.count(f"{cause}, so no misreport was tested", liar.changed_reports)
     evidence.report()
     if gaps := evidence.list_gaps():
         return replace(finding, reason=NOT_CHECKED + gaps[0])
@@ -73,6 +76,7 @@ class _Liar:
     Attributes:
         gaps: why there is no verdict. One reason is a gain from changing a record, in which some fields may
             be public, such as the size in a knapsack auction. Only the author knows if that is a lie.
+        failures: the strategies and sizes that raised, each with its error.
     """
 
     def __init__(self, loaded: LoadedScenario) -> None:
@@ -90,7 +94,7 @@ class _Liar:
         self._strategies: list[str] = []
         self._changing_sizes = 0
         self._false_inputs = 0
-        self._failures: list[str] = []
+        self.failures: list[str] = []
 
     @property
     def changed_reports(self) -> int:
@@ -131,7 +135,7 @@ class _Liar:
             except (Exception, SystemExit) as error:  # a lie that the mechanism refuses gains nothing
                 if is_interrupt(error):
                     raise
-                self._failures.append(f"{name} {size:g} ({error})")
+                self.failures.append(f"{name} {size:g} ({error})")
         self._payoff_scale = report.scale
         self._strategies.append(name)
         changing = {point.size for point in report.effective_deviations}
@@ -202,6 +206,6 @@ class _Liar:
         text = f"only {self.agent} lied, {', and '.join(attempts)}"
         if self._is_exact:
             text += "; this is exact, since the declared type allows no other"
-        if self._failures:
-            text += f"; {len(self._failures)} more failed, such as {self._failures[0]}"
+        if self.failures:
+            text += f"; {len(self.failures)} more failed, such as {self.failures[0]}"
         return text

@@ -177,6 +177,8 @@ class BestReplies:
     def _iterate(self, is_wide: bool) -> bool:
         """Give every agent a turn. Return whether one changed its report."""
         self.last_searches = []
+        self.domain_searches = {}
+        self.gaps = {}
         has_changed = False
         for agent in self._settings.agents:
             search = self._start_search(agent)
@@ -214,7 +216,6 @@ class BestReplies:
         agent = search.agent
         was_cut_short = search.runs >= self._settings.runs
         domain = self.trials.domain
-        self.gaps.pop(agent, None)
         if domain is None:
             yield from search.try_entries(self.trials.list_stated_lies(agent))
         else:

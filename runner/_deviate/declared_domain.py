@@ -88,6 +88,8 @@ class DeclaredDomain:
         self._schema = schema
         self._true_entries = true_entries
         self._true_values: dict[Place, list[Any]] = {}
+        # A search asks about one entry for each of its changes, so the latest parts are kept.
+        self._latest_parts: list[InputPart] = []
         self.may_have_roles = any(
             any(part.is_number for part in self.list_parts(entry)) or reshape_input(entry, true_entries)
             for entry in true_entries
@@ -95,7 +97,9 @@ class DeclaredDomain:
 
     def list_parts(self, entry: object) -> list[InputPart]:
         """Return all parts of an entry, each list or record before its items."""
-        return list(self._walk(InputPart((), entry), self._schema))
+        if not self._latest_parts or self._latest_parts[0].value is not entry:
+            self._latest_parts = list(self._walk(InputPart((), entry), self._schema))
+        return self._latest_parts
 
     def list_amounts(self, entry: object) -> list[InputPart]:
         return [part for part in self.list_parts(entry) if part.is_amount]
@@ -191,8 +195,8 @@ class DeclaredDomain:
         if self.may_have_roles and self.changes_role(entry, changed):
             return True
         for part in self.list_parts(entry):
-            for new in _look_up(changed, part.place):
-                if isinstance(part.value, list) and isinstance(new, list) and not part.is_finite:
+            for new in _look_up(changed, part.place) if isinstance(part.value, list) else ():
+                if isinstance(new, list) and not part.is_finite:
                     true_lengths = {len(x) for x in self._list_true_values(part.place) if isinstance(x, list)}
                     if len(true_lengths) == 1 and len(new) not in true_lengths:
                         return True

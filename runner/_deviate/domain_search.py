@@ -118,6 +118,8 @@ class DomainSearch:
 
     def _adjust_best(self, changes: Sequence[object], entry: object) -> Iterator[None]:
         """Look for the amounts that suit the best of those ``changes`` that make another choice."""
+        if not any(part.choices for part in self._domain.list_parts(entry)):
+            return
         payoffs: list[tuple[float, object]] = []
         for changed in changes:
             is_new = all(changed != other for _, other in payoffs)

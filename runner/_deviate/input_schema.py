@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 from pydantic import PydanticUserError, TypeAdapter
+from pydantic.json_schema import GenerateJsonSchema
 
 from vicinal.interface._generic.input_types import backport_typed_dicts, find_input_type
 
@@ -30,6 +31,13 @@ _JSON_TYPES = {
 }
 
 
+class _QuietSchemaGenerator(GenerateJsonSchema):
+    """Leave out a default that is no JSON data without a warning, since the user did not ask for a schema."""
+
+    def emit_warning(self, kind: str, detail: str) -> None:
+        pass
+
+
 @dataclass(frozen=True, slots=True)
 class InputSchema:
     """The declaration of one place in an input. Without ``keywords``, it allows anything.
@@ -47,7 +55,7 @@ class InputSchema:
         """Return the schema of ``T`` in ``DirectMechanism[T]``, or an empty one if there is none."""
         try:
             adapter = TypeAdapter(backport_typed_dicts(find_input_type(mechanism)))
-            keywords = adapter.json_schema(by_alias=False)
+            keywords = adapter.json_schema(by_alias=False, schema_generator=_QuietSchemaGenerator)
         except (PydanticUserError, NameError):  # a type can be valid and still have no JSON schema
             keywords = {}
         return cls(keywords, keywords.get("$defs", {}))
@@ -104,7 +112,10 @@ class InputSchema:
         if isinstance(value, list):
             return bool(self.keywords.get("minItems", 0) == self.keywords.get("maxItems"))
         fields = self.keywords.get("properties")
-        return fields is not None and value.keys() == set(self.keywords.get("required", fields)) == {*fields}
+        if fields is None or value.keys() != fields.keys():
+            return False
+        required = self.keywords.get("required", ())
+        return all(key in required or "default" in field for key, field in fields.items())
 
     def _list_literals(self) -> list[object] | None:
         return [self.keywords["const"]] if "const" in self.keywords else self.keywords.get("enum")

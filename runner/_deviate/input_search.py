@@ -206,15 +206,11 @@ def find_liars(trials: InputTrials, agents: Sequence[str]) -> tuple[list[str], l
     able = [i for i in every if trials.can_lie(i)]
     fixed = [i for i in every if i not in able and any(vary_numbers(trials.entry_of(i), FIRST_FACTOR))]
     if (mute := set(agents) - {*able, *fixed}) or not (able or fixed):
-        if has_only_labels(trials, min(mute or every)):
-            raise UserError(
-                f"{trials.base.path}: lies are not checked, since the type of the input lists no other word; "
-                "declare the possible words with Literal or an enum"
-            )
         who = f"agent {min(mute)} has no" if agents else "no agent has a"
-        raise UserError(
-            f"{trials.base.path}: {who} private number to change; use --strategy instead of --search"
-        )
+        remedy = "use --strategy instead of --search"
+        if has_only_labels(trials, min(mute or every)):
+            remedy = "other words are not checked unless the input's type lists them, with Literal or an enum"
+        raise UserError(f"{trials.base.path}: {who} private number to change; {remedy}")
     return able, fixed
 
 

@@ -163,6 +163,11 @@ class Offer:
     limit: float | None
 
 
+@dataclass
+class Switch:
+    on: bool = False
+
+
 def describe(input_type, entries):
     class Mechanism(DirectMechanism[input_type]):
         pass
@@ -180,6 +185,7 @@ def describe(input_type, entries):
         (Literal["out"] | float, "out", [0.0, 1.0], False),
         (tuple[bool, Literal[0, 1]], [True, 0], [[False, 0], [True, 1], [False, 1]], True),
         (set[Literal["x", "y"]], ["x"], [[], ["y"], ["x", "y"]], True),
+        (Switch, {"on": False}, [{"on": True}], True),
         (list[bool], [True], [[False]], False),
         (list[int], [1, 0, 2], [], False),
         (dict, {"on": True, "name": "x"}, [{"on": False, "name": "x"}], False),
