@@ -3,9 +3,11 @@
 A test belongs to the core unless one of these markers applies to it:
 
 ``extended(reason)``
-    The reason says what the test adds to the core. The marker fits a module, a test or a ``pytest.param``.
-``further_cases(core=[...])``
-    The cases with the listed ids belong to the core, and the other cases of the test repeat their claim.
+    The reason says why the core does without the test. The marker fits a module, a test or a
+    ``pytest.param``.
+``further_cases(core=[...])`` or ``further_cases(extended=[...])``
+    Some cases of the test check its claim in the core, and the others are extended. The marker lists the ids
+    of either group.
 """
 
 from __future__ import annotations
@@ -14,15 +16,17 @@ import pytest
 
 
 def mark_further_cases(cases: list[pytest.Function]) -> None:
-    """Mark those cases of one test as ``extended`` that its marker ``further_cases`` does not list."""
+    """Mark the cases of one test as ``extended``, as its marker ``further_cases`` says."""
     marker = cases[0].get_closest_marker("further_cases")
     if marker is None:
         return
-    core = set(marker.kwargs["core"])
+    lists_core = "core" in marker.kwargs
+    listed = marker.kwargs["core" if lists_core else "extended"]
     ids = [case.callspec.id for case in cases]
-    if not core or not core <= set(ids):
-        message = f"{cases[0].originalname}: further_cases lists {sorted(core)}; expected some of {ids}"
+    if not listed or not set(listed) <= set(ids):
+        message = f"{cases[0].originalname}: further_cases lists {listed}; expected some of {ids}"
         pytest.fail(message, pytrace=False)
+    core = set(listed) if lists_core else set(ids) - set(listed)
     for case in cases:
         if case.callspec.id not in core:
             case.add_marker(pytest.mark.extended("further cases"))

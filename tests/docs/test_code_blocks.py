@@ -31,6 +31,7 @@ def test_the_blocks_of_a_page_work(page, tmp_path, monkeypatch):
         pytest_passes(reader)
 
 
+@pytest.mark.extended("the core runs the commands of the README")
 @pytest.mark.broker
 @pytest.mark.processes
 @pytest.mark.timeout(300)  # a dozen runs and two pytest sessions take ten seconds on an idle machine
@@ -41,6 +42,7 @@ def test_the_tutorial_works_from_its_first_line_to_its_last(tmp_path, monkeypatc
             reader.work_through(block)
 
 
+@pytest.mark.further_cases(core=["README.md"])
 @pytest.mark.broker
 @pytest.mark.processes
 @pytest.mark.timeout(300)

@@ -22,6 +22,8 @@ from vicinal.topologies import load_scenario
 HERE = Path(__file__).parent
 COMMITS = sorted(path for path in HERE.iterdir() if (path / "program.py").is_file())
 RUNS = sorted(path for commit in COMMITS for path in (commit / "runs").iterdir())
+# The core of the suite has the program and the runs of this release.
+NEWEST = HERE / "d58e437a"
 # The releases of version 0.1. Their stored sweeps are of the scenario star-9, in the sweep format 1.
 VERSION_0_1 = [HERE / "1993e9b", HERE / "232908d"]
 
@@ -34,6 +36,7 @@ def python(*arguments, folder):
     return done.stdout
 
 
+@pytest.mark.further_cases(core=[NEWEST.name])
 @pytest.mark.parametrize("commit", COMMITS, ids=lambda path: path.name)
 def test_a_program_runs_beside_modules_of_the_user_s_own(commit, tmp_path):
     for name in ("runner", "node"):
@@ -41,6 +44,7 @@ def test_a_program_runs_beside_modules_of_the_user_s_own(commit, tmp_path):
     assert "runs" in python("-P", str(commit / "program.py"), folder=tmp_path)
 
 
+@pytest.mark.further_cases(core=[NEWEST.name])
 @pytest.mark.parametrize("commit", COMMITS, ids=lambda path: path.name)
 def test_every_public_function_and_class_is_found_by_its_old_name(commit, tmp_path):
     names = (commit / "names.txt").read_text().split()
@@ -56,6 +60,7 @@ print(missing)
     assert python("-P", "-c", code, folder=tmp_path).strip() == "[]"
 
 
+@pytest.mark.further_cases(core=[run.name for run in RUNS if run.is_relative_to(NEWEST)])
 @pytest.mark.parametrize("run", RUNS, ids=lambda path: path.name)
 def test_a_run_s_directory_is_judged_and_drawn(run, tmp_path, capsys):
     directory = shutil.copytree(run, tmp_path / run.name)

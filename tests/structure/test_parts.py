@@ -1,5 +1,6 @@
 """Test the markers that divide the suite into the core and the extended part."""
 
+import re
 import subprocess
 import sys
 from pathlib import Path
@@ -12,6 +13,10 @@ MODULES = {
 @pytest.mark.further_cases(core=["2"])
 @pytest.mark.parametrize("agents", [2, 20])
 def test_ring(agents): ...
+
+@pytest.mark.further_cases(extended=["30"])
+@pytest.mark.parametrize("agents", [3, 30])
+def test_grid(agents): ...
 
 @pytest.mark.extended("a large instance")
 def test_large(): ...
@@ -42,8 +47,8 @@ def collected_core(tmp_path_factory):
 
 
 def test_the_core_has_the_listed_cases_and_the_unmarked_tests(collected_core):
-    tests = [line for line in collected_core.splitlines() if line.startswith("test_sound.py::")]
-    assert tests == ["test_sound.py::test_ring[2]", "test_sound.py::test_plain"]
+    tests = re.findall(r"^test_sound.py::(.*)", collected_core, re.MULTILINE)
+    assert tests == ["test_ring[2]", "test_grid[3]", "test_plain"]
 
 
 def test_a_listed_case_must_exist(collected_core):
