@@ -63,9 +63,12 @@ def test_a_poll_keeps_its_tally_and_winners(poll):
     assert compute_poll(poll) == PINNED["polls"][poll]
 
 
+@pytest.mark.vicinal_unchecked
 @pytest.mark.parametrize("exploration", PINNED["explorations"])
-def test_an_exploration_keeps_its_counts_or_its_shrunk_failure(exploration):
+def test_an_exploration_keeps_its_counts_or_its_shrunk_failure(exploration, caplog):
     assert compute_exploration(exploration) == PINNED["explorations"][exploration]
+    is_short = exploration in ("flood-in-order", "push-sum")
+    assert ("not checked: explore made fewer than 10 runs" in caplog.text) == is_short
 
 
 @pytest.mark.parametrize(

@@ -1,8 +1,11 @@
 """Test the counter of what a pass rests on."""
 
+import pytest
+
 from vicinal.node.protocol._evidence import Evidence
 
 
+@pytest.mark.vicinal_unchecked
 def test_a_gap_is_reported_once_and_only_if_no_run_has_filled_it(caplog):
     total = Evidence()
     for faults in (0, 2, 0):

@@ -122,7 +122,8 @@ def test_only_the_chosen_class_is_injected_and_it_ends_before_the_quiet_period(o
     assert f"Not tried: {', '.join(without)}, clock drift, amnesia" in str(tried)
 
 
-def test_a_pass_is_reproducible_and_a_long_search_shows_progress(monkeypatch, capsys):
+@pytest.mark.vicinal_unchecked
+def test_a_pass_is_reproducible_and_a_long_search_shows_progress(monkeypatch, capsys, caplog):
     monkeypatch.setattr(progress_counter, "LINE_EVERY", 0)
     first = explore(PAIR, metronome, steps=3000, duration=1)
     assert "2 of 3 thousand steps" in capsys.readouterr().err
@@ -132,9 +133,11 @@ def test_a_pass_is_reproducible_and_a_long_search_shows_progress(monkeypatch, ca
     assert 3000 <= first.steps < 3200
     assert 0 < first.step_kinds_struck <= first.step_kinds
     assert "So few runs show little" in str(first)
+    assert "not checked: no condition was given" in caplog.text
 
 
-def test_messages_that_multiply_do_not_stall_the_search():
+@pytest.mark.vicinal_unchecked
+def test_messages_that_multiply_do_not_stall_the_search(caplog):
     async def echo(node):
         node.broadcast(0)
         async for sender, _ in node:
@@ -143,6 +146,7 @@ def test_messages_that_multiply_do_not_stall_the_search():
     tried = explore(PAIR, echo, steps=10_000, duration=3, without=["loss", "delay", "crash", "pause"])
     assert tried.abandoned == 1
     assert "have no verdict" in str(tried)
+    assert "not checked: explore made fewer than 10 runs" in caplog.text
 
 
 def test_messages_that_multiply_do_not_stall_shrinking():
@@ -250,6 +254,7 @@ def test_invalid_arguments_are_refused(options, text):
         explore(PAIR, metronome, **options)
 
 
+@pytest.mark.vicinal_unchecked
 @pytest.mark.parametrize("answers", [True, False])
 def test_a_pass_says_whether_any_operation_returned(answers, caplog):
     async def agent(node):

@@ -108,6 +108,7 @@ def test_a_search_for_some_seconds_names_the_seed_that_finds_its_failure_alone()
     assert alone.value.digest == caught.value.digest
 
 
+@pytest.mark.vicinal_unchecked
 def test_the_time_ends_a_search_within_its_first_seed(caplog):
     assert explore(PAIR, metronome, seconds=1e-9, duration=1).runs == 1
     assert "allow more seconds" in caplog.text
@@ -132,7 +133,8 @@ def test_jobs_add_up_the_searches_of_their_seeds(caplog):
     assert replace(here, sometimes={}) == replace(together, sometimes={})
 
 
-def test_a_situation_that_never_occurs_fails_the_search_and_changes_no_run():
+@pytest.mark.vicinal_unchecked
+def test_a_situation_that_never_occurs_fails_the_search_and_changes_no_run(caplog):
     def is_missing(net):
         return net.states.get("a", {}).get("leader")
 
@@ -143,6 +145,7 @@ def test_a_situation_that_never_occurs_fails_the_search_and_changes_no_run():
     tried = explore(PAIR, metronome, sometimes=[has_begun], **options)
     assert 0 < tried.sometimes["has_begun"] <= tried.runs
     assert replace(tried, sometimes={}) == explore(PAIR, metronome, **options)
+    assert "not checked: no condition was given" in caplog.text
 
 
 def test_the_search_goes_on_past_an_undecided_run_and_does_not_shrink_it():

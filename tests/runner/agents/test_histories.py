@@ -75,13 +75,16 @@ def draw_operation(rng, model):
     return Operation("a", name, keys + args, called, rng.choice([None, *range(called, called + 4)]), result)
 
 
+@pytest.mark.vicinal_unchecked
 @pytest.mark.parametrize("model", [Register(), KeyValue(), Queue()], ids=lambda model: type(model).__name__)
-def test_the_checker_agrees_with_brute_force(model):
-    rng, good = random.Random(0), 0
+def test_the_checker_agrees_with_brute_force(model, caplog):
+    rng = random.Random(0)
+    good = all_open = 0
     for _ in range(600):
         ops = [draw_operation(rng, model) for _ in range(rng.randint(1, 6))]
         if fits_by_brute_force(ops, model):
             good += 1
+            all_open += all(op.returned is None for op in ops)
             check_linearizable(ops, model)
             continue
         with pytest.raises(AssertionError, match="<- impossible"):
@@ -90,6 +93,7 @@ def test_the_checker_agrees_with_brute_force(model):
             culprit = _Search(model, 10**6).find_culprit(ops)
             assert not fits_by_brute_force(_shorten(_Search(model, 10**6), ops, culprit), model)
     assert 120 < good < 480
+    assert caplog.text.count("not checked: no operation returned") == all_open
 
 
 class OwnRegister(Register):
@@ -107,20 +111,24 @@ def draw_write_or_append(rng, values):
     return Operation("a", name, ("x", *args), called, rng.choice([None, called + rng.randrange(3)]), result)
 
 
+@pytest.mark.vicinal_unchecked
 @pytest.mark.parametrize("values", [["a", "b"], ["a", "ab", ""], [(1,), (2,)], [1, 2]], ids=str)
-def test_skipping_open_operations_changes_no_verdict(values):
-    rng, good = random.Random(0), 0
+def test_skipping_open_operations_changes_no_verdict(values, caplog):
+    rng = random.Random(0)
+    good = all_open = 0
     for _ in range(600):
         ops = [draw_write_or_append(rng, values) for _ in range(rng.randint(2, 6))]
         if rng.random() < 0.3:
             ops = [op for op in ops if op.name != "append"]
         if fits_by_brute_force(ops, KeyValue()):
             good += 1
+            all_open += all(op.returned is None for op in ops)
             check_linearizable(ops, KeyValue())
         else:
             with pytest.raises(AssertionError, match="<- impossible"):
                 check_linearizable(ops, KeyValue())
     assert 120 < good < 480
+    assert caplog.text.count("not checked: no operation returned") == all_open
 
 
 @pytest.mark.parametrize("name", ["write", "append"])
@@ -299,6 +307,7 @@ def test_launch_refuses_histories_and_drift():
         launch(SERVERS, raft["raft"], faults={"drift": 0.1})
 
 
+@pytest.mark.vicinal_unchecked
 @pytest.mark.parametrize(
     ("virtual", "verdict"), [(True, "pass"), pytest.param(False, "not checked", marks=pytest.mark.processes)]
 )

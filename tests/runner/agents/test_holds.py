@@ -60,6 +60,7 @@ def test_a_held_message_survives_crashes_and_passes_a_partition():
             held.release()
 
 
+@pytest.mark.vicinal_unchecked
 def test_a_hold_that_catches_nothing_is_not_silent(caplog):
     with Simulation(PAIR, count) as sim:
         held = sim.hold(match="Odd")

@@ -460,12 +460,14 @@ def test_the_audit_notices_coroutines_that_start_in_the_order_of_a_set():
         search(ALONE, agent)
 
 
+@pytest.mark.vicinal_unchecked
 def test_the_audit_allows_logging_and_seeded_generators(caplog):
     async def agent(node):
         logging.getLogger("agent").warning("drew %s", random.Random(1).random() + node.random.random())
 
     assert search(ALONE, agent, seeds=[0]) == 1
     assert "drew" in caplog.text
+    assert "not checked: no condition was given" in caplog.text
 
 
 @pytest.mark.parametrize(

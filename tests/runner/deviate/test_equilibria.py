@@ -88,6 +88,7 @@ def test_play_that_does_not_settle_gives_no_equilibrium_and_says_why(
     assert f"no equilibrium from the truth: {words}" in caplog.text
 
 
+@pytest.mark.vicinal_unchecked
 def test_an_equilibrium_says_if_its_last_search_was_cut_short(caplog):
     found = find(textbook.SecondPrice, [10.0, 6.0], runs=3)
     assert found
@@ -95,6 +96,7 @@ def test_an_equilibrium_says_if_its_last_search_was_cut_short(caplog):
     assert "not checked: the last search of a, b ended at the limit of 3 runs" in caplog.text
 
 
+@pytest.mark.vicinal_unchecked
 def test_a_list_of_whole_numbers_moves_as_a_whole(caplog):
     # At [4, 4] against [4, 4], b gains by lowering both bids, but not by lowering one.
     (found,) = find(textbook.PayAsBidInCents, [[4, 4], [4, 4]], agents=["b"])

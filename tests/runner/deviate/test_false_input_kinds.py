@@ -54,6 +54,7 @@ def test_the_search_finds_the_best_number_of_units_in_a_random_auction(seed):
     assert search(textbook.FallingBids, bids).gain == pytest.approx(max(payoffs) - honest)
 
 
+@pytest.mark.vicinal_unchecked
 def test_a_stated_limit_holds_and_says_what_it_left_out(caplog):
     found = search(textbook.FallingBids, BIDS, runs=5)
     assert (found.runs, found.pays) == (5, False)
@@ -98,6 +99,7 @@ def test_a_lie_with_a_foreign_sign_comes_with_the_best_without(tmp_path, capsys)
     assert "no true input has the sign of value = -4; without it, a gains 5.6 with" in notice
 
 
+@pytest.mark.vicinal_unchecked
 def test_a_search_without_a_usable_run_logs_that_nothing_was_checked(caplog):
     vicinal.search_false_inputs("convex-street-3", ["house"])
     assert "not checked: no false input was usable" in caplog.text
@@ -119,6 +121,7 @@ def bid_for(room):
     return {i: {"value": value, "room": room} for i, value in zip("abc", (10.0, 7.0, 2.0), strict=True)}
 
 
+@pytest.mark.vicinal_unchecked
 def test_the_kit_gives_no_verdict_on_a_field_that_may_be_public(caplog):
     with caplog.at_level(logging.WARNING):
         finding = check_scenario(load(unguarded.RoomAuction, bid_for(1)), storms=0)["no lie pays"]
@@ -152,6 +155,7 @@ def test_the_kit_accepts_a_misreport_that_is_an_array():
     assert not check_scenario(load(unguarded.ArrayBids, BIDS), storms=0)["no lie pays"].broken
 
 
+@pytest.mark.vicinal_unchecked
 def test_the_kit_says_so_if_no_report_was_changed(caplog):
     with caplog.at_level(logging.WARNING):
         finding = check_scenario(load(unguarded.FixedCents, {"a": 100, "b": 40, "c": 20}), storms=0)[
