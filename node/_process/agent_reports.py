@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from typing import TYPE_CHECKING, cast
 
 from vicinal.broker import codec
@@ -21,8 +22,6 @@ if TYPE_CHECKING:
 
 # Room for the envelope of a published report.
 _REPORT_MARGIN_BYTES = 64
-# Costs of this length are always reported. A report that has no room for them is hardly meant for a broker.
-_SHORT_COSTS_BYTES = 256
 
 
 def build_progress_report(agent: AgentDriver) -> ProgressReport:
@@ -107,16 +106,18 @@ def add_send_log(report: FinalReport, log: SendLog) -> FinalReport:
         extended["stray_message"] = log.stray_message
     if log.has_costs:
         costs = log.pack_costs()
-        room = codec.SIZE_LIMIT - _REPORT_MARGIN_BYTES - _measure_report(report)
-        extended["costs"] = costs if len(costs) <= max(room, _SHORT_COSTS_BYTES) else None
+        size = _measure_report(extended)
+        # A report that is too long anyway can only be one for the runner's socket, which has no limit.
+        would_overflow = size <= codec.SIZE_LIMIT < size + len(costs) + _REPORT_MARGIN_BYTES
+        extended["costs"] = None if would_overflow else costs
     return cast("FinalReport", extended)
 
 
-def _measure_report(report: FinalReport) -> int:
+def _measure_report(report: dict[str, object]) -> float:
     try:
         return len(codec.pack(report))
     except (TypeError, ValueError):
-        return 0  # such a result, with a huge integer for example, travels only as JSON, without a limit
+        return math.inf  # such a result, with a huge integer for example, can travel only as JSON
 
 
 def plain_result_and_size(result: object) -> ReportedResult:

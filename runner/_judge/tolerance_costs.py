@@ -9,7 +9,7 @@ import numpy as np
 
 from vicinal.interface._generic.answer_check import measure_agent_errors
 from vicinal.interface._generic.measurements import ESTIMATE
-from vicinal.runner._record.costs import read_costs
+from vicinal.runner._record.costs import read_total_costs
 from vicinal.runner._record.timeline import find_record_clock
 
 if TYPE_CHECKING:
@@ -33,7 +33,7 @@ def add_costs_to_tolerance(
     if numbers["error"] is None or numbers["error"] > numbers["tolerance"]:
         return
     rounds = numbers["rounds_to_tolerance"]
-    if rounds is not None and (costs := read_costs(directory)) is not None:
+    if rounds is not None and (costs := read_total_costs(directory)) is not None:
         numbers["bytes_to_tolerance"] = int(costs.sent_until(np.array([rounds - 1]))[1][0])
     clock = find_record_clock(directory, result.mode, loaded._tick_seconds, record)
     if clock is None or ESTIMATE not in record.measurements or numbers.get("estimate_mismatch"):

@@ -5,7 +5,9 @@ The costs have a file of their own, so that they are neither among the recorded 
 
 from __future__ import annotations
 
+from contextlib import contextmanager
 from dataclasses import dataclass
+from itertools import chain
 from typing import TYPE_CHECKING
 
 import numpy as np
@@ -21,9 +23,11 @@ from vicinal.runner._record.directory import read_json_object
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Iterable, Iterator, Mapping
     from pathlib import Path
 
+    import pyarrow as pa
+    import pyarrow.parquet as pq
     from numpy.typing import ArrayLike
 
     from vicinal.runner._record.columns import Integers
@@ -35,6 +39,8 @@ _OTHER_COSTS_FILE = "vicinal-costs.parquet"
 FORMAT = 1
 _FORMAT_KEY = b"vicinal.costs_format"
 _COLUMNS = ["agent", "round", "messages", "bytes"]
+# The rows that are written or summed at a time. They take about 25 MB meanwhile.
+_PIECE_ROWS = 250_000
 
 
 @dataclass(frozen=True)
@@ -85,14 +91,46 @@ def write_costs(directory: Path, costs: Costs) -> None:
     Raises:
         RecordError: if the file cannot be written.
     """
-    import pyarrow as pa
+    _write_pieces(directory, [costs])
+
+
+def write_costs_by_agent(directory: Path, rows_by_agent: Iterable[tuple[str, Integers]]) -> None:
+    """Do as ``write_costs`` with each agent's rows, by ascending id. Only a few are in memory at a time."""
+    _write_pieces(directory, _group_agents(rows_by_agent))
+
+
+def _group_agents(rows_by_agent: Iterable[tuple[str, Integers]]) -> Iterator[Costs]:
+    group: dict[str, Integers] = {}
+    row_count = 0
+    for agent, rows in rows_by_agent:
+        if row_count >= _PIECE_ROWS:
+            yield Costs.from_rows(group)
+            group = {}
+            row_count = 0
+        group[agent] = rows
+        row_count += len(rows)
+    yield Costs.from_rows(group)
+
+
+def _write_pieces(directory: Path, pieces: Iterable[Costs]) -> None:
     import pyarrow.parquet as pq
+
+    tables = map(_to_table, pieces)
+    first = next(tables)
+    with (
+        atomic_record_file(_locate_costs(directory)) as temporary,
+        pq.ParquetWriter(temporary, first.schema, compression="zstd") as writer,
+    ):
+        for table in chain([first], tables):
+            writer.write_table(table)
+
+
+def _to_table(costs: Costs) -> pa.Table:
+    import pyarrow as pa
 
     counts = [number_column(column) for column in (costs.round, costs.messages, costs.bytes)]
     columns = [category_column(costs.agents, costs.agent), *counts]
-    table = pa.Table.from_arrays(columns, names=_COLUMNS, metadata={_FORMAT_KEY: str(FORMAT)})
-    with atomic_record_file(_locate_costs(directory)) as temporary:
-        pq.write_table(table, temporary, compression="zstd")
+    return pa.Table.from_arrays(columns, names=_COLUMNS, metadata={_FORMAT_KEY: str(FORMAT)})
 
 
 def read_costs(directory: Path) -> Costs | None:
@@ -104,24 +142,52 @@ def read_costs(directory: Path) -> Costs | None:
     path = _locate_costs(directory)
     if not path.is_file():
         return None
-    import pyarrow.parquet as pq
-
-    try:
-        with pq.ParquetFile(path.absolute()) as file:
-            table = file.read(use_threads=False)
-    except (OSError, ValueError) as error:
-        raise UserError(f"{path}: cannot be read: {error}; repeat the run to get its costs") from None
-    written = (table.schema.metadata or {}).get(_FORMAT_KEY, b"none").decode(errors="replace")
-    if written != str(FORMAT) or table.column_names != _COLUMNS:
-        raise UserError(
-            f"{path}: format {written} with the columns {', '.join(table.column_names)}; expected format "
-            f"{FORMAT} with the columns {', '.join(_COLUMNS)}"
-        )
+    with _open_costs(path) as file:
+        table = file.read(use_threads=False)
     if not table.num_rows:
         return Costs.from_rows({})
     table = table.unify_dictionaries().combine_chunks()
     agents, agent = sorted_codes(table.column("agent").chunk(0))
     return Costs(agents, agent, *(column_to_numpy(table.column(name).chunk(0)) for name in _COLUMNS[1:]))
+
+
+def read_total_costs(directory: Path) -> Costs | None:
+    """Do as ``read_costs``, but add up the agents, so that a large run takes little memory.
+
+    The result has one row for each round from 0, and one agent, whose id is empty.
+    """
+    path = _locate_costs(directory)
+    if not path.is_file():
+        return None
+    totals = np.zeros((2, 0), np.int64)
+    with _open_costs(path) as file:
+        for batch in file.iter_batches(_PIECE_ROWS, columns=_COLUMNS[1:], use_threads=False):
+            rounds, *counts = map(column_to_numpy, batch.columns)
+            totals = np.pad(totals, ((0, 0), (0, max(0, rounds.max() + 1 - totals.shape[1]))))
+            for total, count in zip(totals, counts, strict=True):
+                np.add.at(total, rounds, count)
+    rounds = np.arange(totals.shape[1], dtype=np.int64)
+    return Costs(("",), np.zeros_like(rounds), rounds, totals[0], totals[1])
+
+
+@contextmanager
+def _open_costs(path: Path) -> Iterator[pq.ParquetFile]:
+    """Open a file of costs. Raise UserError if it has another format, or cannot be read in the block."""
+    import pyarrow.parquet as pq
+
+    try:
+        with pq.ParquetFile(path.absolute()) as file:
+            schema = file.schema_arrow
+            written = (schema.metadata or {}).get(_FORMAT_KEY, b"none").decode(errors="replace")
+            if written == str(FORMAT) and schema.names == _COLUMNS:
+                yield file
+                return
+    except (OSError, ValueError) as error:
+        raise UserError(f"{path}: cannot be read: {error}; repeat the run to get its costs") from None
+    raise UserError(
+        f"{path}: format {written} with the columns {', '.join(schema.names)}; expected format "
+        f"{FORMAT} with the columns {', '.join(_COLUMNS)}"
+    )
 
 
 def _locate_costs(directory: Path) -> Path:

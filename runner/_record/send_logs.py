@@ -5,17 +5,16 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from vicinal.node.protocol._send_log import find_first_stray_message, unpack_costs
-from vicinal.runner._record.costs import Costs, write_costs
+from vicinal.runner._record.costs import write_costs_by_agent
 from vicinal.runner._record.parquet import RecordError
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Mapping
+    from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
     from pathlib import Path
-
-    from numpy.typing import ArrayLike
 
     from vicinal.node.protocol._send_log import SendLog
     from vicinal.runner._judge.components import Reports
+    from vicinal.runner._record.columns import Integers
 
 _REPORT_KEYS = ("costs", "stray_message")
 
@@ -25,7 +24,7 @@ def save_logged_costs(
 ) -> None:
     """Write the costs of a protocol function that ran in this process, unless there is no directory."""
     if directory is not None and any(log.has_costs for log in logs.values()):
-        _write_rows({agent: log.list_costs() for agent, log in logs.items()}, directory, warn)
+        _write_rows(((agent, logs[agent].list_costs()) for agent in sorted(logs)), directory, warn)
 
 
 def take_reported_logs(
@@ -45,7 +44,7 @@ def take_reported_logs(
     last_epoch = max(report["epoch"] for report in reports.values())
     counted = {i: x for i, x in reports.items() if i not in departed or x["epoch"] == last_epoch}
     if directory is not None and any("costs" in report for report in counted.values()):
-        _save_reported_costs(counted, directory, warn)
+        _write_rows(_unpack_reported_costs(counted), directory, warn)
     return {i: {k: x for k, x in report.items() if k not in _REPORT_KEYS} for i, report in reports.items()}
 
 
@@ -56,21 +55,20 @@ def _read_stray_message(report: Mapping[str, Any]) -> tuple[int, str] | None:
     return None
 
 
-def _save_reported_costs(reports: Reports, directory: Path, warn: Callable[[str], None]) -> None:
-    rows = {}
-    for agent, report in reports.items():
+def _unpack_reported_costs(reports: Reports) -> Iterator[tuple[str, Integers]]:
+    """Yield each agent's rows. Raise RecordError if they are missing or malformed."""
+    for agent, report in sorted(reports.items()):
         if report.get("costs") is None:
-            reason = "its report had no room for them; fewer rounds, or --virtual, would give them"
-            return warn(f"the costs were not saved, because those of agent {agent} are missing: {reason}")
+            raise RecordError(f"the report of agent {agent} had no room for them; --virtual would give them")
         try:
-            rows[agent] = unpack_costs(report["costs"], report["rounds"])
+            rows = unpack_costs(report["costs"], report["rounds"])
         except ValueError as error:
-            return warn(f"the costs were not saved, because those of agent {agent} are malformed: {error}")
-    _write_rows(rows, directory, warn)
+            raise RecordError(f"those of agent {agent} are malformed: {error}") from None
+        yield agent, rows
 
 
-def _write_rows(rows: Mapping[str, ArrayLike], directory: Path, warn: Callable[[str], None]) -> None:
+def _write_rows(rows: Iterable[tuple[str, Integers]], directory: Path, warn: Callable[[str], None]) -> None:
     try:
-        write_costs(directory, Costs.from_rows(rows))
+        write_costs_by_agent(directory, rows)
     except RecordError as error:
         warn(f"the costs were not saved: {error}")

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 import numpy as np
 
-from vicinal.runner._record.costs import read_costs
+from vicinal.runner._record.costs import read_total_costs
 from vicinal.runner._show.figures import series
 from vicinal.runner._show.figures.bands import RunLine, draw_bands
 from vicinal.runner._show.figures.canvas import (
@@ -193,7 +193,7 @@ def draw_error_against_messages(
     message per link and round, and in asynchronous mode spreads the total evenly over the ticks. Only the
     last epoch is drawn.
     """
-    stored = [read_costs(run.directory) for run in runs if run.directory is not None]
+    stored = [read_total_costs(run.directory) for run in runs if run.directory is not None]
     costs = [own for own in stored if own is not None]
     has_costs = len(costs) == len(runs)
     every = [error_per_round(run) for run in runs]

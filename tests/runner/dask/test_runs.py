@@ -17,6 +17,7 @@ from vicinal._cli.entry_point import main
 from vicinal.runner import api
 from vicinal.runner._deploy.dask import run as placing
 from vicinal.runner._deploy.dask import worker_tasks
+from vicinal.runner._record.costs import read_costs
 from vicinal.topologies import load_scenario
 
 pytestmark = [pytest.mark.broker, pytest.mark.processes]
@@ -164,3 +165,24 @@ def test_a_worker_with_another_version_is_named(url, capsys, monkeypatch):
 )
 def test_incompatible_options_are_refused(capsys, arguments, expected):
     assert expected in refused(capsys, *arguments)
+
+
+def test_agents_on_workers_have_one_blas_thread_and_report_what_they_sent(url, monkeypatch, capsys):
+    monkeypatch.setenv("OPENBLAS_NUM_THREADS", "2")
+    Path("on_workers.py").write_text(
+        "import os\n"
+        "from vicinal.mechanisms import Say\n"
+        "def agent(config):\n"
+        "    yield Say(1.5, to={'nobody': 1})\n"
+        "    return int(os.environ['OPENBLAS_NUM_THREADS'])\n"
+    )
+    Path("pair.toml").write_text(
+        'topology.edges = [["a", "b"]]\nrecord.plot = false\n'
+        'mechanism = { name = "protocol", function = "on_workers:agent" }\n'
+    )
+    assert main(["run", "pair.toml", "--workers", url, "--hosts", "1", "--json"]) == 0
+    printed = capsys.readouterr()
+    result = json.loads(printed.out)
+    assert result["values"] == {"a": 1, "b": 1}
+    assert "agent a sent a message to 'nobody'" in " ".join(printed.err.split())
+    assert read_costs(Path(result["run_dir"])).bytes.tolist() == [9, 9]

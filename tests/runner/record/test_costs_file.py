@@ -4,7 +4,13 @@ import numpy as np
 import pyarrow.parquet as pq
 import pytest
 
-from vicinal.runner._record.costs import Costs, read_costs, write_costs
+from vicinal.runner._record.costs import (
+    Costs,
+    read_costs,
+    read_total_costs,
+    write_costs,
+    write_costs_by_agent,
+)
 from vicinal.runner.errors import UserError
 
 ROWS = {"b": [(1, 2, 30), (0, 2, 20)], "a": [0, 1, 5, 3, 1, 7], "silent": []}
@@ -51,3 +57,14 @@ def test_a_data_file_of_the_user_with_the_same_name_is_neither_read_nor_replaced
     write_costs(tmp_path, Costs.from_rows(ROWS))
     assert read_costs(tmp_path).bytes.sum() == 62
     assert (tmp_path / "costs.parquet").read_bytes() == b"tariffs"
+
+
+def test_costs_are_written_and_summed_in_pieces(tmp_path, monkeypatch):
+    monkeypatch.setattr("vicinal.runner._record.costs._PIECE_ROWS", 2)
+    rows = {"a": [[0, 1, 9]], "b": [[0, 2, 18], [1, 2, 4]], "c": [], "d": [[1, 1, 5], [2, 1, 7]]}
+    write_costs_by_agent(tmp_path, ((agent, np.array(own)) for agent, own in rows.items()))
+    whole = read_costs(tmp_path)
+    assert [whole.agents[k] for k in whole.agent] == ["a", "b", "b", "d", "d"]
+    totals = read_total_costs(tmp_path)
+    assert totals.messages.tolist() == [3, 3, 1]
+    assert totals.bytes.tolist() == [27, 9, 7]
