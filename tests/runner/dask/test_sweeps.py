@@ -100,12 +100,13 @@ def call_after_first_row(monkeypatch, action):
     monkeypatch.setattr(FinishedCells, "add", add_and_act)
 
 
-def test_rows_equal_those_of_a_local_sweep_also_for_errors(url, scenario):
+def test_rows_equal_those_of_a_local_sweep_with_their_curves_and_errors(url, scenario):
     grid = {"mechanism.rules.fault": ["", "raise"], "faults.loss": [0.0, 0.2]}
-    remote = sweep(scenario, grid, seeds=2, workers=url, out="remote")
-    assert remote == sweep(scenario, grid, seeds=2, out="local")
+    remote = sweep(scenario, grid, seeds=2, curves=True, workers=url, out="remote")
+    assert remote == sweep(scenario, grid, seeds=2, curves=True, out="local")
     assert [row["kept"] for row in remote] == [True] * 4 + [None] * 4
     assert str(Path(scenario).with_name("swept_mean.py")) in remote[-1]["error"]
+    assert len(remote[0]["curve.error"]) > 1
 
 
 def test_a_run_that_ends_its_process_twice_is_an_error_and_spares_the_worker(url, cluster, scenario):
