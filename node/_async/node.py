@@ -179,7 +179,8 @@ class Node:
 def _list_entries(measurements: Mapping[str, Any]) -> Iterator[tuple[str, Any]]:
     """Yield the name and value of each measurement, and of an array those of each entry."""
     for name, value in measurements.items():
-        if not (isinstance(value, list | tuple) or getattr(value, "shape", ())):
+        shape = getattr(value, "shape", ())
+        if not (isinstance(value, list | tuple) or shape):
             yield name, value
             continue
         import numpy as np

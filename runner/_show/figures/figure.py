@@ -120,8 +120,8 @@ def overview_panel_names(run: PlottedRun) -> tuple[str, ...]:
 def default_panel_names(runs: Sequence[PlottedRun], x: Sequence[str] = ()) -> list[str]:
     """Return the names of the panels to draw when the user names none. ``x`` and bands ask for curves."""
     if x or runs[0].in_band:
-        keys = [] if any(map(_shows_convergence, runs)) else _common_curve_keys(runs)
-        return keys or ["convergence"]
+        curves = [] if any(map(_shows_convergence, runs)) else _common_curve_keys(runs)
+        return curves or ["convergence"]
     outcome = (
         ["outcome"]
         if any(map(_needs_outcome_panel, runs)) and outcome_panels.list_outcome_panels(runs, ())

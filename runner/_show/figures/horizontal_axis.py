@@ -37,7 +37,9 @@ def parse_axes(x: str | Sequence[str] | None, option: str = "") -> tuple[str, ..
     Raises:
         UserError: if one is not in ``X_AXES``.
     """
-    names = () if x is None else (x,) if isinstance(x, str) or not hasattr(x, "__iter__") else tuple(x)
+    if x is None:
+        return ()
+    names = [str(x)] if isinstance(x, str) or not hasattr(x, "__iter__") else list(x)
     for name in names:
         if name not in X_AXES:
             raise UserError(
@@ -110,7 +112,7 @@ def _place_in_time(run: PlottedRun) -> PlottedRun:
         numbers = np.arange(seconds.size)
     else:
         numbers, seconds = clock.date_rounds(record)
-    return replace(run, record=record, locate=lambda rounds: np.interp(rounds, numbers, seconds))
+    return replace(run, record=record, locate=lambda rounds: np.asarray(np.interp(rounds, numbers, seconds)))
 
 
 def require_common_clock(runs: Sequence[PlottedRun]) -> ClockKind:

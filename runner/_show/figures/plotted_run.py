@@ -26,6 +26,7 @@ if TYPE_CHECKING:
 
     from numpy.typing import NDArray
 
+    from vicinal.runner._record.columns import Integers
     from vicinal.runner._record.timeline import RecordClock
     from vicinal.topologies import LoadedScenario
 
@@ -35,9 +36,7 @@ class ForwardFilledRecord(record.Record):
     value.
     """
 
-    def series(
-        self, name: str, epoch: int | None = None
-    ) -> tuple[record.Integers, record.Vector, tuple[str, ...]]:
+    def series(self, name: str, epoch: int | None = None) -> tuple[Integers, record.Vector, tuple[str, ...]]:
         """Return a measurement by round and agent, filling each gap with the agent's previous value. NaN
         remains only before an agent's first value.
         """
@@ -71,7 +70,7 @@ class PlottedRun:
     ended: bool = True
     directory: Path | None = None
     in_band: bool = False
-    locate: Callable[[record.Integers], NDArray[Any]] = np.asarray
+    locate: Callable[[Integers], NDArray[Any]] = np.asarray
 
     def __post_init__(self) -> None:
         if records_initial_values(self.loaded.spec):

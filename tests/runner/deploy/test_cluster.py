@@ -205,6 +205,13 @@ def test_a_quota_that_is_too_small_is_named(play, lab):
     assert left(lab) == []
 
 
+def test_a_pod_that_fits_no_node_is_named(play, lab):
+    allow(lab, "edit")
+    played = play(namespace=lab, hosts=1, memory=["broker=4096G"])
+    until(lambda: "--memory broker=SIZE" in played.said, played.process)
+    assert re.search(r"pod broker-\S+ reserves 4Ti of memory and fits no node", played.said), played.said
+
+
 @pytest.mark.parametrize(("option", "pod"), [("20M", "agents-0"), ("recorder=20M", "recorder")])
 def test_a_pod_that_runs_out_of_memory_ends_the_run(play, lab, option, pod):
     allow(lab, "edit")
