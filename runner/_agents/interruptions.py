@@ -24,8 +24,14 @@ if TYPE_CHECKING:
 __tracebackhide__ = is_verdict
 
 # The signals of time limits, and of requests to stop. Asking for all signals would slow down short runs.
-_NAMES = "SIGALRM SIGPROF SIGXCPU SIGINT SIGBREAK SIGTERM SIGHUP SIGQUIT SIGUSR1 SIGUSR2"
+_NAMES = "SIGXCPU SIGINT SIGBREAK SIGTERM SIGHUP SIGQUIT SIGUSR1 SIGUSR2"
 _SIGNALS = [getattr(signal, name) for name in _NAMES.split() if hasattr(signal, name)]
+# A timer is a limit from outside only if it already runs. An agent or a condition may set one for itself.
+_TIMERS = (
+    {signal.SIGALRM: signal.ITIMER_REAL, signal.SIGPROF: signal.ITIMER_PROF}
+    if hasattr(signal, "setitimer")
+    else {}
+)
 
 
 @contextlib.contextmanager
@@ -69,7 +75,8 @@ def pass_on_interruptions(clock: VirtualClock) -> Iterator[None]:
 
 def _list_own_handlers() -> dict[int, Any]:
     """Return the program's handlers by signal. Python's own raises ``KeyboardInterrupt``, which gets out."""
-    handlers = {number: signal.getsignal(number) for number in _SIGNALS}
+    timed = [number for number, timer in _TIMERS.items() if signal.getitimer(timer)[0]]
+    handlers = {number: signal.getsignal(number) for number in (*_SIGNALS, *timed)}
     return {
         number: handler
         for number, handler in handlers.items()

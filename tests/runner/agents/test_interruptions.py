@@ -83,3 +83,25 @@ def test_an_agent_that_calls_pytest_fail_has_failed():
 
     with pytest.raises(Failure, match="raised Failed: my own"):
         Simulation(EDGE, agent).run()
+
+
+@pytest.mark.skipif(not hasattr(signal, "setitimer"), reason="needs timer signals")
+@pytest.mark.parametrize("from_outside", [False, True])
+def test_only_a_timer_that_already_runs_is_an_interruption(from_outside):
+    def on_timer(number, frame):
+        raise TimeoutError("time is up")
+
+    async def agent(node):
+        try:
+            signal.raise_signal(signal.SIGPROF)
+        except TimeoutError:
+            return "fallback"
+
+    previous = signal.signal(signal.SIGPROF, on_timer)
+    signal.setitimer(signal.ITIMER_PROF, 1000 if from_outside else 0)
+    try:
+        with pytest.raises(TimeoutError) if from_outside else contextlib.nullcontext():
+            assert Simulation(EDGE, agent).run().results == {"a": "fallback", "b": "fallback"}
+    finally:
+        signal.setitimer(signal.ITIMER_PROF, 0)
+        signal.signal(signal.SIGPROF, previous)
