@@ -123,20 +123,20 @@ class _Bindings:
         stand_ins = list(_build_stand_ins())
         self._by_id = {id(function): each for each in stand_ins for function in (each, each.real)}
         self._lock = threading.Lock()
-        self._simulations = 0
+        self._simulations: set[object] = set()
         self._searched: dict[str, ModuleType] = {}  # the modules by name
         self._places: list[tuple[dict[str, Any], str]] = []  # a module's namespace, and a name in it
 
-    def replace(self) -> None:
+    def replace(self, simulation: object) -> None:
         with self._lock:
-            self._simulations += 1
+            self._simulations.add(simulation)
             random.Random.seed = _seed_generator  # type: ignore[method-assign]
             for namespace, name, stand_in in self._list_bindings():
                 namespace[name] = stand_in
 
-    def restore(self) -> None:
+    def restore(self, simulation: object) -> None:
         with self._lock:
-            self._simulations -= 1
+            self._simulations.discard(simulation)
             if not self._simulations:
                 random.Random.seed = _REAL_SEED  # type: ignore[method-assign]
                 for namespace, name, stand_in in self._list_bindings():
@@ -174,8 +174,13 @@ _BINDINGS = _Bindings()
 @contextlib.contextmanager
 def replace_clocks_and_randomness() -> Iterator[None]:
     """Put the stand-ins in place of the real functions, and restore those afterwards."""
+    simulation = object()
     try:
-        _BINDINGS.replace()
+        _BINDINGS.replace(simulation)
         yield
     finally:
-        _BINDINGS.restore()
+        try:
+            _BINDINGS.restore(simulation)
+        except BaseException:  # Ctrl-C or a time limit has struck halfway
+            _BINDINGS.restore(simulation)
+            raise

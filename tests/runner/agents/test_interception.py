@@ -18,6 +18,7 @@ import pytest
 from tests.runner.agents import udp_library
 from vicinal._cli.entry_point import main
 from vicinal.agents import Failure, Nondeterministic, Simulation, explore, launch
+from vicinal.runner._agents.interception import stand_ins
 from vicinal.runner._agents.interception.stand_ins import EPOCH
 
 PAIR = [("client", "server")]
@@ -120,6 +121,17 @@ def test_everything_is_restored_after_an_exception_and_between_steps(tmp_path, m
         keys.add(library.KEY)
     assert (list_functions(), random.getstate()) == (before, state)
     assert (len(reasons), len(keys)) == (1, 2)
+
+
+def test_everything_is_restored_if_the_restoring_is_interrupted(monkeypatch):
+    def interrupt_once():
+        monkeypatch.undo()
+        raise KeyboardInterrupt
+
+    before = list_functions()
+    with pytest.raises(KeyboardInterrupt), stand_ins.replace_clocks_and_randomness():
+        monkeypatch.setattr(stand_ins._BINDINGS, "_search_new_modules", interrupt_once)
+    assert list_functions() == before
 
 
 def test_logging_conditions_and_other_threads_keep_the_real_clock(caplog):
