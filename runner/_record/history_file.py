@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from vicinal.broker import codec
 from vicinal.node._async.history import CompleteHistory, Operation
+from vicinal.node._process.async_agents.history_log import tag_sequences, untag_sequences
 from vicinal.runner._record.files import write_file_atomically
 from vicinal.runner.errors import UserError
 
@@ -22,7 +23,8 @@ _FORMAT = 1
 
 def write_history(directory: Path, operations: Iterable[Operation]) -> None:
     """Write the operations in the order of their calls."""
-    rows = [vars(operation) for operation in sorted(operations, key=lambda operation: operation.called)]
+    ordered = sorted(operations, key=lambda operation: operation.called)
+    rows = [tag_sequences(vars(operation)) for operation in ordered]
     data = codec.pack({"format": _FORMAT, "operations": rows}, typed_arrays=True)
     write_file_atomically(directory / HISTORY_FILE, data)
 
@@ -46,6 +48,6 @@ def read_history(directory: Path) -> CompleteHistory:
         content = codec.unpack(data, len(data), typed_arrays=True)
         if content["format"] != _FORMAT:
             raise UserError(f"{path}: format {content['format']!r:.20}; this version reads format {_FORMAT}")
-        return CompleteHistory(Operation(**row) for row in content["operations"])
-    except (codec.Malformed, KeyError, TypeError):
+        return CompleteHistory(Operation(**untag_sequences(row)) for row in content["operations"])
+    except (codec.Malformed, KeyError, TypeError, ValueError):
         raise UserError(f"{path}: truncated, or not a history; {expected}") from None

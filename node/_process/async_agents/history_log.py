@@ -22,6 +22,7 @@ if TYPE_CHECKING:
 # too, but on Windows before Python 3.13 it moves only every 16 ms.
 read_shared_clock = time.perf_counter
 _SIZE = struct.Struct("<Q")
+_SEQUENCES = {"list": list, "tuple": tuple}
 
 
 class HistoryLog:
@@ -49,11 +50,11 @@ class HistoryLog:
         """Save a call, and return the function that records its result."""
         number = next(self._numbers)
         _require_plain(args, f"the arguments of the operation {name!r}")
-        self._append(_encode_entry("call", number, read_shared_clock(), name, args))
+        self._append(_encode_entry("call", number, read_shared_clock(), name, tag_sequences(args)))
 
         def record_return(result: object) -> None:
             _require_plain(result, f"the result of the operation {name!r}")
-            self._returns.append(_encode_entry("return", number, read_shared_clock(), result))
+            self._returns.append(_encode_entry("return", number, read_shared_clock(), tag_sequences(result)))
             self._on_return()
 
         return record_return
@@ -85,11 +86,30 @@ def read_history_logs(agent: str, folder: Path, origin: float, end: float) -> It
                 break
             if kind == "call":
                 name, args = details
-                operations[number] = Operation(agent, name, args, at - origin)
+                operations[number] = Operation(agent, name, untag_sequences(args), at - origin)
             else:
                 operations[number].returned = at - origin
-                operations[number].result = details[0]
+                operations[number].result = untag_sequences(details[0])
         yield from operations.values()
+
+
+def tag_sequences(value: object) -> object:
+    """Begin each list with "list" and each tuple with "tuple", because the codec would make them alike."""
+    if isinstance(value, list | tuple):
+        return ("list" if isinstance(value, list) else "tuple", *map(tag_sequences, value))
+    if isinstance(value, dict):
+        return {key: tag_sequences(item) for key, item in value.items()}
+    return value
+
+
+def untag_sequences(value: object) -> Any:
+    """Undo ``tag_sequences`` on a decoded value."""
+    if isinstance(value, tuple):
+        tag, *items = value
+        return _SEQUENCES[tag](map(untag_sequences, items))
+    if isinstance(value, dict):
+        return {key: untag_sequences(item) for key, item in value.items()}
+    return value
 
 
 def _require_plain(value: object, what: str) -> None:

@@ -11,6 +11,7 @@ from vicinal._cli.entry_point import main
 from vicinal.agents import Failure, Snapshot, launch
 from vicinal.node._async.history import CompleteHistory
 from vicinal.node._process.async_agents.history_log import HistoryLog, read_history_logs
+from vicinal.runner._record.history_file import read_history, write_history
 
 PAIR = [("client", "server")]
 SCENARIO = """
@@ -30,7 +31,7 @@ def test_a_killed_client_loses_no_call_and_the_correct_store_passes():
     history = launch(PAIR, register, history=True, eventually=[consistent]).history
     calls = [(op.name, op.args, op.returned is not None) for op in history]
     assert calls == [
-        ("write", ((1, b"one"),), True),
+        ("write", ([1, b"one"],), True),
         ("write", (2,), True),
         ("write", (3,), False),
         ("read", (), True),
@@ -78,6 +79,16 @@ def test_a_kill_at_any_byte_leaves_calls_open_or_absent(tmp_path):
         file.write_bytes(data[:size])
         stages.append(tuple(op.result for op in read_history_logs("a", tmp_path, 0.0, math.inf)))
     assert list(dict.fromkeys(stages)) == [(), (None,), (5,)]
+
+
+def test_a_model_gets_lists_and_tuples_as_in_a_simulation(tmp_path):
+    value = [1, (2, []), {"key": ["tuple", ()]}]
+    log = open_log(tmp_path)
+    log.record_call("a", "swap", (value,))(value)
+    log.save_returns()
+    write_history(tmp_path, read_history_logs("a", tmp_path, 0.0, math.inf))
+    (operation,) = read_history(tmp_path)
+    assert (operation.args, operation.result) == ((value,), value)
 
 
 @pytest.mark.parametrize("value", [{1}, {1: 2}, 2**70])
