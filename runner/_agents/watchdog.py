@@ -53,10 +53,18 @@ def watch_for_endless_steps(step_timeout: float | None = None) -> Iterator[None]
             where = locate_agent_code()
             loop.interrupt(StepTooLong(f"computed for {limit:g} CPU seconds{where}"))
 
-    signal.signal(signal.SIGVTALRM, on_tick)
-    signal.setitimer(signal.ITIMER_VIRTUAL, limit / _TICKS, limit / _TICKS)
     try:
+        signal.signal(signal.SIGVTALRM, on_tick)
+        signal.setitimer(signal.ITIMER_VIRTUAL, limit / _TICKS, limit / _TICKS)
         yield
     finally:
-        signal.setitimer(signal.ITIMER_VIRTUAL, 0)
-        signal.signal(signal.SIGVTALRM, signal.SIG_DFL)
+        try:
+            _stop_watching()
+        except BaseException:  # Ctrl-C or a time limit has struck halfway
+            _stop_watching()
+            raise
+
+
+def _stop_watching() -> None:
+    signal.setitimer(signal.ITIMER_VIRTUAL, 0)
+    signal.signal(signal.SIGVTALRM, signal.SIG_DFL)

@@ -105,3 +105,24 @@ def test_only_a_timer_that_already_runs_is_an_interruption(from_outside):
     finally:
         signal.setitimer(signal.ITIMER_PROF, 0)
         signal.signal(signal.SIGPROF, previous)
+
+
+@pytest.mark.skipif(not hasattr(signal, "setitimer"), reason="needs timer signals")
+@pytest.mark.parametrize("stopping", [False, True])
+def test_an_interruption_leaves_no_watchdog_behind(monkeypatch, stopping):
+    setitimer = signal.setitimer
+
+    async def agent(node):
+        pass
+
+    def interrupt_once(timer, seconds, *interval):
+        setitimer(timer, seconds, *interval)
+        if stopping == (seconds == 0):
+            monkeypatch.undo()
+            raise KeyboardInterrupt
+
+    monkeypatch.setattr(signal, "setitimer", interrupt_once)
+    with pytest.raises(KeyboardInterrupt):
+        Simulation(EDGE, agent).run()
+    assert signal.getsignal(signal.SIGVTALRM) == signal.SIG_DFL
+    assert signal.getitimer(signal.ITIMER_VIRTUAL) == (0, 0)
