@@ -24,7 +24,7 @@ MECHANISMS = sorted(path.parent for path in (ROOT / "mechanisms").glob("*/mechan
 STANDARD_FOLDERS = {"_protocol", "_scenario", "_evaluation", "_experiments", "_standing"}
 # These mechanism names may appear outside mechanisms/, because they are also ordinary words: a JSON key, a
 # scale, an XML element, a column name or an extra of the package.
-WORDS = {"summary", "linear", "consensus", "network", "bandwidth", "convex"}
+WORDS = {"summary", "linear", "consensus", "network", "bandwidth", "convex", "items"}
 
 
 def modules(*folders):
