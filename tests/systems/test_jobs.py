@@ -21,6 +21,11 @@ ENDLESS = (
     "--set=environment.eta=1000.0",
     "--set=stopping.tolerance=1e-9",
 )
+OWN_SCENARIO = """
+topology = { edges = [["a", "b"]] }
+environment.values = { a = { x = 0.1 }, b = { x = 0.7 } }
+mechanism = { name = "protocol", function = "users_code:average" }
+"""
 
 
 def outcome(result):
@@ -69,11 +74,7 @@ def test_loss_a_crash_and_a_killed_broker_do_not_change_the_outcome(user, small_
 
 
 def test_protocol_function_gives_the_bits_of_lockstep(user):
-    (user.folder / "mine.toml").write_text(
-        'topology = { edges = [["a", "b"]] }\n'
-        "environment.values = { a = { x = 0.1 }, b = { x = 0.7 } }\n"
-        'mechanism = { name = "protocol", function = "users_code:average" }\n'
-    )
+    (user.folder / "mine.toml").write_text(OWN_SCENARIO)
     results = user.result_of("mine.toml")["values"]
     assert results == pytest.approx({"a": 0.4, "b": 0.4}, abs=1e-6)  # the gap halves in each round
     assert results == user.result_of("mine.toml", "--lockstep")["values"]
@@ -133,15 +134,22 @@ def test_killed_runner_leaves_no_process_or_store_although_agents_spin(user, tmp
     "command", ["compose", "compose --self-contained --with-dockerfile", "deploy kubernetes"]
 )
 def test_project_has_unix_line_ends_and_can_be_written_again(user, command):
-    for _ in range(2):
-        user.run("vicinal", *command.split(), *SMALL, "--out", "project")
     project = user.folder / "project"
+    (project / "mine").mkdir(parents=True)
+    (project / "mine" / "mine.toml").write_text(OWN_SCENARIO, newline="\n")
+    (project / "mine" / "users_code.py").write_text((user.folder / "users_code.py").read_text(), newline="\n")
+    for _ in range(2):
+        user.run("vicinal", *command.split(), project / "mine" / "mine.toml", "--out", "project")
     files = {
-        path: path.read_bytes() for path in project.rglob("*") if path.is_file() and path.suffix != ".whl"
+        path: path.read_bytes()
+        for path in project.rglob("*")
+        if path.is_file() and path.suffix not in (".whl", ".pyc")
     }
     assert project / "play.sh" in files
     assert [path for path, content in files.items() if b"\r" in content] == []
-    assert [path for path, content in files.items() if re.search(rb"(secrets|\.)\\+\w{3}", content)] == []
+    assert [
+        path for path, content in files.items() if re.search(rb"(secrets|mine|\.)\\+\w{3}", content)
+    ] == []
     assert not list(project.glob(".secrets-*"))
 
 
