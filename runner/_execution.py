@@ -9,7 +9,7 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from vicinal.interface._message_hashes import HASHING_PROTOCOL, run_and_hash_messages, take_traces
+from vicinal.interface._message_hashes import HASHING_PROTOCOL, run_and_hash_messages, split_off_traces
 from vicinal.runner._judge.components import MembershipLog
 from vicinal.runner._judge.run_statistics import RunReports
 from vicinal.runner._record import directory
@@ -56,7 +56,9 @@ async def execute_scenario(
         else:
             ended = await _run_over_broker(loaded, run_id, run_dir, broker, chosen)
     if chosen._traces is not None:
-        chosen._traces.update(take_traces(ended.reports))
+        reports, traces = split_off_traces(ended.reports)
+        chosen._traces.update(traces)
+        return replace(ended, reports=reports)
     return ended
 
 

@@ -41,14 +41,15 @@ def run_and_hash_messages(config: AgentConfig, resume: object = None) -> Protoco
     return {"result": result, "hashes": hashes, "agents": agents}
 
 
-def take_traces(reports: Mapping[str, dict[str, Any]]) -> dict[str, dict[str, Any]]:
-    """Return what ``run_and_hash_messages`` returned, by agent, and put each protocol's own result in its
-    place in the final reports.
+def split_off_traces(
+    reports: Mapping[str, Mapping[str, Any]],
+) -> tuple[dict[str, Mapping[str, Any]], dict[str, dict[str, Any]]]:
+    """Return the final reports with each protocol's own result, and what ``run_and_hash_messages`` returned
+    in its place, both by agent.
     """
     traces = {agent: report["result"] for agent, report in reports.items() if report["result"] is not None}
-    for agent, trace in traces.items():
-        reports[agent]["result"] = trace["result"]
-    return traces
+    restored = {agent: {**reports[agent], "result": trace["result"]} for agent, trace in traces.items()}
+    return {**reports, **restored}, traces
 
 
 def _hash_message(say: Say) -> str:
