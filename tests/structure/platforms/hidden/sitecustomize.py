@@ -46,6 +46,7 @@ def refuse_signal_handler(*arguments):
 
 
 hide(LINUX)
+os.environ["VICINAL_START"] = "spawn"  # the default on both systems
 if os.environ["PRETEND_SYSTEM"] == "windows":
     # ``os.statvfs`` stays, because ``shutil.disk_usage`` needs it here.
     # Import asyncio first, because it selects its POSIX implementation by sys.platform.
