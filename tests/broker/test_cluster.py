@@ -55,6 +55,7 @@ def is_leader(server):
     return "Self is new JetStream cluster metadata leader" in server.log or "$MQTT_sess'" in server.log
 
 
+@pytest.mark.extended("starts real processes")
 async def test_only_neighbours_exchange_messages_across_servers(grants, make):
     async with cluster(grants) as servers:
         a, b, c = [

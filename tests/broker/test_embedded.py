@@ -188,6 +188,7 @@ async def test_free_port_taken_at_the_last_moment_is_replaced(server, monkeypatc
     assert list(scratch.iterdir()) == []
 
 
+@pytest.mark.extended("starts real processes")
 async def test_port_taken_by_another_responding_broker_is_replaced(server, monkeypatch):
     async with EmbeddedBroker([], server) as other:
         find, found = embedded.find_free_port, [other.address.port]
@@ -269,6 +270,7 @@ async def test_server_does_not_survive_its_guard(server, scratch):
     assert list(scratch.iterdir()) == []
 
 
+@pytest.mark.extended("starts real processes")
 async def test_terminated_guard_stops_the_server(server):
     async with EmbeddedBroker([], server) as broker:
         os.kill(broker._started._guard.pid, signal.SIGTERM)
@@ -277,6 +279,7 @@ async def test_terminated_guard_stops_the_server(server):
         assert not runs(broker.pid)
 
 
+@pytest.mark.extended("starts real processes")
 async def test_stubborn_server_is_killed(monkeypatch, scratch, heard_first, tmp_path_factory):
     program = tmp_path_factory.mktemp("bin") / "nats-server"
     program.write_text(
@@ -294,6 +297,7 @@ async def test_stubborn_server_is_killed(monkeypatch, scratch, heard_first, tmp_
     assert list(scratch.iterdir()) == []
 
 
+@pytest.mark.extended("starts real processes")
 async def test_wait_ended_may_be_abandoned(server):
     async with EmbeddedBroker([], server) as broker:
         waiting = asyncio.create_task(broker.wait_ended())
@@ -325,6 +329,7 @@ async def speaker(address):
         await transport.close()
 
 
+@pytest.mark.extended("starts real processes")
 async def test_broker_moves_its_store_when_it_cannot_be_written(tmp_path, scratch, monkeypatch):
     memory = tmp_path / "memory"
     memory.mkdir()
@@ -348,6 +353,7 @@ async def test_broker_moves_its_store_when_it_cannot_be_written(tmp_path, scratc
     assert {path.name for path in scratch.iterdir()} == {"memory", "limited-server"}
 
 
+@pytest.mark.extended("starts real processes")
 async def test_server_that_cannot_create_a_store_restarts_in_another_directory(
     tmp_path, scratch, monkeypatch
 ):
@@ -368,6 +374,7 @@ async def test_server_that_cannot_create_a_store_restarts_in_another_directory(
         assert list(memory.iterdir()) == []
 
 
+@pytest.mark.extended("starts real processes")
 async def test_store_failure_is_detected_only_from_the_servers_own_log_lines(scratch, tmp_path_factory):
     said = "[ERR] JetStream failed to store a msg on stream 's': no space left on device"
     quoted = (
@@ -389,6 +396,7 @@ async def test_store_failure_is_detected_only_from_the_servers_own_log_lines(scr
         await run.stop_and_clean_up()
 
 
+@pytest.mark.extended("starts real processes")
 async def test_growing_log_keeps_only_its_tail(monkeypatch, scratch, tmp_path_factory):
     program = tmp_path_factory.mktemp("bin") / "nats-server"
     program.write_text(
@@ -410,6 +418,7 @@ async def test_growing_log_keeps_only_its_tail(monkeypatch, scratch, tmp_path_fa
     assert list(scratch.iterdir()) == []
 
 
+@pytest.mark.extended("starts real processes")
 async def test_long_final_output_of_the_server_is_read_completely(monkeypatch, scratch, tmp_path_factory):
     program = tmp_path_factory.mktemp("bin") / "nats-server"
     program.write_text(
@@ -453,6 +462,7 @@ asyncio.run(main())
 """
 
 
+@pytest.mark.extended("starts real processes")
 async def test_server_does_not_survive_a_killed_owner_even_with_forked_children():
     owner = await asyncio.create_subprocess_exec(
         sys.executable, "-c", textwrap.dedent(OWNER), stdout=asyncio.subprocess.PIPE

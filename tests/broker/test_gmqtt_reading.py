@@ -72,6 +72,7 @@ def packet(topic: str, payload: bytes, retain: bool) -> bytes:
     return _encode_publish_header(topic, len(payload), retain) + payload
 
 
+@pytest.mark.extended("tries many random examples")
 @given(messages, st.data())
 def test_any_split_of_the_stream_gives_the_same_messages(sent, data):
     stream = PINGRESP.join(packet(*message) for message in sent)
@@ -81,6 +82,7 @@ def test_any_split_of_the_stream_gives_the_same_messages(sent, data):
     assert received == [(topic, payload) for topic, payload, _ in sent]
 
 
+@pytest.mark.extended("tries many random examples")
 @given(messages)
 def test_byte_by_byte(sent):
     stream = b"".join(packet(topic, payload[:300], retain) for topic, payload, retain in sent)

@@ -65,6 +65,7 @@ def test_builders_agree_with_parse(run, src, dst):
     assert Topic.parse(topics.to(run, src, dst)) == Topic(run, src, topics.TO, dst)
 
 
+@pytest.mark.extended("tries many random examples")
 @given(st.one_of(st.text(), st.lists(st.text("ab/+#. \n-to", max_size=6)).map("/".join)))
 @example("r/a/say\n")
 @example("r/a/say/")
@@ -79,11 +80,13 @@ def test_any_text_parses_or_is_a_bad_topic(text):
     assert str(parsed) == text
 
 
+@pytest.mark.extended("tries many random examples")
 @given(value)
 def test_value_unpacks_to_itself(each):
     assert is_bit_identical(each, unpack(pack(each)))
 
 
+@pytest.mark.extended("tries many random examples")
 @given(level, level, count, count, count, count, st.text(max_size=20), value, value)
 def test_message_decodes_to_itself(run, src, incarnation, since, epoch, round_, kind, body, told):
     prefix = Prefix(run, src, incarnation, since)
@@ -122,6 +125,7 @@ def test_any_bytes_decode_or_are_malformed(payload):
     survives(payload)
 
 
+@pytest.mark.extended("tries many random examples")
 @given(
     st.builds(
         encode, st.builds(Prefix, level, level, count), count, count, level, value.filter(codec.is_all_finite)
@@ -190,6 +194,7 @@ def test_a_count_out_of_range_is_malformed(at, number):
     assert caught.value.kind == "header"
 
 
+@pytest.mark.extended("tries many random examples")
 @given(st.booleans(), st.lists(st.integers(0, 9), min_size=1, max_size=2))
 def test_retransmitted_messages_round_trip(asks, rounds):
     payloads = [encode(Prefix("r", "a", 0), 0, k, "k", (k, 0.5)) for k in rounds]

@@ -32,6 +32,7 @@ def validator():
     return Draft202012Validator(build_schema())
 
 
+@pytest.mark.further_cases(core=["apex-allocation"])
 @pytest.mark.parametrize(
     "name",
     sorted({fill_default_plugins(data)["mechanism"]["name"] for data in EXAMPLES.values()} - {"consensus"}),
@@ -45,6 +46,7 @@ def test_a_template_states_the_problem_of_its_example(name, validator):
     assert mine.resolved() | {"name": "", "title": ""} == example.resolved() | {"name": "", "title": ""}
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_new_scenario_runs_and_its_run_can_be_shown_checked_and_swept(capsys):
     assert main(["new", "mine"]) == 0
     Draft202012Validator.check_schema(json.loads(Path("vicinal.schema.json").read_text()))
@@ -66,6 +68,7 @@ def test_the_gossip_template_gives_each_agent_a_number(validator):
     assert (result.passed, list(result.expected)) == (True, [20.0])
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_the_async_template_brings_its_agent_and_overwrites_none(validator):
     assert main(["new", "mine.toml", "--mechanism", "async"]) == 0
     validator.validate(tomllib.loads(Path("mine.toml").read_text("utf-8")))
@@ -106,6 +109,7 @@ mechanism.name = "tests.runner.deviate.textbook:FirstPrice"
         assert load_scenario("auction.toml").private == {"Ben_K": {"value": 8.0}, "Zoe": {"value": 10.0}}
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_every_command_takes_the_newest_run_of_a_folder(capsys):
     result = vicinal.run("star-9", lockstep=True, plot=False)
     lie = (

@@ -32,6 +32,7 @@ def vicinal(*arguments, out=subprocess.PIPE, err=subprocess.PIPE, unbuffered=Fal
         )
 
 
+@pytest.mark.extended("starts another program")
 @needs_full
 @pytest.mark.parametrize("unbuffered", [False, True])
 @pytest.mark.parametrize("command", [("scenarios",), ("show", "star-9", "--json"), ("--help",)])
@@ -41,6 +42,7 @@ def test_a_full_standard_output_is_one_line_and_exit_code_2(command, unbuffered)
     assert ended.returncode == 2
 
 
+@pytest.mark.extended("starts another program")
 @needs_full
 def test_the_run_directory_is_complete_when_standard_output_is_full(tmp_path):
     out = tmp_path / "run"
@@ -52,6 +54,7 @@ def test_the_run_directory_is_complete_when_standard_output_is_full(tmp_path):
     assert rounds.size
 
 
+@pytest.mark.extended("starts another program")
 @needs_full
 def test_a_full_standard_error_ends_no_run(tmp_path):
     loud = [word for word in RUN if word != "--quiet"]
@@ -60,12 +63,14 @@ def test_a_full_standard_error_ends_no_run(tmp_path):
     assert json.loads(ended.stdout)["agents"] == 9
 
 
+@pytest.mark.extended("starts another program")
 @needs_full
 def test_exit_code_is_kept_when_both_streams_are_full():
     assert vicinal("scenarios", out=FULL, err=FULL).returncode == 2
     assert vicinal("show", "no-such-scenario", err=FULL).returncode == 2
 
 
+@pytest.mark.extended("starts another program")
 @pytest.mark.parametrize(
     ("command", "code"),
     [(("scenarios",), 0), (RUN, 0), (("show", "no-such-scenario"), 2)],

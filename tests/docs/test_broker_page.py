@@ -12,6 +12,7 @@ from tests.docs.blocks import DOCS, blocks
 from vicinal.broker.embedded import find_free_port, find_server
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.broker
 @pytest.mark.processes
 @pytest.mark.mosquitto

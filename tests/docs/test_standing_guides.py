@@ -125,6 +125,7 @@ class Reader:
         assert {await agent.wait() for agent in self.agents.values()} == {0}
 
 
+@pytest.mark.extended("starts real processes")
 async def test_the_guides_run_from_network_init_to_settle(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     async with contextlib.AsyncExitStack() as stack:

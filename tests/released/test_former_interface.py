@@ -46,6 +46,7 @@ def test_private_paths_in_stored_files_still_resolve(path):
     assert pkgutil.resolve_name(path)
 
 
+@pytest.mark.extended("starts another program")
 def test_a_mechanism_that_overrides_the_former_methods_works_with_every_command(tmp_path):
     code = """
 from vicinal._cli.entry_point import main
@@ -65,6 +66,7 @@ for command in (
     assert len(json.loads((folder / "run/resolved.json").read_text())["environment"]["claims"]) == 10
 
 
+@pytest.mark.extended("starts another program")
 def test_an_undeclared_field_called_payment_counts_as_the_payment(tmp_path):
     folder = shutil.copytree(RELEASE / "auction", tmp_path / "auction")
     command = "deviate auction.toml --agent a02 --strategy exaggerate --size 2 --json"
@@ -107,6 +109,7 @@ def test_star_imports_and_pickles_find_former_names():
     assert pickle.loads(b"cvicinal.mechanisms.laws\nLaw\n.") is Check
 
 
+@pytest.mark.extended("starts another program")
 def test_helpers_and_metrics_may_have_names_that_were_added_later(tmp_path):
     folder = shutil.copytree(RELEASE / "pool", tmp_path / "pool")
     with (folder / "levelling.py").open("a") as module:

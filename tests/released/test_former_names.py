@@ -15,6 +15,7 @@ def python(*arguments: str, folder: object) -> str:
     return done.stdout.strip()
 
 
+@pytest.mark.extended("starts another program")
 @pytest.mark.parametrize(
     ("old", "new"),
     [
@@ -36,11 +37,13 @@ def test_an_old_name_is_the_same_object(old, new, first, tmp_path):
     assert python("-c", code, folder=tmp_path) == "1"
 
 
+@pytest.mark.extended("starts another program")
 def test_an_old_name_can_be_run(tmp_path):
     assert "usage: python -m vicinal.node" in python("-m", "node", "--help", folder=tmp_path)
     assert python("-m", "runner.cli", "--version", folder=tmp_path).startswith("vicinal ")
 
 
+@pytest.mark.extended("starts another program")
 def test_a_module_of_the_user_s_own_comes_first(tmp_path):
     for name in ("runner", "node", "broker", "topologies"):
         (tmp_path / f"{name}.py").write_text("mine = True\n")
@@ -49,6 +52,7 @@ def test_a_module_of_the_user_s_own_comes_first(tmp_path):
     assert python("-m", "vicinal._cli.entry_point", "--version", folder=tmp_path).startswith("vicinal ")
 
 
+@pytest.mark.extended("starts another program")
 def test_every_module_that_moved_is_found_by_its_old_name(tmp_path):
     code = (
         "from importlib import import_module\n"

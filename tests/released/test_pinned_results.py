@@ -34,6 +34,19 @@ def assert_same_outcome(found, pinned, tolerance):
         }
 
 
+@pytest.mark.further_cases(
+    extended=[
+        "apex-allocation-20",
+        "apex-budgeting-4",
+        "apex-voting-31",
+        "fair-grid-100",
+        "network-abilene-18",
+        "network-corn-strategic-5",
+        "network-multicast-9",
+        "network-nsfnet-24",
+        "summary-er-1023",
+    ]
+)
 @pytest.mark.parametrize("scenario", PINNED["outcomes"])
 def test_a_bundled_scenario_keeps_its_outcome(scenario):
     pinned, found = PINNED["outcomes"][scenario], compute_outcome(scenario)
@@ -43,6 +56,7 @@ def test_a_bundled_scenario_keeps_its_outcome(scenario):
     assert_same_outcome(found, pinned, tolerance)
 
 
+@pytest.mark.further_cases(extended=["vote", "vote-default"])
 @pytest.mark.parametrize("decision", PINNED["decisions"])
 def test_a_decision_keeps_its_winners_for_each_seed(decision):
     assert [compute_decision(decision, seed) for seed in SEEDS] == PINNED["decisions"][decision]
@@ -53,6 +67,7 @@ def test_a_simulation_keeps_its_digest_for_each_seed(faults):
     assert [compute_digest(faults, seed) for seed in SEEDS] == PINNED["digests"][faults]
 
 
+@pytest.mark.further_cases(extended=["example"])
 @pytest.mark.parametrize("street", PINNED["streets"])
 def test_a_street_keeps_its_bills(street):
     assert_same_outcome(compute_bills(street), PINNED["streets"][street], BILL_TOLERANCE)
@@ -63,6 +78,9 @@ def test_a_poll_keeps_its_tally_and_winners(poll):
     assert compute_poll(poll) == PINNED["polls"][poll]
 
 
+@pytest.mark.further_cases(
+    extended=["2pc-send-before-log", "lease-pause-after-check", "push-sum-lost-mass", "flood-ack-clears-all"]
+)
 @pytest.mark.vicinal_unchecked
 @pytest.mark.parametrize("exploration", PINNED["explorations"])
 def test_an_exploration_keeps_its_counts_or_its_shrunk_failure(exploration, caplog):
@@ -71,6 +89,7 @@ def test_an_exploration_keeps_its_counts_or_its_shrunk_failure(exploration, capl
     assert ("not checked: explore made fewer than 10 runs" in caplog.text) == is_short
 
 
+@pytest.mark.further_cases(core=["lockstep", "virtual"])
 @pytest.mark.parametrize(
     "mode",
     [
@@ -96,6 +115,7 @@ def test_the_search_for_lies_loses_no_gain(game):
         assert found[agent] >= gain - ROUNDING
 
 
+@pytest.mark.further_cases(core=["tullock"])
 @pytest.mark.parametrize("game", PINNED["equilibria"])
 def test_a_game_keeps_its_equilibria(game):
     pinned = [pytest.approx(reports, rel=ROUNDING) for reports in PINNED["equilibria"][game]]

@@ -62,6 +62,7 @@ def transcript(group):
     return lockstep.run_block(group, observe).results, rounds
 
 
+@pytest.mark.further_cases(core=["0"])
 @pytest.mark.parametrize("seed", range(40))
 def test_arrays_give_the_same_messages_measurements_and_results(seed):
     parts = random_vote(seed)
@@ -73,6 +74,7 @@ def test_separate_components_vote_separately():
     assert transcript(block(parts)) == transcript(separately(parts))
 
 
+@pytest.mark.further_cases(core=["3"])
 @pytest.mark.parametrize("seed", range(40))
 def test_certificates_agree_with_bisection(seed):
     parts = random_vote(seed)
@@ -102,6 +104,7 @@ def test_voters_resume_from_packed_totals_and_from_the_tuples_of_version_0_1(rel
     assert lockstep.run(resumed, {i: p.hears for i, p in parts.items()}).results == whole.results
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_voter_keeps_few_bytes_per_alternative_and_round():
     scores, used = np.random.default_rng(0).random((2, 200)).tolist(), []
     group = separately(parts_of(nx.path_graph(2), scores, rounds=50, revision=2))
@@ -121,6 +124,7 @@ def test_a_sweep_reports_the_largest_certificate(tmp_path):
     assert table["certificate"].tolist() == [max(result.bounds.values())]
 
 
+@pytest.mark.further_cases(core=["apex-voting-31-3"])
 @pytest.mark.parametrize("every", [1, 3, 10])
 @pytest.mark.parametrize("name", ["apex-voting-31", "apex-allocation-20"])
 def test_the_record_from_arrays_is_that_from_messages(name, every, tmp_path):

@@ -32,6 +32,7 @@ def without(weights, i, j):
 sizes = st.tuples(st.integers(2, 5), st.sampled_from((1, 3, 10, 10**9)), st.integers(0, 10**6))
 
 
+@pytest.mark.extended("tries many random examples")
 @settings(max_examples=80)
 @given(sizes)
 def test_the_first_of_all_optimal_assignments_and_what_each_place_costs(drawn):

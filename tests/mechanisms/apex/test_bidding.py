@@ -46,6 +46,7 @@ def test_checksum_distinguishes_rules_rounds_and_sums():
     assert shared_random_number(first, 0) != shared_random_number(first, 1)
 
 
+@pytest.mark.extended("tries many random examples")
 @given(
     st.sampled_from(sorted(BIDDING_RULES)),
     st.integers(1, 12),

@@ -68,6 +68,7 @@ def test_items_with_places_get_the_first_optimum_and_exact_losses(seed):
         places, best = places - fewer[lowest], best - row[lowest]
 
 
+@pytest.mark.further_cases(core=["0"])
 @pytest.mark.parametrize("seed", range(16))
 def test_agents_stepped_together_give_the_same_messages_measurements_and_results(seed):
     rng = np.random.default_rng(seed)
@@ -96,6 +97,7 @@ def test_only_known_rules_are_vectorised(name):
     )
 
 
+@pytest.mark.further_cases(core=["mentees.csv --capacity 2-expected0"])
 @pytest.mark.parametrize(
     ("arguments", "expected"),
     [
@@ -133,6 +135,7 @@ def test_only_the_highest_total_assigns_more_than_400_agents(decide):
     assert total == best_total(scores, [120, 420, 420])
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_long_lottery_names_the_faster_rule(decide):
     Path("many.csv").write_text("Name,A,B\n" + "".join(f"p{k},{k % 7},4\n" for k in range(100)))
     assert "--rule total decides" in decide("assign many.csv --set mechanism.rounds=2")[1]

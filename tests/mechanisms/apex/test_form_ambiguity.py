@@ -210,6 +210,7 @@ def test_a_faulty_table_of_capacities_is_refused(table, message):
         load(CHOICES, "--capacity places.csv")
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_nobody_gets_a_closed_item(capsys):
     parse(CHOICES)
     options = "--capacity 2 --capacity Chess=0 --json --out=run --set=mechanism.rounds=100"

@@ -78,6 +78,7 @@ def test_a_charge_is_what_the_others_lose():
         assert 0.0 <= found <= voting_lottery.charge_upper_bound(bid, beta)
 
 
+@pytest.mark.extended("tries many random examples")
 @settings(max_examples=50)
 @given(st.floats(1e-3, 200.0), st.floats(0.2, 30.0), st.integers(0, 999))
 def test_utility_and_charge_grow_with_the_bid_and_no_bid_costs_more_than_its_ceiling(bid, beta, seed):
@@ -97,6 +98,7 @@ def test_utility_and_charge_grow_with_the_bid_and_no_bid_costs_more_than_its_cei
     ) == pytest.approx(2.0)
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_outcome_depends_on_the_bids_and_not_on_the_graph():
     graphs = [nx.cycle_graph(5), nx.star_graph(4), nx.complete_graph(5), nx.path_graph(5)]
     for lag in (1, 3, 50):
@@ -107,6 +109,7 @@ def test_outcome_depends_on_the_bids_and_not_on_the_graph():
             assert len(alike) == 1
 
 
+@pytest.mark.extended("tries many random examples")
 @given(st.integers(1, 300), st.integers(1, 40), st.integers(1, 12), st.integers(0, 20), st.integers(0, 30))
 def test_every_tree_aggregation_starts_in_its_own_step_and_on_time(rounds, lag, depth, patient, passed):
     schedule, back = BiddingTimetable(rounds, lag, depth, patient), 2 * depth
@@ -178,6 +181,7 @@ def test_no_false_report_beats_the_certificate_and_the_best_ones_reach_it():
         assert gain >= certificate.bound - 1e-3
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_the_compromise_wins():
     """Test that a compromise wins the vote. The voters are evenly split between two favourites, but all rate
     the compromise almost as highly.
@@ -210,6 +214,7 @@ def sum_altering_voter(part, steps):
             return stop.value
 
 
+@pytest.mark.further_cases(core=["graph0"])
 @pytest.mark.parametrize("graph", [nx.cycle_graph(5), nx.path_graph(5), nx.star_graph(4)])
 def test_agent_that_alters_a_broadcast_sum_is_named_by_everybody(graph):
     parts = parts_of(graph, SCORES)

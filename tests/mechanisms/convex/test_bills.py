@@ -54,6 +54,7 @@ def test_a_battery_does_not_overfill_when_solar_power_is_curtailed(rule):
     assert (result.simultaneous_charging, result.repair_cost) == ({}, pytest.approx(0, abs=1e-6))
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 @both_rules
 def test_waste_at_negative_prices_is_repaired_and_its_cost_reported(rule):
     battery = {**BATTERY, "capacity": 1.0, "power": 4.0, "efficiency": 0.8}
@@ -75,6 +76,7 @@ def test_a_schedule_that_needs_waste_fails_the_check():
     assert "the battery of battery cannot follow" in result.verdict
 
 
+@pytest.mark.further_cases(core=["agents0-prices0-newton"])
 @both_rules
 @pytest.mark.parametrize(
     ("agents", "prices"),
@@ -123,6 +125,7 @@ def test_a_household_stores_what_it_could_only_sell_cheaply(rule):
     assert result.cost == pytest.approx(solve_centrally({**environment, "agents": agents}), abs=1e-5)
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_bills_and_periods_are_exported_and_checked(tmp_path, capsys):
     run(out="run")
     tables = {}

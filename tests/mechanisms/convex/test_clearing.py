@@ -27,6 +27,7 @@ def run(source=STREET, overrides=(), **options):
     return vicinal.run(source, overrides=overrides, lockstep=True, plot=False, **options)
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 @both_rules
 def test_street_example_has_the_known_answer_also_on_a_lossy_network(rule):
     result = run(STREET, {"mechanism.prices": rule})
@@ -45,6 +46,7 @@ def test_street_example_has_the_known_answer_also_on_a_lossy_network(rule):
     assert (faulty.restarts, faulty.allocation, faulty.taxes) == (1, result.allocation, result.taxes)
 
 
+@pytest.mark.further_cases(core=["0-newton"])
 @both_rules
 @pytest.mark.parametrize("seed", range(4))
 def test_random_instances_match_cvxpy(rule, seed):
@@ -59,6 +61,7 @@ def test_random_instances_match_cvxpy(rule, seed):
     assert result.steps < 1000
 
 
+@pytest.mark.further_cases(core=["admm"])
 @both_rules
 def test_infeasibility_is_proved_and_the_proof_is_checked(rule, tmp_path):
     result = run(STREET, {UPPER: [5.0, 5.0, 20.0], "mechanism.prices": rule}, out="run")
@@ -72,6 +75,7 @@ def test_infeasibility_is_proved_and_the_proof_is_checked(rule, tmp_path):
     assert "least-overload" in [line.name for line in run_all_checks(evidence) if line.verdict == "fail"]
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_infeasible_run_exits_with_1(capsys):
     assert (
         main(["run", STREET, "--lockstep", "--set", f"{UPPER}=[5,5,20]", "--set", "record.plot=false"]) == 1
@@ -79,6 +83,7 @@ def test_infeasible_run_exits_with_1(capsys):
     assert "the problem is infeasible" in capsys.readouterr().err
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 @both_rules
 @pytest.mark.parametrize(
     ("overrides", "cost"),
@@ -101,6 +106,7 @@ def test_corner_cases(rule, overrides, cost):
     assert result.cost == pytest.approx(cost, abs=1e-4)
 
 
+@pytest.mark.further_cases(core=["overrides0"])
 @pytest.mark.parametrize(
     "overrides", [{"stopping.max_rounds": 2}, {"stopping.tolerance": 1e-30}, {UPPER: 1e300}]
 )
@@ -110,6 +116,7 @@ def test_a_stall_is_never_optimal(overrides):
     assert "no solution after" in result.stalled
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize(("rule", "cost"), [("newton", 1e9), ("admm", 1e5)])
 def test_a_prohibitive_cost_that_nobody_pays_leaves_the_optimum_unchanged(rule, cost):
     supply = {

@@ -132,6 +132,7 @@ def diameter(graph):
 COMPLETE = named(nx.complete_graph(10))
 
 
+@pytest.mark.further_cases(core=["0-0.5"])
 @pytest.mark.parametrize("factor", [0.5, 0.9, 0.97])
 @pytest.mark.parametrize("seed", range(4))
 def test_final_messages_are_within_the_tolerance_of_the_threshold(seed, factor):
@@ -142,6 +143,7 @@ def test_final_messages_are_within_the_tolerance_of_the_threshold(seed, factor):
     assert len(tags) == 1
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_play_without_an_anchor_violates_the_tolerance():
     """Test that treating one small step as convergence violates the accuracy guarantee. When updates arrive
     one at a time, a small step does not imply a small error.
@@ -200,6 +202,7 @@ def rules(n, tolerance=1e-6):
 GRAPHS = {"tree": tree(7), "er": erdos_renyi(8, 0.4, seed=3), "directed": one_way_ring(5, ((0, 2),))}
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize("seed", range(2))
 @pytest.mark.parametrize("name", GRAPHS)
 def test_allocation_meets_the_tolerance_and_all_stop_in_the_same_pulse(name, seed):

@@ -40,6 +40,7 @@ def test_utilities_in_question_do_interact():
     assert not build(Setting("public", GRAPHS["er"], 3, False).utilities.spec("n00")).separable
 
 
+@pytest.mark.further_cases(core=["public-tree-1"])
 def test_outcome_is_the_formulas_of_the_spec(setting):
     for seed in range(3):
         messages = setting.random(seed)
@@ -56,6 +57,7 @@ def test_outcome_is_the_formulas_of_the_spec(setting):
             assert got.allocation.shape == got.price.shape == (setting.goods,)
 
 
+@pytest.mark.further_cases(core=["public-tree-1"])
 def test_gradient_of_the_own_utility_vanishes_at_the_best_response(setting):
     messages = setting.random(11)
     profile = setting.exact.read(messages)
@@ -74,6 +76,7 @@ def test_gradient_of_the_own_utility_vanishes_at_the_best_response(setting):
             assert abs(float(slope / width)) <= 1e-9
 
 
+@pytest.mark.further_cases(core=["public-tree-1"])
 def test_hessian_of_the_own_utility_is_negative_definite(setting):
     messages = setting.random(12)
     profile = setting.exact.read(messages)
@@ -94,6 +97,7 @@ def test_hessian_of_the_own_utility_is_negative_definite(setting):
     assert np.linalg.eigvalsh(hessian).max() < 0
 
 
+@pytest.mark.further_cases(core=["public-tree-1"])
 def test_best_response_beats_every_random_deviation(setting):
     messages = setting.random(13)
     profile = setting.exact.read(messages)
@@ -137,6 +141,7 @@ def test_nash_outcome_is_the_optimum_at_its_prices_and_taxes_balance(setting):
     assert abs(math.fsum(outcome.tax for outcome in got)) <= 1e-11 * max(1.0, money) * len(got)
 
 
+@pytest.mark.further_cases(core=["public-tree-1"])
 def test_nobody_gains_by_600_random_deviations_from_the_nash_message(setting):
     nash = setting.nash()
     profile = setting.literal.read(nash)
@@ -193,6 +198,7 @@ def fixed_point_outcomes(contracts, listens, rounds=6000):
             for i in contracts}  # fmt: skip
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize(("kind", "off"), [("private", 1e-5), ("public", 1e-3)])
 def test_with_the_printed_exponents_the_outcome_is_not_the_optimum_on_a_directed_graph(kind, off):
     """Test that a misprint in the thesis gives a suboptimal outcome on a directed graph.

@@ -112,6 +112,7 @@ def test_no_row_of_the_jacobian_exceeds_the_bound(joint):
     assert np.abs(beta.jacobian()).sum(axis=1).max() <= bound + 1e-10
 
 
+@pytest.mark.further_cases(core=["tree"])
 def test_one_round_never_stretches_a_distance_by_more_than_the_bound(joint):
     beta, utilities, _ = joint
     a = -1 / (2 * utilities.theta[:, 0])
@@ -140,6 +141,7 @@ def test_spectral_radius_is_below_the_bound(joint):
     assert np.abs(np.linalg.eigvals(jacobian)).max() < 1
 
 
+@pytest.mark.further_cases(core=["tree"])
 @pytest.mark.parametrize("name", GRAPHS)
 def test_in_the_variables_q_over_xi_to_the_d_trajectories_do_not_depend_on_xi(name):
     graph = GRAPHS[name]
@@ -164,6 +166,7 @@ def test_in_the_variables_q_over_xi_to_the_d_trajectories_do_not_depend_on_xi(na
         np.testing.assert_allclose(other, trajectories[0], rtol=0, atol=1e-12 * size)
 
 
+@pytest.mark.extended("tries many random examples")
 @LAWS
 @given(graph=graphs, eps=st.floats(1e-6, 0.75), a=st.floats(0.04, 25.0), delta=st.floats(1.0, 2000.0))
 def test_weights_and_rows_are_the_exact_ones(graph, eps, a, delta):
@@ -191,6 +194,7 @@ def test_row_bound_holds_over_the_whole_range_and_is_reached(graph, eps, a, shar
         assert bound == pytest.approx(max(ends), rel=1e-12)
 
 
+@pytest.mark.extended("tries many random examples")
 @LAWS
 @given(graph=graphs, a=ranges)
 def test_tuned_parameters_contract_on_every_graph(graph, a):
@@ -207,6 +211,7 @@ def test_tuned_parameters_contract_on_every_graph(graph, a):
     assert max(1 - Fraction(eps), bound) < 1
 
 
+@pytest.mark.extended("tries many random examples")
 @LAWS
 @given(graph=graphs, a=ranges)
 def test_at_the_best_eps_the_bound_is_xi_and_no_other_eps_gives_less(graph, a):
@@ -238,6 +243,7 @@ def test_no_guarantee_below_half_n_times_the_largest_curvature(graph, a, factor)
         assert best_eps(route, delta, low, high) == 0.0
 
 
+@pytest.mark.extended("tries many random examples")
 @LAWS
 @given(graph=graphs, a=ranges)
 def test_a_guarantee_just_above_half_n_times_the_largest_curvature(graph, a):
@@ -287,6 +293,7 @@ def test_proof_gives_table_1_for_the_full_binary_tree():
     assert delta == pytest.approx(1005.59, abs=5e-3)
 
 
+@pytest.mark.extended("tries many random examples")
 @settings(deadline=None, max_examples=25, derandomize=True)
 @given(
     graph=st.builds(random_graph, n=st.integers(3, 8), seed=st.integers(0, 999), directed=st.booleans()),
@@ -343,6 +350,7 @@ def own_ranges(graph, seed=0):
     return {i: (float(a[k]), float(a[k])) for k, i in enumerate(sorted(graph))}
 
 
+@pytest.mark.further_cases(core=["tuned-tree"])
 @pytest.mark.parametrize("name", GRAPHS)
 @pytest.mark.parametrize("mode", ["tuned", "eta", "proof", "explicit"])
 def test_everybody_agrees_on_the_same_bits_and_on_the_true_bound(name, mode):

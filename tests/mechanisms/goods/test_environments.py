@@ -63,6 +63,7 @@ def instances():
     return [(mix, k) for mix in MIXES for k in (1, 2) if not (k == 1 and "coupled" in mix)]
 
 
+@pytest.mark.further_cases(core=["0-quadratics-1"])
 @pytest.mark.parametrize(("mix", "k"), [(m, k) for m, k in instances() if m != "all" or k == 2])
 @pytest.mark.parametrize("seed", range(3))
 def test_the_private_optimum_is_that_of_a_convex_solver(mix, k, seed):
@@ -136,6 +137,7 @@ def test_the_public_optimum_meets_its_conditions_to_rounding(mix, k, seed):
     assert got.multiplier.shape == (0,)
 
 
+@pytest.mark.extended("tries many random examples")
 @settings(max_examples=40, deadline=None)
 @given(
     st.integers(0, 10**6),
@@ -164,6 +166,7 @@ def test_the_order_of_agents_does_not_change_a_bit():
         assert all(a.allocation[i].tobytes() == b.allocation[i].tobytes() for i in utilities)
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_thousand_agents_take_a_few_evaluations_each(monkeypatch):
     utilities = drawn("log-cosh", 1, 2, agents=1000)
     calls = []

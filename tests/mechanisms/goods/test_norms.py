@@ -88,6 +88,7 @@ def literal_row(route, xi, delta, h):
 # Public goods, maximum norm ------------------------------------------------------------------------------
 
 
+@pytest.mark.further_cases(core=["tree-1"])
 @pytest.mark.parametrize("goods", [1, 2])
 @pytest.mark.parametrize("name", GRAPHS)
 def test_rows_of_the_public_jacobian_sum_to_the_formula(name, goods):
@@ -108,6 +109,7 @@ def test_rows_of_the_public_jacobian_sum_to_the_formula(name, goods):
                 assert sums[k, 1 + r, good] == pytest.approx(expected, rel=0, abs=1e-10)
 
 
+@pytest.mark.extended("tries many random examples")
 @LAWS
 @given(graph=graphs, eps=st.floats(1e-6, 0.4), h=st.floats(0.04, 25.0), delta=st.floats(0.01, 50.0))
 def test_public_rows_are_the_exact_ones(graph, eps, h, delta):
@@ -140,6 +142,7 @@ def test_public_bounds_hold_over_the_whole_range_of_curvature(graph, eps, h, sha
 # Private and public goods, block norm (Euclidean over goods) ---------------------------------------------
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize("goods", [2, 3])
 @pytest.mark.parametrize("name", ["er", "directed", "one-way ring with chords"])
 @pytest.mark.parametrize("kind", CONDITIONS)
@@ -168,6 +171,7 @@ def test_rows_of_block_norms_sum_to_the_formula(kind, name, goods):
                 assert sums[k, 1 + r] == pytest.approx(XI * (row if r == k else 1.0), rel=0, abs=1e-9)
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_scalar_row_sums_can_exceed_1_where_the_block_norm_is_below_1():
     """Test that the maximum norm can fail to prove convergence for non-separable utilities (thesis erratum
     E9).
@@ -210,6 +214,7 @@ def test_the_spec_s_instance_satisfies_4_1_and_has_row_sums_above_1():
         assert sums[:, 0].max() == pytest.approx(expected, abs=0.006)
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize("kind", CONDITIONS)
 @pytest.mark.parametrize("separable", [True, False])
 def test_one_round_never_stretches_a_distance_by_more_than_the_bound(kind, separable):
@@ -261,6 +266,7 @@ def test_one_round_never_stretches_a_distance_by_more_than_the_bound(kind, separ
 # The choice of parameters -------------------------------------------------------------------------------
 
 
+@pytest.mark.extended("tries many random examples")
 @LAWS
 @given(graph=graphs, h=ranges, block=st.booleans())
 def test_tuned_parameters_contract_on_every_graph_in_either_norm(graph, h, block):
@@ -288,6 +294,7 @@ def test_no_public_guarantee_below_where_contraction_begins(graph, high, factor)
         assert public_contraction.best_eps(route, delta, high, high) == 0.0
 
 
+@pytest.mark.extended("tries many random examples")
 @LAWS
 @given(graph=graphs, low=st.floats(0.04, 5.0), ratio=st.floats(1.0, 40.0))
 def test_private_block_norm_needs_a_condition_number_below_n_minus_1(graph, low, ratio):
@@ -302,6 +309,7 @@ def test_private_block_norm_needs_a_condition_number_below_n_minus_1(graph, low,
             assert eps == 0.0
 
 
+@pytest.mark.extended("tries many random examples")
 @LAWS
 @given(graph=graphs, a=ranges, eps=st.floats(1e-6, 0.4), factor=st.floats(1.0, 5.0))
 def test_private_block_row_is_the_spec_s_for_a_large_delta(graph, a, eps, factor):
@@ -347,6 +355,7 @@ def test_proof_gives_table_1_for_the_full_binary_tree():
     assert f"{delta:.4f}" == "0.9505"  # the digits printed in the thesis
 
 
+@pytest.mark.extended("tries many random examples")
 @settings(deadline=None, max_examples=25, derandomize=True)
 @given(
     graph=st.builds(random_graph, n=st.integers(3, 9), seed=st.integers(0, 999), directed=st.booleans()),

@@ -129,6 +129,7 @@ def test_vicinal_run_refuses_before_anything_is_written(tmp_path, capsys):
     assert "--unguaranteed" in error
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_vicinal_run_unguaranteed_runs_without_a_guarantee(tmp_path, capsys):
     out = tmp_path / "run"
     overrides = [
@@ -149,6 +150,7 @@ def test_vicinal_run_unguaranteed_runs_without_a_guarantee(tmp_path, capsys):
 # The spectral radius ------------------------------------------------------------------------------------
 
 
+@pytest.mark.further_cases(core=["1-er-public"])
 @pytest.mark.parametrize("kind", ["private", "public"])
 @pytest.mark.parametrize("name", ["er", "directed", "one-way ring with chords"])
 @pytest.mark.parametrize("goods", [1, 2])

@@ -49,6 +49,7 @@ def dispatch(**options):
     return scenario(*DISPATCH[0], **DISPATCH[1], **options)
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 @both
 @pytest.mark.parametrize("name", KNOWN)
 def test_known_answers_in_every_unit(name, summary, tmp_path):
@@ -67,6 +68,7 @@ def test_known_answers_in_every_unit(name, summary, tmp_path):
     assert max(rounds) <= 1.25 * min(rounds)
 
 
+@pytest.mark.further_cases(core=["0"])
 @pytest.mark.parametrize("seed", range(12))
 def test_round_numbers_reach_the_welfare_of_a_convex_program(seed, tmp_path):
     cp = pytest.importorskip("cvxpy")
@@ -80,6 +82,7 @@ def test_round_numbers_reach_the_welfare_of_a_convex_program(seed, tmp_path):
     assert result.welfare == pytest.approx(cp.Problem(welfare, constraints).solve(cp.CLARABEL), abs=1e-5)
 
 
+@pytest.mark.further_cases(core=["directed-8"])
 @pytest.mark.parametrize("name", ["directed-8", "street-15"])
 def test_the_search_ends_at_the_outcome_of_best_response(name, tmp_path):
     played = play(name, tmp_path / "played", ["record.every=0"])
@@ -89,6 +92,7 @@ def test_the_search_ends_at_the_outcome_of_best_response(name, tmp_path):
     assert column(searched.taxes) == pytest.approx(column(played.taxes), abs=1e-4)
 
 
+@pytest.mark.further_cases(core=["interior-tables"])
 @both
 @pytest.mark.parametrize("name", ["dispatch", "interior"])
 def test_single_agents_and_vectorised_code_give_the_same_bits(name, summary, tmp_path):
@@ -100,6 +104,7 @@ def test_single_agents_and_vectorised_code_give_the_same_bits(name, summary, tmp
     assert (block.allocation, block.taxes, block.rounds) == (single.allocation, single.taxes, single.rounds)
 
 
+@pytest.mark.further_cases(core=["best-response"])
 @pytest.mark.parametrize("solver", ["auto", "best-response"])
 def test_check_detects_every_altered_field(solver, tmp_path):
     pytest.importorskip("cvxpy")
@@ -134,6 +139,7 @@ def test_a_search_that_is_cut_short_fails(tmp_path):
     assert "optimality" in [law.name for law in result.checks if law.verdict == "fail"]
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_cycling_best_responses_stop_together_and_say_why(tmp_path):
     problem = scenario(*CHARGERS[0], **CHARGERS[1])
     problem["topology"]["edges"].append(["a3", "a0"])

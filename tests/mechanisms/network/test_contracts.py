@@ -112,6 +112,7 @@ demands = st.floats(0.0, 1e6, allow_subnormal=True)
 prices = st.floats(0.0, 1e3)
 
 
+@pytest.mark.extended("tries many random examples")
 @settings(deadline=None, max_examples=60)
 @given(st.sampled_from(("corn", "line", "tree", "five", "local_goods")), st.data())
 def test_no_message_makes_the_allocation_infeasible(kind, data):
@@ -131,6 +132,7 @@ def test_no_message_makes_the_allocation_infeasible(kind, data):
     assert all(math.isfinite(s.tax) and s.allocation >= 0.0 for s in found.values())
 
 
+@pytest.mark.extended("tries many random examples")
 @settings(deadline=None, max_examples=60)
 @given(st.lists(st.tuples(st.floats(0.001, 1.0), prices), min_size=5, max_size=9), st.floats(0.01, 10.0))
 def test_taxes_balance_off_the_equilibrium_where_demands_are_feasible(said, eta):

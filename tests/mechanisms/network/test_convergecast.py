@@ -42,6 +42,7 @@ def without_depth(ended):
     return {i: dataclasses.replace(result, depth=0) for i, result in ended.results.items()}
 
 
+@pytest.mark.further_cases(core=["network-corn-5-more0-hub"])
 @pytest.mark.parametrize("pattern", ["hub", "ring", "complete"])
 @pytest.mark.parametrize(
     ("name", "more"),
@@ -95,6 +96,7 @@ tolerance = 1e-4
 """
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_group_floods_its_table_beside_the_sums_of_rows(tmp_path):
     path = tmp_path / "public.toml"
     path.write_text(PUBLIC)
@@ -118,6 +120,7 @@ def test_a_group_floods_its_table_beside_the_sums_of_rows(tmp_path):
     assert {i for i, *_ in seen} | {j for _, j, _ in seen} == {"b", "c", "d"}
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize("seed", range(2))
 @pytest.mark.parametrize("name", ["network-corn-5", "network-microgrid-7"])
 def test_sums_survive_random_faults_and_crashes(name, seed):
@@ -163,6 +166,7 @@ def carried(scenario):
     return numbers, words
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize("mechanism", ["unicast", "linear"])
 def test_convergecast_sends_less_data_on_a_crowded_link(tmp_path, mechanism):
     path = tmp_path / "many.toml"

@@ -61,6 +61,7 @@ def convergence_round(contracts, optimum, dynamics, tolerance, rounds):
     return late[-1] + 1 if late else 0
 
 
+@pytest.mark.further_cases(core=["fast-corn"])
 @pytest.mark.parametrize("kind", KINDS)
 @pytest.mark.parametrize("rule", ["fast", "padr"])
 def test_dynamics_converge_to_the_optimum(kind, rule):
@@ -69,6 +70,7 @@ def test_dynamics_converge_to_the_optimum(kind, rule):
     assert convergence_round(contracts, optimum, PriceDynamics(rule), 1e-6, 400) < 400
 
 
+@pytest.mark.further_cases(core=["corn"])
 @pytest.mark.parametrize("kind", ["corn", "line", "five"])
 def test_proved_step_converges_monotonically_to_the_optimum(kind):
     contracts = getattr(instances, kind)()
@@ -115,6 +117,7 @@ def test_a_saturated_member_of_a_group_does_not_stop_prices():
     assert convergence_round(contracts, optimum, PriceDynamics("proved"), 1e-6, 100) < 100
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_constant_step_converges_if_small_and_not_if_large():
     contracts = instances.corn()
     optimum = optimum_of(contracts)
@@ -135,6 +138,7 @@ def test_agents_step_by_step_equal_the_matrix_form(kind, fast):
 
 # The thesis assumes (A4) that at least two agents use every link at the optimum. These are the first seeds
 # that generate such a network.
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize("seed", [1, 2, 3, 4, 7, 8, 11, 12, 14, 16, 17, 18])
 def test_fast_dynamics_converge_on_random_networks(seed):
     contracts = instances.random_unicast(seed)
@@ -165,6 +169,7 @@ def test_allocation_with_too_few_users_of_a_link_is_not_certified():
     assert not any(claim.proves_accuracy(steps[-1].gap, 0.05) for claim in steps[-1].claims.values())
 
 
+@pytest.mark.further_cases(core=["corn"])
 @pytest.mark.parametrize("kind", KINDS)
 def test_no_certificate_is_ever_wrong(kind):
     contracts = getattr(instances, kind)()

@@ -75,6 +75,7 @@ def once(monkeypatch):
     monkeypatch.setattr(multicast_newton, "minimise_multicast_dual", minimised)
 
 
+@pytest.mark.extended("tries many random examples")
 @settings(deadline=None, max_examples=60)
 @given(st.integers(0, 10**6))
 def test_the_model_is_minimised_over_prices_whose_groups_have_one_sum(seed):
@@ -116,6 +117,7 @@ def test_linearly_dependent_equations_are_solved(seed, n):
 USED = (0, 3, 7, 12, 15, 20, 26, 29)
 
 
+@pytest.mark.further_cases(core=["3"])
 @pytest.mark.parametrize("seed", USED)
 def test_random_multicast_networks_are_settled_in_fifteen_moves(once, seed):
     contracts = instances.random_multicast(seed)
@@ -131,6 +133,7 @@ def test_random_multicast_networks_are_settled_in_fifteen_moves(once, seed):
     assert outcome_measures.worst_overload(contracts, shares) == 0.0
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_dual_at_accepted_points_falls_to_the_welfare_and_gaps_bound_the_loss():
     contracts = instances.tree()
     optimum = solve_welfare_program(
@@ -151,6 +154,7 @@ def test_dual_at_accepted_points_falls_to_the_welfare_and_gaps_bound_the_loss():
     assert step.residual <= 1e-9
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_agents_match_sequential_play_bit_for_bit_and_certify_the_result():
     scenario = load_scenario("network-multicast-9", [NEWTON, "mechanism.start=1.0"])
     parts = scenario.parts("test")
@@ -184,6 +188,7 @@ def test_restored_receiver_continues_bit_for_bit():
         assert one.tables == two.tables
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_newton_path_survives_faults_without_exceeding_a_capacity(once):
     chosen = [NEWTON, "topology.links=ring", "stopping.max_rounds=6"]
     parts, made = load_scenario("network-multicast-9", chosen).parts("test"), []

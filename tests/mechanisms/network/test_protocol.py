@@ -46,6 +46,7 @@ def in_lockstep(parts, observe=None):
     )
 
 
+@pytest.mark.further_cases(core=["fast-network-corn-5"])
 @pytest.mark.parametrize("name", SCENARIOS)
 @pytest.mark.parametrize("prices", ["fast", "padr"])
 def test_the_agents_do_what_sequential_play_does_bit_for_bit(name, prices):
@@ -69,6 +70,7 @@ def test_the_agents_do_what_sequential_play_does_bit_for_bit(name, prices):
         assert result.gap == step.gap
 
 
+@pytest.mark.further_cases(core=["network-corn-5"])
 @pytest.mark.parametrize("name", SCENARIOS)
 def test_agents_stop_when_accuracy_is_certified_and_it_holds(name):
     from vicinal.mechanisms.network._evaluation.optimum import build_welfare_program, solve_welfare_program
@@ -93,6 +95,7 @@ TWELVE = ("stopping.max_rounds=12", "stopping.tolerance=1e-14", "mechanism.moves
 STORM = {"loss": 0.2, "duplicate": 0.2, "delay": [0.001, 0.08]}
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize("seed", range(3))
 @pytest.mark.parametrize("name", ["network-corn-5", "network-multicast-9", "network-wireless-8"])
 def test_no_capacity_is_exceeded_at_any_instant_whatever_the_network_does(name, seed):
@@ -148,6 +151,7 @@ def test_using_allocations_at_once_would_exceed_a_capacity():
     assert outcome_measures.worst_overload(contracts, mixed) > 1e-3
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_state_loss_restarts_all_agents_within_the_capacities():
     scenario = loaded("network-wireless-8", "stopping.max_rounds=12")
     parts = scenario.parts("test")
@@ -164,6 +168,7 @@ def test_state_loss_restarts_all_agents_within_the_capacities():
     assert ledger.over == 0
 
 
+@pytest.mark.further_cases(core=["network-corn-5"])
 @pytest.mark.parametrize("name", SCENARIOS)
 def test_agent_resumed_from_a_snapshot_sends_the_same_messages(name):
     scenario = loaded(name, *TWELVE)

@@ -43,11 +43,13 @@ def refused(name: str, *overrides: str) -> str:
     return str(seen.value)
 
 
+@pytest.mark.further_cases(core=["network-corn-5"])
 @pytest.mark.parametrize("name", NETWORKS)
 def test_bundled_networks_have_the_equilibrium_that_they_claim(name):
     assert precheck.find_precheck_problem(load_scenario(name)) is None
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize(
     ("overrides", "named", "agent"),
     [
@@ -65,6 +67,7 @@ def test_multicast_refuses_weights_that_are_too_large_and_names_those_to_blame(o
     assert f"network-multicast-9.toml: {named}, with which agent {agent} gains " in said
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_an_absolute_eta_is_refused_in_a_smaller_unit_of_money_and_the_one_named_is_good():
     assert precheck.find_precheck_problem(load_scenario(ABILENE, [scaled_utilities_override(1e3)])) is None
     said = refused(ABILENE, scaled_utilities_override(1e3), "mechanism.eta=0.02")
@@ -79,6 +82,7 @@ def test_an_absolute_eta_is_refused_in_a_smaller_unit_of_money_and_the_one_named
     assert "gains" in refused(ABILENE, scaled_utilities_override(1e3), f"mechanism.eta={1.2 * largest}")
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_largest_eta_scales_with_the_root_of_the_money_unit():
     # Eta weights the tax on unused capacity. The effect of that tax grows with (eta * price)^2, and must be
     # outweighed by the utilities' concavity, which grows only with the price. Multiplying all utilities by
@@ -109,6 +113,7 @@ def test_on_one_link_every_eta_is_good():
     )
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_show_says_whether_there_is_an_equilibrium():
     assert "[forecast]  none of the 9 agents was found" in format_scenario(
         load_scenario("network-multicast-9")
@@ -117,6 +122,7 @@ def test_show_says_whether_there_is_an_equilibrium():
     assert "[forecast]  cannot run: mechanism.xi: is 50.0" in format_scenario(bad)
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_run_without_an_equilibrium_fails_its_guarantee_and_is_marked(tmp_path, monkeypatch):
     # Disable the pre-run search for profitable deviations.
     monkeypatch.setattr(precheck, "find_precheck_problem", lambda game: None)
@@ -145,6 +151,7 @@ def test_run_without_an_equilibrium_fails_its_guarantee_and_is_marked(tmp_path, 
         assert line.strip().startswith("✗")
 
 
+@pytest.mark.further_cases(core=["network-corn-5"])
 @pytest.mark.parametrize("name", ["network-corn-5", "network-wireless-8", "network-microgrid-7"])
 def test_regret_after_an_early_stop_is_explained_by_the_distance(tmp_path, name):
     chosen = ("stopping.tolerance=0.3", "record.every=0")

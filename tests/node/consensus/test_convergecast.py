@@ -24,6 +24,7 @@ graphs = st.builds(random_graph, n=st.integers(2, 12), seed=st.integers(0, 999),
 numbers = st.floats(-1e6, 1e6)
 
 
+@pytest.mark.extended("tries many random examples")
 @LAWS
 @given(data=st.data(), graph=graphs, most=st.integers(1, 4))
 def test_sums_maxima_and_largest_are_exact_and_the_same_everywhere(data, graph, most):
@@ -124,6 +125,7 @@ def stopping(graph, scripts, slack=0):
     return k, trees[min(graph)].depth + slack
 
 
+@pytest.mark.extended("tries many random examples")
 @LAWS
 @given(data=st.data(), graph=graphs, slack=st.sampled_from([0, 0, 2]))
 def test_all_stop_together_two_tree_depths_after_convergence(data, graph, slack):

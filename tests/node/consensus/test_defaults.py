@@ -29,6 +29,7 @@ def solve(out, values, primitive, overrides=()):
     return run(plain, overrides=overrides, lockstep=True, plot=False, out=out)
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize("primitive", ["ratio", "metropolis", "flow"])
 @pytest.mark.parametrize(
     "values",
@@ -46,6 +47,7 @@ def test_the_default_tolerance_follows_the_range(tmp_path, values, primitive):
     assert len(rounds) == 1
 
 
+@pytest.mark.further_cases(core=["ratio-counters"])
 @pytest.mark.parametrize("rule", ["counters", "windows"])
 @pytest.mark.parametrize("primitive", ["ratio", "metropolis", "flow"])
 def test_the_default_tolerance_is_also_absolute(tmp_path, primitive, rule):
@@ -77,6 +79,7 @@ def test_a_tolerance_below_rounding_stalls(tmp_path):
     assert not result.passed
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_slowly_damped_oscillation_is_no_stall(tmp_path):
     result = solve(
         tmp_path / "run", RATES, "metropolis", ["mechanism.rho=0.9999999", "stopping.max_rounds=2100"]
@@ -103,6 +106,7 @@ def test_scale_and_stall_detection_resume_from_snapshots(monkeypatch):
     )
 
 
+@pytest.mark.further_cases(core=["tree-more1"])
 @pytest.mark.parametrize(
     ("primitive", "more"),
     [("flow", []), ("tree", []), ("trimmed", ["mechanism.f=0", "stopping.max_rounds=5"])],
@@ -112,6 +116,7 @@ def test_check_detects_every_altered_field(tmp_path, primitive, more):
     assert undetected_alterations(tmp_path / "run") == []
 
 
+@pytest.mark.further_cases(core=["windows"])
 @pytest.mark.parametrize("rule", ["counters", "windows"])
 def test_the_default_tolerance_holds_under_simulated_faults(rule):
     overrides = [

@@ -42,6 +42,7 @@ def small_graph(seed):
     return [(f"n{a}", f"n{b}") for a, b in graph.edges]
 
 
+@pytest.mark.extended("tries many random examples")
 @LAWS
 @given(data=st.data(), graph=graphs)
 def test_tree_sum_is_exact_and_all_leave_together(data, graph):
@@ -68,6 +69,7 @@ def test_the_tree_is_the_breadth_first_tree_of_the_smallest_id(graph):
         assert r.height == max((found[j].height + 1 for j in r.children), default=0)
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_the_smallest_id_anywhere_on_two_hundred_graphs():
     for seed in range(200):
         rng = random.Random(seed)
@@ -94,6 +96,7 @@ def test_tree_sum_refuses_what_it_could_not_add(value):
         next(tree_sum("a", (1.0, value)))
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize("seed", range(3))
 def test_exact_primitives_are_bit_identical_to_lockstep_under_loss(seed):
     parts = parts_of(small_graph(seed))
@@ -114,6 +117,7 @@ def test_exact_primitives_are_bit_identical_to_lockstep_under_loss(seed):
     assert expected.results["n0"][1].total == expected.results["n0"][2] == exact_sum(x)
 
 
+@pytest.mark.extended("tries many random examples")
 @LAWS
 @given(graph=graphs)
 def test_set_flooding_ends_in_d_rounds_and_sends_a_value_at_most_twice_per_link(graph):

@@ -41,6 +41,7 @@ def bits(values):
 # Flooding ----------------------------------------------------------------------------------------------
 
 
+@pytest.mark.extended("tries many random examples")
 @LAWS
 @given(data=st.data(), graph=graphs, spare=st.integers(0, 4), width=st.integers(1, 3))
 def test_flooding_gives_everybody_the_extremum_in_the_given_rounds(data, graph, spare, width):
@@ -53,6 +54,7 @@ def test_flooding_gives_everybody_the_extremum_in_the_given_rounds(data, graph, 
         assert all(tuple(got) == expected for got in log.results.values())
 
 
+@pytest.mark.extended("tries many random examples")
 @LAWS
 @given(data=st.data(), graph=graphs)
 def test_flooding_gives_everybody_the_same_bits(data, graph):
@@ -145,6 +147,7 @@ def first_detection(graph, schedules, bound):
 schedule = st.lists(st.booleans(), max_size=12)
 
 
+@pytest.mark.extended("tries many random examples")
 @LAWS
 @given(data=st.data(), graph=graphs, factor=st.sampled_from([1, 2]))
 def test_all_stop_in_the_round_that_the_definition_gives(data, graph, factor):
@@ -157,6 +160,7 @@ def test_all_stop_in_the_round_that_the_definition_gives(data, graph, factor):
     assert verdict == k
 
 
+@pytest.mark.extended("tries many random examples")
 @LAWS
 @given(data=st.data(), graph=graphs, factor=st.sampled_from([1, 2]))
 def test_nobody_stops_before_everybody_has_converged(data, graph, factor):
@@ -166,6 +170,7 @@ def test_nobody_stops_before_everybody_has_converged(data, graph, factor):
     assert satisfied(schedules, k - 2 * bound)
 
 
+@pytest.mark.extended("tries many random examples")
 @LAWS
 @given(data=st.data(), graph=graphs, factor=st.sampled_from([1, 2]))
 def test_stop_comes_at_most_2d_rounds_after_lasting_convergence(data, graph, factor):
@@ -179,6 +184,7 @@ def test_stop_comes_at_most_2d_rounds_after_lasting_convergence(data, graph, fac
         assert any(satisfied(schedules, t) for t in range(last + 1))
 
 
+@pytest.mark.extended("tries many random examples")
 @LAWS
 @given(data=st.data(), graph=graphs, factor=st.sampled_from([1, 2]))
 def test_stop_comes_exactly_2d_rounds_after_the_last_agent_converges(data, graph, factor):

@@ -43,6 +43,7 @@ def cells(*, lossless: bool, primitives: tuple[str, ...], within: float):
     ]
 
 
+@pytest.mark.further_cases(core=["minimum-tree-0"])
 @pytest.mark.parametrize(
     ("primitive", "graph", "percent", "expected"), cells(lossless=True, primitives=BY_NUMPY, within=2000)
 )

@@ -127,6 +127,7 @@ def test_agents_that_are_down_at_the_end_have_no_state(command, scenario):
     assert "6 checks pass" in command("check", "run")
 
 
+@pytest.mark.further_cases(core=["mode0"])
 @pytest.mark.parametrize("mode", [["--virtual"], pytest.param([], marks=pytest.mark.processes)])
 def test_an_exception_keeps_the_record_and_the_diagram(command, scenario, mode):
     settings = [*MISBEHAVE, "mechanism.rules.how=raise"]
@@ -178,6 +179,7 @@ def test_explore_prints_a_command_that_replays_its_failure(command, scenario):
     assert printed.splitlines()[1] in command(*replay, code=1)
 
 
+@pytest.mark.extended("starts another program")
 def test_a_pass_says_what_was_not_tried(command, scenario):
     words = ["--explore", "--seed", 3, "--steps", 1500, "--without", "loss,delay", "--without", "crash,pause"]
     data = json.loads(command("simulate", scenario, *words, "--quiet-period", 0.5, "--json", "--quiet"))
@@ -186,6 +188,7 @@ def test_a_pass_says_what_was_not_tried(command, scenario):
     assert "no fault was injected" in command("simulate", scenario, "--seeds", 0)
 
 
+@pytest.mark.extended("starts another program")
 def test_explore_takes_holds_seconds_and_jobs(command, scenario):
     words = ["--explore", "--quiet", "--hold", "--without", "loss,duplicate,delay,crash,pause"]
     printed = command("simulate", scenario, *words, "--seconds", 600, "--jobs", 2, code=1)
@@ -195,6 +198,7 @@ def test_explore_takes_holds_seconds_and_jobs(command, scenario):
     assert printed.splitlines()[1] in command(*replay, code=1)
 
 
+@pytest.mark.extended("starts another program")
 def test_simulate_notices_the_order_of_a_set(command, scenario):
     settings = [*MISBEHAVE, "mechanism.function=async_examples:send_in_set_order"]
     assert "PYTHONHASHSEED" in command("simulate", scenario, "--seeds", "0-1", code=1, settings=settings)

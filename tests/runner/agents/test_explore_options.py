@@ -20,6 +20,7 @@ from vicinal.runner._agents.world import World
 TRIANGLE = [(0, 1), (1, 2), (2, 0)]
 
 
+@pytest.mark.further_cases(core=["True"])
 @pytest.mark.parametrize("fifo", [False, True])
 def test_every_run_with_holds_and_permanent_crashes_is_repeated_by_its_table(fifo):
     setup, rng = build_setup(TRIANGLE, metronome, duration=0.8, fifo=fifo)[0], random.Random(0)
@@ -39,6 +40,7 @@ def test_every_run_with_holds_and_permanent_crashes_is_repeated_by_its_table(fif
     assert len(tactics) == 4
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_held_messages_arrive_before_the_quiet_period():
     latest = []
 
@@ -62,6 +64,7 @@ async def take_turns(node):
         node.send("b", ("round", number % 4, number))
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize("without", [["duplicate"], ["duplicate", "delay"]])
 def test_shrinking_leaves_the_held_messages_that_matter(without):
     options = {"duration": 2, "without": [*without, "loss", "crash", "pause"]}
@@ -197,6 +200,7 @@ def test_seeds():
 """
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.processes
 def test_the_options_of_pytest_apply_where_a_test_sets_nothing(tmp_path):
     (tmp_path / "test_user.py").write_text(USER_TESTS)

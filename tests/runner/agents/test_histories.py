@@ -75,6 +75,7 @@ def draw_operation(rng, model):
     return Operation("a", name, keys + args, called, rng.choice([None, *range(called, called + 4)]), result)
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.vicinal_unchecked
 @pytest.mark.parametrize("model", [Register(), KeyValue(), Queue()], ids=lambda model: type(model).__name__)
 def test_the_checker_agrees_with_brute_force(model, caplog):
@@ -111,6 +112,7 @@ def draw_write_or_append(rng, values):
     return Operation("a", name, ("x", *args), called, rng.choice([None, called + rng.randrange(3)]), result)
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.vicinal_unchecked
 @pytest.mark.parametrize("values", [["a", "b"], ["a", "ab", ""], [(1,), (2,)], [1, 2]], ids=str)
 def test_skipping_open_operations_changes_no_verdict(values, caplog):
@@ -251,6 +253,7 @@ def test_a_timeout_or_a_crash_leaves_an_operation_open():
     assert [op.returned is None for op in history] == [True, True, True, False]
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_hard_history_is_undecided_and_never_passes():
     ops = [Operation("a", "write", (k,), 0) for k in range(40)] + [Operation("b", "read", (), 1, 2, -1)]
     with pytest.raises(Undecided, match="41 operations, 40 of them open, within 10,000 steps"):
@@ -288,6 +291,7 @@ def test_what_does_not_fit_the_model_is_refused(op, model, text):
         check_linearizable([op], model)
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize("shortcut", ["local_reads", "no_sessions"])
 def test_explore_refutes_the_shortcuts_of_the_raft_example(shortcut):
     options = {"duration": 4, "eventually": [raft["consistent"]]}
@@ -307,6 +311,7 @@ def test_launch_refuses_histories_and_drift():
         launch(SERVERS, raft["raft"], faults={"drift": 0.1})
 
 
+@pytest.mark.further_cases(core=["True-pass"])
 @pytest.mark.vicinal_unchecked
 @pytest.mark.parametrize(
     ("virtual", "verdict"), [(True, "pass"), pytest.param(False, "not checked", marks=pytest.mark.processes)]

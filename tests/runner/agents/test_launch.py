@@ -11,6 +11,7 @@ pytestmark = pytest.mark.processes
 EDGE = [("a", "b")]
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.parametrize("hosts", [None, 1])
 def test_first_messages_arrive_and_the_outcome_is_that_of_the_simulation(hosts):
     graph = nx.DiGraph([(0, 1), (0, 2), (1, 2)])  # not strongly connected
@@ -23,12 +24,14 @@ def test_a_killed_agent_keeps_its_store_and_its_clock():
     assert launch(EDGE, agents.die_after_sending).results == {"a": "restarted", "b": [7, True]}
 
 
+@pytest.mark.extended("starts real processes")
 def test_an_agent_that_is_killed_after_returning_does_not_run_again(tmp_path):
     snapshot = launch(EDGE, agents.kill_after_return, rules={"file": str(tmp_path / "calls")})
     assert snapshot.results["a"] == "done"
     assert (tmp_path / "calls").read_text() == "called\n"
 
 
+@pytest.mark.further_cases(core=["fault0"])
 @pytest.mark.parametrize("fault", [{"kind": "crash", "down": 500.0}, {"kind": "leave"}])
 def test_an_agent_that_is_down_at_the_end_is_missing_and_conditions_fail(fault):
     faults = {"event": [{"at": 0.1, "agents": ["b"], **fault}]}
@@ -39,11 +42,13 @@ def test_an_agent_that_is_down_at_the_end_is_missing_and_conditions_fail(fault):
     assert caught.value.diagram.startswith("sequenceDiagram")
 
 
+@pytest.mark.extended("starts real processes")
 def test_an_exception_names_its_agent_among_those_of_a_process():
     with pytest.raises(RunFailed, match="agent a in a background task raised KeyError"):
         launch([("b", "a")], agents.misbehave, rules={"how": "dropped task"}, hosts=1)
 
 
+@pytest.mark.extended("starts real processes")
 def test_a_flood_is_named_and_counted():
     with pytest.warns(RuntimeWarning, match="agent a floods agent b"):
         snapshot = launch(EDGE, agents.misbehave, rules={"how": "flood"})

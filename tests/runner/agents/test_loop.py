@@ -61,6 +61,7 @@ def test_digests_are_the_same_on_every_python():
     assert compute_digests() == DIGESTS
 
 
+@pytest.mark.extended("starts another program")
 def test_digests_are_the_same_in_another_process_with_another_hash_seed():
     code = f"from {__name__} import compute_digests; print(*compute_digests())"
     env = {**os.environ, "PYTHONHASHSEED": "4711"}
@@ -120,6 +121,7 @@ def test_asyncio_behaves_as_on_a_real_loop():
     assert Simulation(ALONE, use_asyncio, audit=True).run().results["a"] == expected
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_only_one_module_uses_private_names_of_asyncio():
     private = re.compile(r"\basyncio(\.\w+)*\._[a-z]|\._log_traceback")
     files = [path for folder in ("node", "runner") for path in (ROOT / folder).rglob("*.py")]
@@ -128,6 +130,7 @@ def test_only_one_module_uses_private_names_of_asyncio():
     ]
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_memory_does_not_grow_with_messages_cancelled_timers_or_handled_exceptions():
     async def fail():
         raise KeyError

@@ -25,6 +25,7 @@ def test_a_node_has_exactly_the_documented_members():
     assert Simulation(PAIR, agent).run().results["a"] == sorted([*members.split(), "record", "operation"])
 
 
+@pytest.mark.extended("starts another program")
 def test_importing_the_node_loads_no_heavy_library():
     code = "import sys; from vicinal.agents import Node; print({'pydantic', 'networkx'} & set(sys.modules))"
     assert subprocess.run([sys.executable, "-c", code], capture_output=True, text=True).stdout == "set()\n"
@@ -196,6 +197,7 @@ def test_a_result_or_state_that_is_not_json_is_reported(value, what):
         Simulation(PAIR, agent).run()
 
 
+@pytest.mark.further_cases(core=["1"])
 @pytest.mark.parametrize(("body", "count", "kept"), [(0, 1500, 1024), (bytes(1_000_000), 10, 8)], ids=[1, 2])
 def test_a_flood_is_reported_and_displaces_no_other_sender(body, count, kept):
     async def agent(node):

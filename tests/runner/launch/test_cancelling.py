@@ -14,6 +14,7 @@ from tests.runner.launch.live import ENDLESS, Live
 from vicinal.runner import run_async
 
 
+@pytest.mark.extended("starts real processes")
 async def test_cancelling_ends_everything_before_it_returns(spy):
     async with Live("star-9", *ENDLESS) as run:
         await run.until_playing(9, beyond=20)
@@ -24,6 +25,7 @@ async def test_cancelling_ends_everything_before_it_returns(spy):
     assert asyncio.all_tasks() == {asyncio.current_task()}
 
 
+@pytest.mark.extended("starts real processes")
 async def test_timeout_is_a_cancellation_and_the_directory_says_so(spy, tmp_path):
     with pytest.raises(TimeoutError):
         async with asyncio.timeout(0.8):
@@ -51,6 +53,7 @@ LIMITS = (
 )
 
 
+@pytest.mark.further_cases(core=["nothing"])
 @pytest.mark.parametrize("moment", MOMENTS)
 async def test_cancelling_while_it_starts_leaves_nothing(spy, moment, monkeypatch):
     for limit in LIMITS:
@@ -75,6 +78,7 @@ async def test_cancelling_while_it_starts_leaves_nothing(spy, moment, monkeypatc
     assert len(os.listdir("/proc/self/fd")) <= descriptors
 
 
+@pytest.mark.extended("starts real processes")
 async def test_two_concurrent_runs_do_not_interfere(spy, tmp_path):
     one, other = await asyncio.gather(
         run_async("star-9", out=tmp_path / "one", plot=False),

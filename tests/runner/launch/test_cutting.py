@@ -5,6 +5,8 @@ from __future__ import annotations
 import asyncio
 import json
 
+import pytest
+
 from tests.runner.launch.live import Live, outcome
 from vicinal._cli import entry_point
 from vicinal.node._process import standalone
@@ -13,6 +15,7 @@ from vicinal.runner._launch import link_cuts
 from vicinal.runner._record.events import RunEventLog
 
 
+@pytest.mark.extended("starts real processes")
 async def test_link_is_cut_and_healed_while_a_run_goes_on(spy, tmp_path, capsys):
     spy.hold("a01", 4, tmp_path)
     run = tmp_path / "run"

@@ -71,6 +71,7 @@ def assert_readable(out):
     assert len(kept) > ROWS
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.usefixtures("launcher")
 def test_ctrl_c_ends_everything_in_order(endless):
     command, out, _ = endless
@@ -86,6 +87,7 @@ def test_ctrl_c_ends_everything_in_order(endless):
     assert not (out / "result.json").exists()
 
 
+@pytest.mark.extended("starts real processes")
 def test_impatient_ctrl_c_does_not_cut_the_clean_up_short(endless):
     command, out, _ = endless
     while not command.ended:
@@ -100,6 +102,7 @@ def test_impatient_ctrl_c_does_not_cut_the_clean_up_short(endless):
     assert_readable(out)
 
 
+@pytest.mark.extended("starts real processes")
 def test_sigterm_ends_everything_in_order(endless):
     command, out, _ = endless
     os.kill(command.pid, signal.SIGTERM)
@@ -110,6 +113,7 @@ def test_sigterm_ends_everything_in_order(endless):
     assert_readable(out)
 
 
+@pytest.mark.extended("starts real processes")
 def test_killed_runner_takes_everything_with_it(endless):
     command, out, _ = endless
     os.kill(command.pid, signal.SIGKILL)
@@ -118,6 +122,7 @@ def test_killed_runner_takes_everything_with_it(endless):
     assert_readable(out)
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.usefixtures("launcher")
 def test_killed_runner_leaves_no_stores_and_its_links_cannot_be_cut(vicinal, tmp_path, monkeypatch, capsys):
     out, temporary = tmp_path / "run", tmp_path / "temporary"
@@ -134,6 +139,7 @@ def test_killed_runner_leaves_no_stores_and_its_links_cannot_be_cut(vicinal, tmp
     assert "its runner is not running" in capsys.readouterr().err
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.parametrize("role", ["guard", "fork-server", "host", "recorder"])
 def test_ctrl_c_while_the_processes_start(vicinal, tmp_path, role):
     command = vicinal.start("run", "star-9", "--quiet", "--out", tmp_path / "run", *ENDLESS)
@@ -148,6 +154,7 @@ def test_ctrl_c_while_the_processes_start(vicinal, tmp_path, role):
     assert not table.family()
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.parametrize("role", ["guard", "fork-server", "host", "recorder"])
 def test_runner_killed_while_the_processes_start(vicinal, tmp_path, role):
     command = vicinal.start("run", "star-9", "--quiet", "--out", tmp_path / "run", *ENDLESS)
@@ -169,6 +176,7 @@ def test_runner_ended_while_processes_are_spawned(vicinal, tmp_path, monkeypatch
     assert command.wait().err == said
 
 
+@pytest.mark.extended("starts real processes")
 def test_refused_run_ends_its_preforked_processes(vicinal, tmp_path):
     finished = vicinal("run", "star-9", "--quiet", "--out", tmp_path)
     assert finished.code == 2
@@ -176,6 +184,7 @@ def test_refused_run_ends_its_preforked_processes(vicinal, tmp_path):
     assert not table.family()
 
 
+@pytest.mark.extended("starts real processes")
 def test_ctrl_c_ends_a_virtual_run(vicinal, tmp_path):
     out = tmp_path / "run"
     command = vicinal.start("run", "star-9", "--virtual", "--quiet", "--out", out, *ENDLESS)
@@ -184,6 +193,7 @@ def test_ctrl_c_ends_a_virtual_run(vicinal, tmp_path):
     assert command.wait(command.few_seconds).code == 130
 
 
+@pytest.mark.extended("starts real processes")
 def test_nohup_is_respected(vicinal, tmp_path):
     out = tmp_path / "run"
     previous = signal.signal(signal.SIGHUP, signal.SIG_IGN)
@@ -197,6 +207,7 @@ def test_nohup_is_respected(vicinal, tmp_path):
     assert (finished.code, finished.err) == (0, "")
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.usefixtures("launcher")
 def test_killed_agent_is_named_with_the_signal(endless):
     command, out, roles = endless
@@ -209,6 +220,7 @@ def test_killed_agent_is_named_with_the_signal(endless):
     assert_readable(out)
 
 
+@pytest.mark.extended("starts real processes")
 def test_killed_broker_is_named(endless):
     command, out, roles = endless
     os.kill(roles["broker"][0], signal.SIGKILL)
@@ -229,6 +241,7 @@ def test_killed_server_of_the_launcher_ends_everything(launcher, endless):
     assert_readable(out)
 
 
+@pytest.mark.extended("starts real processes")
 async def test_killed_recorder_costs_the_record_and_nothing_else(spy, tmp_path):
     expected = outcome(await run_async("star-9", lockstep=True, plot=False, out=tmp_path / "calm"))
     spy.hold("a00", 20, tmp_path)
@@ -243,6 +256,7 @@ async def test_killed_recorder_costs_the_record_and_nothing_else(spy, tmp_path):
     assert "-9" in warning
 
 
+@pytest.mark.extended("starts real processes")
 def test_killed_recorder_is_a_warning_on_the_command_line(vicinal, tmp_path):
     # Pause one agent, so that the run cannot finish before the recorder is killed.
     still = '--set=faults.event=[{kind="pause", at=0, agents=["a00"], lasts=1000.0}]'
@@ -281,22 +295,26 @@ def broken(monkeypatch, tmp_path):
     return play
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.parametrize("hosts", [None, 2])
 async def test_failing_protocol_is_named_with_agent_round_and_cause(broken, hosts):
     with pytest.raises(RunFailed, match=r"agent a03, round 7 \(doomed\): ArithmeticError: the till does not"):
         await broken("raises", hosts)
 
 
+@pytest.mark.extended("starts real processes")
 async def test_protocol_that_fails_before_its_first_message_is_named(broken):
     with pytest.raises(RunFailed, match=r"agent a0\d, round 0 .*LookupError: a0\d lost its notes"):
         await broken("raises_at_once")
 
 
+@pytest.mark.extended("starts real processes")
 async def test_missing_protocol_is_named(broken):
     with pytest.raises(RunFailed, match=r"tests\.runner\.launch\.broken:absent"):
         await broken("absent")
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.usefixtures("launcher")
 async def test_nothing_is_printed_by_agents_that_are_ended(broken, capfd):
     with pytest.raises(RunFailed):
@@ -304,6 +322,7 @@ async def test_nothing_is_printed_by_agents_that_are_ended(broken, capfd):
     assert capfd.readouterr() == ("", "")
 
 
+@pytest.mark.extended("starts real processes")
 def test_agent_terminated_while_connecting_exits():
     # If a connection attempt is cancelled, uvloop never calls ``connection_lost``. Check that this does not
     # make the shutdown hang.
@@ -325,6 +344,7 @@ def test_agent_terminated_while_connecting_exits():
         runner.run(connect_and_cancel())
 
 
+@pytest.mark.extended("starts real processes")
 async def test_run_without_progress_is_given_up_naming_who_waits_for_whom(spy, monkeypatch):
     loaded = load_scenario("star-9", ENDLESS_KEYS)
     stopped = []

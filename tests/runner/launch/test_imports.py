@@ -18,6 +18,7 @@ def imported(code):
     return {name.partition(".")[0] for name in words}
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.parametrize("arguments", [["--help"], ["--version"], ["run", "--help"], ["compose", "--help"]])
 def test_help_imports_nothing_heavy(arguments):
     code = (
@@ -28,6 +29,7 @@ def test_help_imports_nothing_heavy(arguments):
     assert imported(code) & heavy == set()
 
 
+@pytest.mark.extended("starts real processes")
 def test_agent_imports_only_what_it_needs():
     modules = imported(
         "import vicinal.node._process.control_socket, vicinal.node.__main__, "

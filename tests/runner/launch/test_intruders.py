@@ -111,6 +111,7 @@ def intruder(spy, name):
 # -- two processes that claim to be the same agent ---------------------------------------------------
 
 
+@pytest.mark.extended("starts real processes")
 async def test_second_process_of_an_agent_leaves_naming_agent_and_run(held, expected):
     said, left = [], asyncio.Event()
     second = HostProcesses(1, lambda host, message: said.append(message), lambda *_: left.set(), said.append)
@@ -143,6 +144,7 @@ async def test_second_process_of_an_agent_leaves_naming_agent_and_run(held, expe
     assert np.isfinite(residuals).all()
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.parametrize("seed", range(12))
 def test_of_two_that_join_at_the_same_time_one_stays(seed):
     """Test that if two agents start with the same id, exactly one stays and the run finishes, whatever the
@@ -254,6 +256,7 @@ def open_broker():
     return EmbeddedBroker([Grant("anybody", "open-sesame", ("#",), ("#",))])
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.parametrize("where", ["own broker, as the neighbour", "open broker, as anybody"])
 async def test_malformed_message_is_counted_and_changes_nothing(held, expected, open_broker, where):
     async with contextlib.AsyncExitStack() as stack:
@@ -310,6 +313,7 @@ async def test_malformed_message_is_counted_and_changes_nothing(held, expected, 
     assert result.dropped["body"] >= 12 * len(LEAVES)
 
 
+@pytest.mark.extended("starts real processes")
 async def test_direct_message_that_is_not_a_pair_is_counted_and_changes_nothing(held, expected):
     async with Live("star-9") as run:
         await until_all_wait(run)
@@ -334,6 +338,7 @@ async def test_direct_message_that_is_not_a_pair_is_counted_and_changes_nothing(
     assert outcome(result) == expected
 
 
+@pytest.mark.extended("starts real processes")
 async def test_malformed_statuses_are_counted_and_change_nothing(held, expected):
     async with Live("star-9") as run:
         await until_all_wait(run)
@@ -362,6 +367,7 @@ async def test_malformed_statuses_are_counted_and_change_nothing(held, expected)
     assert {kind: result.dropped[kind] for kind in messages} == {k: 9 * len(v) for k, v in messages.items()}
 
 
+@pytest.mark.extended("starts real processes")
 async def test_a_storm_of_newer_epochs_is_survived_and_its_source_is_named(held, expected):
     async with Live("star-9") as run:
         await until_all_wait(run)
@@ -386,6 +392,7 @@ async def test_a_storm_of_newer_epochs_is_survived_and_its_source_is_named(held,
 # -- the broker enforces the graph ---------------------------------------------------------------------
 
 
+@pytest.mark.extended("starts real processes")
 async def test_agent_receives_from_its_neighbours_only(held):
     async with Live("star-9") as run:
         await until_all_wait(run)
@@ -416,6 +423,7 @@ async def test_agent_receives_from_its_neighbours_only(held):
         assert {topic for topic, _ in mine.heard} == {topics.say(held.run, HUB)}
 
 
+@pytest.mark.extended("starts real processes")
 async def test_agent_publishes_only_as_itself(held, expected):
     async with Live("star-9") as run:
         await until_all_wait(run)
@@ -444,6 +452,7 @@ async def test_agent_publishes_only_as_itself(held, expected):
     assert result.dropped.get("undecodable", 0) == 1
 
 
+@pytest.mark.extended("starts real processes")
 async def test_recorder_cannot_publish(held, expected):
     async with Live("star-9") as run:
         await until_all_wait(run)
@@ -462,6 +471,7 @@ async def test_recorder_cannot_publish(held, expected):
     assert result.dropped.keys() <= {"duplicate", "body"}
 
 
+@pytest.mark.extended("starts real processes")
 async def test_nobody_enters_without_credentials(held):
     async with Live("star-9") as run:
         await until_all_wait(run)

@@ -35,6 +35,7 @@ def run(graph, protocol, overrides=(), **options):
     return vicinal.run(graph, protocol=protocol, overrides=overrides, warn=lambda text: None, **options)
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.processes
 def test_typed_arrays_give_the_same_bits_in_every_mode():
     modes = [{"lockstep": True}, {"virtual": True}, {}]
@@ -55,6 +56,7 @@ def test_typed_arrays_survive_a_snapshot_in_the_test_network():
     network.assert_equals_lockstep()
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.processes
 @pytest.mark.parametrize(
     "broker",
@@ -76,6 +78,7 @@ def test_messages_of_full_size_are_retransmitted_after_a_crash(broker, tmp_path)
     assert result.retransmissions > 0
 
 
+@pytest.mark.extended("starts real processes")
 def test_large_messages_survive_loss():
     large, rules = {"mechanism.max_message_mib": 2}, {"size": 300_000}
     expected = run(PAIR, workloads.average_and_crash, large, rules=rules, lockstep=True)
@@ -85,6 +88,7 @@ def test_large_messages_survive_loss():
     assert result.retransmissions > 0
 
 
+@pytest.mark.extended("starts real processes")
 def test_large_retransmissions_back_off_for_each_neighbour_until_the_next_round():
     throttle, size = LargeRetransmissionThrottle(), LARGE_BYTES_PER_SECOND
     sent = [now / 4 for now in range(24) if throttle.admit("a", 0, size, now / 4)]
@@ -93,6 +97,7 @@ def test_large_retransmissions_back_off_for_each_neighbour_until_the_next_round(
     assert [throttle.admit("a", 1, size, now) for now in (9, 9.5, 10)] == [True, False, True]
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.parametrize("mode", ["lockstep", "virtual"])
 def test_the_error_about_a_large_message_names_the_key(mode):
     with pytest.raises(
@@ -101,12 +106,14 @@ def test_the_error_about_a_large_message_names_the_key(mode):
         run(PAIR, workloads.average_and_crash, rules={"size": 300_000}, **{mode: True})
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.parametrize("key", ["max_message_mib=8", "typed_arrays=true"])
 def test_a_bundled_mechanism_refuses_the_keys(key):
     with pytest.raises(ScenarioError, match=key.partition("=")[0]):
         load_scenario("star-9", [f"mechanism.{key}"])
 
 
+@pytest.mark.extended("starts real processes")
 def test_async_agents_get_typed_arrays_only_on_request():
     def types(**options):
         return Simulation(PAIR, workloads.echo_types, rules={"size": 3}, **options).run().results["0"]
@@ -115,6 +122,7 @@ def test_async_agents_get_typed_arrays_only_on_request():
     assert types(typed_arrays=True) == ["float32", "float32", "tuple"]
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.processes
 def test_async_agents_in_processes_exchange_large_typed_arrays():
     options = {"rules": {"size": 9 << 18}, "typed_arrays": True, "max_message_mib": 10}
@@ -123,6 +131,7 @@ def test_async_agents_in_processes_exchange_large_typed_arrays():
     assert simulated.results["0"][0] == "float32"
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.processes
 def test_a_stall_names_the_silent_agent_and_the_key():
     stall = r"no progress for 4 s: .* waits for \d, and agent 2 is silent \(synchrony\.step_timeout sets"
@@ -130,17 +139,20 @@ def test_a_stall_names_the_silent_agent_and_the_key():
         run(nx.path_graph(3), workloads.hang, {"synchrony.step_timeout": 4})
 
 
+@pytest.mark.extended("starts real processes")
 def test_the_step_timeout_limits_an_async_agent_s_cpu_time():
     with pytest.raises(Failure, match=r"computed for 0\.05 CPU seconds.*step_timeout sets"):
         Simulation(PAIR, workloads.compute_forever, step_timeout=0.05).run()
 
 
+@pytest.mark.extended("starts real processes")
 def test_the_keepalive_outlasts_a_step_that_begins_just_before_a_ping():
     keepalive = Workload(step_seconds=75).keepalive(30)
     assert keepalive + 75 <= 1.5 * keepalive
     assert Workload().keepalive(30) == 30
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.processes
 def test_agents_share_libraries_but_neither_their_module_nor_random_numbers():
     results = launch(nx.path_graph(3), workloads.draw).results.values()
@@ -148,6 +160,7 @@ def test_agents_share_libraries_but_neither_their_module_nor_random_numbers():
     assert all(imported_here for _, imported_here, _ in results)
 
 
+@pytest.mark.extended("starts real processes")
 def test_only_known_libraries_at_the_top_of_the_user_s_modules_are_preloaded(tmp_path, monkeypatch):
     (tmp_path / "preload_helper.py").write_text("from scipy import linalg\nimport preload_agent\n")
     text = '"""Doc."""\nimport json, networkx, preload_helper, yaml\nx = 1\nimport pydantic\n'

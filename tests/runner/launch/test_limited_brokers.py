@@ -117,6 +117,7 @@ async def test_one_lost_message_is_no_size_limit():
         assert await BrokerProbe(broker.address, "gmqtt", "r/t", 30).find_size_limit(3000) is None
 
 
+@pytest.mark.extended("starts real processes")
 async def test_a_run_needs_one_connection_per_agent_and_one_for_the_recorder(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     async with LimitedBroker(filters=8, connections=9) as broker:
@@ -127,6 +128,7 @@ async def test_a_run_needs_one_connection_per_agent_and_one_for_the_recorder(tmp
     assert outcome(result) == outcome(await run_async("star-9", lockstep=True, plot=False))
 
 
+@pytest.mark.further_cases(core=["close"])
 @pytest.mark.parametrize("oversized", ["close", "ignore"])
 async def test_agents_report_a_size_limit_that_the_probe_missed(oversized, tmp_path, monkeypatch):
     async def skip(*arguments, **options):
@@ -140,6 +142,7 @@ async def test_agents_report_a_size_limit_that_the_probe_missed(oversized, tmp_p
             await run_async("vote.toml", broker=str(broker.address), plot=False)
 
 
+@pytest.mark.extended("starts real processes")
 @both_clients
 async def test_repeated_losses_are_reported_with_the_message_size(client):
     async with LimitedBroker(payload=1500) as broker, asyncio.timeout(60), asyncio.TaskGroup() as tasks:

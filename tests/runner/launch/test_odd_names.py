@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import pyarrow.parquet as parquet
+import pytest
 
 from vicinal.runner import run
 
 NAMES = ["recorder", "observer", "host-0"]
 
 
+@pytest.mark.extended("starts real processes")
 def test_run_is_recorded_when_agents_are_named_like_broker_users(tmp_path):
     warnings = []
     topology = f"topology={{nodes={NAMES}, edges=[{NAMES[:2]}, {NAMES[1:]}]}}"

@@ -72,6 +72,7 @@ def sequential(loaded):
     }
 
 
+@pytest.mark.extended("starts real processes")
 def test_run_meets_its_guarantee(by_command):
     _, finished = by_command
     assert (finished.code, finished.err) == (0, "")
@@ -81,12 +82,14 @@ def test_run_meets_its_guarantee(by_command):
     assert result["welfare"] / result["optimal_welfare"] >= 1 - 1e-9
 
 
+@pytest.mark.extended("starts real processes")
 def test_json_is_one_object_on_one_line(by_command):
     _, finished = by_command
     assert finished.out.count("\n") == 1
     assert finished.json().keys() >= KEYS
 
 
+@pytest.mark.extended("starts real processes")
 def test_allocation_is_as_far_from_the_optimum_as_the_result_says(by_command):
     loaded, finished = by_command
     result = finished.json()
@@ -103,11 +106,13 @@ def test_allocation_is_as_far_from_the_optimum_as_the_result_says(by_command):
         assert sum(row[good] for row in optimal.values()) == pytest.approx(capacity, rel=1e-9)
 
 
+@pytest.mark.extended("starts real processes")
 def test_processes_equal_the_sequential_simulation(by_command):
     loaded, finished = by_command
     assert outcome(finished.json()) == sequential(loaded)
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.parametrize("seed", [1, 2, 3])
 def test_virtual_network_equals_the_sequential_simulation(by_command, seed):
     loaded, _ = by_command
@@ -117,6 +122,7 @@ def test_virtual_network_equals_the_sequential_simulation(by_command, seed):
     ) == sequential(loaded)
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.parametrize(
     ("overrides", "hosts"),
     [
@@ -159,12 +165,14 @@ def by_function(tmp_path_factory):
     return folder, run("star-9", out=folder / "first"), asyncio.run(awaited())
 
 
+@pytest.mark.extended("starts real processes")
 def test_both_functions_give_the_same_result(by_function):
     _, first, second = by_function
     assert first.passed
     assert outcome(first) == outcome(second) == sequential(load_scenario("star-9"))
 
 
+@pytest.mark.extended("starts real processes")
 def test_directory_holds_what_is_documented(by_function):
     folder, first, _ = by_function
     out = folder / "first"
@@ -189,6 +197,7 @@ def test_directory_holds_what_is_documented(by_function):
     assert (out / "convergence.png").read_bytes().startswith(b"\x89PNG")
 
 
+@pytest.mark.extended("starts real processes")
 def test_record_of_a_repeated_run_differs_only_in_the_times(by_function):
     folder, first, second = by_function
     one, other = record.read_record(folder / "first"), record.read_record(folder / "second")
@@ -201,6 +210,7 @@ def test_record_of_a_repeated_run_differs_only_in_the_times(by_function):
     assert (one.time != other.time).any()
 
 
+@pytest.mark.extended("starts real processes")
 def test_record_agrees_with_the_result(by_function):
     folder, first, _ = by_function
     kept = record.read_record(folder / "first")
@@ -210,6 +220,7 @@ def test_record_agrees_with_the_result(by_function):
     assert latest == pytest.approx({agent: x[0] for agent, x in first.allocation.items()}, abs=1e-6)
 
 
+@pytest.mark.extended("starts real processes")
 async def test_record_of_the_virtual_network_is_the_same(by_function, tmp_path):
     folder, _, _ = by_function
     await run_async("star-9", out=tmp_path / "virtual", virtual=True, plot=False)
@@ -219,6 +230,7 @@ async def test_record_of_the_virtual_network_is_the_same(by_function, tmp_path):
     assert one.value.tobytes() == other.value.tobytes()
 
 
+@pytest.mark.extended("starts real processes")
 async def test_run_without_record_leaves_none(spy, tmp_path):
     result = await run_async("star-9", overrides=["record.every=0"], out=tmp_path / "run", hosts=1)
     assert result.observed_rate is None

@@ -113,6 +113,7 @@ def test_leak_search_detects_planted_secrets(secrets):
     assert not secrets["b"].inside(b"".join(secret.patterns()))
 
 
+@pytest.mark.extended("starts real processes")
 async def test_private_data_stays_in_its_own_process(spy, scenario, secrets):
     async with Live(scenario) as run:
         await run.until_playing(5, beyond=100)
@@ -131,6 +132,7 @@ async def test_private_data_stays_in_its_own_process(spy, scenario, secrets):
         assert found == ({owners[pid]} if pid in owners else set()), owners.get(pid) or others[pid]
 
 
+@pytest.mark.extended("starts real processes")
 async def test_no_agent_is_started_with_private_data_or_has_it_open(spy, scenario, secrets):
     async with Live(scenario) as run:
         await run.until_playing(5)
@@ -150,6 +152,7 @@ async def test_no_agent_is_started_with_private_data_or_has_it_open(spy, scenari
                 assert not any(secret.inside(target.read_bytes()) for secret in secrets.values()), target
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.usefixtures("launcher")
 async def test_no_two_agents_share_a_socket(spy, scenario):
     # Private inputs reach each agent process over a socket. No other agent process may hold that socket, and
@@ -164,6 +167,7 @@ async def test_no_two_agents_share_a_socket(spy, scenario):
     assert len(set.union(*held)) == sum(map(len, held))
 
 
+@pytest.mark.extended("starts real processes")
 async def test_no_file_that_an_agent_can_name_holds_private_data(spy, scenario, secrets, monkeypatch):
     """Test that no private data lies in the folders that an agent can derive from its run id, working
     directory, environment and arguments.
@@ -187,6 +191,7 @@ async def test_no_file_that_an_agent_can_name_holds_private_data(spy, scenario, 
                         assert not found, f"{file} holds the private data of {found}"
 
 
+@pytest.mark.extended("starts real processes")
 async def test_start_message_holds_only_one_agents_configuration(spy, scenario, secrets):
     async with Live(scenario) as run:
         await run.until(lambda: len(spy.starts) == 5, "every host is told its part")

@@ -99,6 +99,7 @@ async def test_recorder_that_never_gets_ready_is_reported_late_and_then_empty(si
     assert warnings[1:] == ["the recorder never became ready; the run is not recorded"]
 
 
+@pytest.mark.extended("starts real processes")
 async def test_agents_resend_what_a_late_recorder_missed(tmp_path, monkeypatch):
     monkeypatch.setattr("vicinal.runner._record.recorder_process.READY_TIMEOUT", 0.0)
     grant = recorder_grant("r")

@@ -30,6 +30,7 @@ PLAIN = ("record.every=0",)
 BACK = ("recovery.restart=true", "recovery.durable=snapshot")
 
 
+@pytest.mark.extended("starts real processes")
 async def test_store_of_another_run_is_refused_by_name_and_left_as_it_is(spy, tmp_path, monkeypatch):
     strike_in_rounds(monkeypatch)
     made: dict[str, Path] = {}
@@ -62,6 +63,7 @@ async def test_store_of_another_run_is_refused_by_name_and_left_as_it_is(spy, tm
     assert "holds version 3 of 'another run/a03', expected version 3 of" in text
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.parametrize("room", [0, 4000], ids=["read-only", "full"])
 async def test_agents_report_a_full_disk_and_the_result_is_the_same(spy, tmp_path, monkeypatch, room):
     monkeypatch.setenv("PYTHONPATH", str(Path(tests.__file__).parent.parent))
@@ -89,6 +91,7 @@ async def test_agents_report_a_full_disk_and_the_result_is_the_same(spy, tmp_pat
     assert all("File too large" in text for text in warnings if "durable" in text)
 
 
+@pytest.mark.extended("starts real processes")
 async def test_unwritable_store_folder_is_a_usage_error(tmp_path, monkeypatch):
     monkeypatch.setattr(tempfile, "tempdir", str(tmp_path / "absent"))
     with pytest.raises(UserError, match=r"recovery\.durable: no store .* the agents: No such file .*TMPDIR"):
@@ -96,6 +99,7 @@ async def test_unwritable_store_folder_is_a_usage_error(tmp_path, monkeypatch):
     assert not (tmp_path / "run").exists()
 
 
+@pytest.mark.extended("starts real processes")
 async def test_run_whose_directory_is_full_says_so_and_gives_its_result(spy, tmp_path, monkeypatch):
     def full(*_: Any, **__: Any) -> None:
         raise OSError(28, os.strerror(28))
@@ -116,6 +120,7 @@ async def test_run_whose_directory_is_full_says_so_and_gives_its_result(spy, tmp
     assert "the result could not be saved" in warnings[1]
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.broker
 async def test_broker_that_cannot_write_its_store_moves_and_the_run_goes_on(spy, tmp_path, monkeypatch):
     memory, disk = tmp_path / "memory", tmp_path / "disk"
@@ -136,6 +141,7 @@ async def test_broker_that_cannot_write_its_store_moves_and_the_run_goes_on(spy,
     assert list(memory.iterdir()) == []
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.broker
 async def test_run_ends_and_lists_all_directories_if_none_can_hold_the_broker_store(
     spy, tmp_path, monkeypatch
@@ -160,6 +166,7 @@ async def test_run_ends_and_lists_all_directories_if_none_can_hold_the_broker_st
         await run_async("ring-12", overrides=PLAIN, plot=False, out=tmp_path / "run")
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.broker
 async def test_store_that_fails_everywhere_ends_the_run(spy, tmp_path, monkeypatch):
     limit_server_file_size(monkeypatch, tmp_path, servers=restart_broker.MAX_STORE_MOVES + 1)
@@ -169,6 +176,7 @@ async def test_store_that_fails_everywhere_ends_the_run(spy, tmp_path, monkeypat
         await run_async("ring-12", overrides=PLAIN, plot=False, out=tmp_path / "run")
 
 
+@pytest.mark.extended("starts real processes")
 async def test_run_without_a_usable_broker_directory_is_refused_at_once(spy, tmp_path, monkeypatch):
     monkeypatch.setattr(place, "RAM_DIRECTORY", tmp_path)
     monkeypatch.setattr(place, "MIN_FREE_BYTES", 1e30)

@@ -18,6 +18,7 @@ SCENARIOS = {
 SAME = ("allocation", "prices", "taxes", "rounds", "play_rounds", "parameters", "messages")
 
 
+@pytest.mark.further_cases(core=["private"])
 @pytest.mark.parametrize("name", SCENARIOS)
 def test_two_hosts_over_a_broker_match_lockstep_bit_for_bit(name, tmp_path):
     scenario, *overrides = SCENARIOS[name]
@@ -31,6 +32,7 @@ def test_two_hosts_over_a_broker_match_lockstep_bit_for_bit(name, tmp_path):
     assert 0 < got.bytes < 400 * got.messages  # every message holds only a few numbers
 
 
+@pytest.mark.extended("starts real processes")
 def test_agents_that_are_killed_and_come_back_change_nothing(monkeypatch, tmp_path):
     strike_in_rounds(monkeypatch)
     overrides = [

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import pytest
+
 from tests.runner.launch.commands import NO_PLOT
 from tests.runner.test_user_dynamics import write
 
 
+@pytest.mark.extended("starts real processes")
 def test_agent_processes_find_a_local_dynamic_and_match_the_virtual_run(vicinal, tmp_path):
     path, name = write(tmp_path)
     over_processes = vicinal(

@@ -16,6 +16,7 @@ from vicinal.runner._record import parquet as record
 from vicinal.runner._record.recorder_process import RecorderProcess
 
 
+@pytest.mark.extended("starts real processes")
 def test_agent_processes_find_a_local_utility_class_and_match_the_virtual_run(vicinal, tmp_path):
     path = write(tmp_path)
     tuned = "--set=mechanism.parameters=tuned"
@@ -36,6 +37,7 @@ def test_agent_processes_find_a_local_utility_class_and_match_the_virtual_run(vi
     assert again.json()["allocation"] == virtual["allocation"]
 
 
+@pytest.mark.extended("starts real processes")
 def test_utility_that_violates_its_bounds_ends_a_process_run_with_its_record(vicinal, tmp_path):
     out = tmp_path / "run"
     finished = vicinal("run", write(tmp_path, "edge = -1.0, press = 4.0"), "--quiet", "--out", out)
@@ -53,6 +55,7 @@ def test_utility_that_violates_its_bounds_ends_a_process_run_with_its_record(vic
     assert max(rounds[np.isfinite(own)]) == int(found[1]) - 1
 
 
+@pytest.mark.extended("starts real processes")
 async def test_an_agent_that_fails_before_the_recorder_has_started_is_recorded(tmp_path, monkeypatch):
     stands, start = asyncio.Event(), RecorderProcess.start
 
@@ -70,6 +73,7 @@ async def test_an_agent_that_fails_before_the_recorder_has_started_is_recorded(t
     assert "a1" in record.read_record(tmp_path / "run").agents
 
 
+@pytest.mark.extended("starts real processes")
 def test_missing_class_is_a_usage_error_and_leaves_nothing_behind(vicinal, tmp_path):
     path = write(tmp_path)
     for module in tmp_path.glob("fragile_*.py"):

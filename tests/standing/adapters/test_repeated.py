@@ -110,6 +110,7 @@ def test_the_cases_cover_every_mechanism():
     assert set(plugins.mechanism_names()) <= set(CASES)
 
 
+@pytest.mark.further_cases(core=["apex-voting", "consensus", "dynamic-game", "peak-price"])
 @pytest.mark.parametrize("name", CASES)
 def test_two_decisions_equal_single_runs(name, tmp_path, monkeypatch):
     source, overrides = CASES[name]
@@ -154,6 +155,7 @@ def test_two_decisions_equal_single_runs(name, tmp_path, monkeypatch):
     assert len(set(random)) == len(random)
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_equal_inputs_give_different_draws():
     section = {"kind": "alternatives", "alternatives": ["x", "y"]}
     network = make_network(section, {"name": "apex-voting", "rounds": 1}, None, "ab")
@@ -164,6 +166,7 @@ def test_equal_inputs_give_different_draws():
     assert set(a) == {0, 1}
 
 
+@pytest.mark.further_cases(core=["maxmin-True"])
 @pytest.mark.parametrize("hosted", [False, True])
 @pytest.mark.parametrize("name", ["maxmin", "trading-post"])
 def test_a_member_can_need_fewer_links(name, hosted):

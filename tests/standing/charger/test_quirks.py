@@ -40,6 +40,7 @@ def test_the_inlet_counts_only_until_the_outlet_has_reported_the_same_quantity(m
     assert [reading.power for reading in readings] == powers
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 async def test_the_house_raises_no_alarm_before_the_first_reading_or_after_a_restart(bench):
     async def report_house():
         await charger.send(
@@ -73,6 +74,7 @@ async def test_a_charger_that_meters_at_its_inlet_is_asked_for_one_reading_after
     assert charger.requests.count("TriggerMessage") == 1
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 async def test_the_test_offers_the_minimum_power_of_the_input(bench):
     await restart(
         bench, test_link.NETWORK.replace("periods = 4", "periods = 4, price_cap = 1"), min_power=5.6
@@ -256,6 +258,7 @@ def test_aligned_values_that_are_too_frequent_to_show_an_interval_still_show_a_w
     assert supervisor.clock_error == -3600
 
 
+@pytest.mark.further_cases(core=["7000-False"])
 @pytest.mark.parametrize(("watts", "excess"), [(7000, False), (13_000, True)])
 async def test_the_power_of_an_aligned_value_is_compared_with_its_interval(bench, watts, excess):
     charger = await bench.commission()

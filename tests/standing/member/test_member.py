@@ -80,6 +80,7 @@ def test_expired_input_gives_way_to_the_base_input(street, expires):
     assert [(d.share[0], d.tag) for d in street.sites["a"].ledger.latest(2)] == [(8, "car"), (3, None)]
 
 
+@pytest.mark.further_cases(core=["12", "update3", "update4"])
 @pytest.mark.parametrize(
     "update",
     [12, "unavailable", {"wieght": 1}, {"weight": object()}]
@@ -115,6 +116,7 @@ def test_silent_device_costs_the_others_one_decision(street):
     assert street.sites["a"].member.problems == {}
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_device_that_is_always_too_slow_does_not_block_the_others(street):
     street.delays["a", "schedule/ack"] = (3.0,)
     street.run(14)
@@ -162,6 +164,7 @@ def test_old_unconfirmed_decision_is_eventually_queried(street):
     assert [street.entry("a", k).status for k in range(3)] == ["confirmed", "fallback", "unconfirmed"]
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize("jump", [-900, -25, -10, -7, 7, 10, 25, 3e7])
 @pytest.mark.parametrize("restart", [False, True])
 def test_member_recovers_after_its_clock_jumps_and_is_corrected(street, jump, restart):

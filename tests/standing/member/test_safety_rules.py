@@ -225,6 +225,7 @@ def all_clocks_are_set_back(street):
     street.run(4)
 
 
+@pytest.mark.further_cases(core=["clocks_differ_by_more_than_the_guard"])
 @pytest.mark.parametrize("name", SCENARIOS)
 def test_scenario_is_safe(street, name):
     SCENARIOS[name](street)
@@ -232,6 +233,7 @@ def test_scenario_is_safe(street, name):
     assert list(street.audit.find_violations()) == []
 
 
+@pytest.mark.further_cases(core=["buyers_clock_is_ahead-build_schedule_steps"])
 @pytest.mark.parametrize(("scenario", "method", "rule", "replacement", "guarantee"), MUTATIONS)
 def test_rule_is_needed(request, monkeypatch, scenario, method, rule, replacement, guarantee):
     source = textwrap.dedent(inspect.getsource(method))

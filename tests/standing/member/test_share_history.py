@@ -93,6 +93,7 @@ def test_new_ledger_regains_its_share_while_somebody_is_absent(street):
     assert held(street) == [6, 6, 6]
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize("absent", ["", "c"])
 @pytest.mark.parametrize("ledger", ["lost", "restored"])
 def test_old_file_gives_no_share_that_has_moved(street, tmp_path, ledger, absent):
@@ -124,6 +125,7 @@ def test_most_members_lose_their_ledgers_and_hear_from_one_that_knows_better(str
     assert held(street) == [0, 0, 12]
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_old_file_that_omits_the_taker_does_not_look_complete(street):
     neighbours = {**CONFIG.neighbours, "a": ("b", "c", "d"), "d": ("a",)}
     shares = {**CONFIG.fallback, "a": (0.0, 0.0), "d": (6.0, 12.0)}

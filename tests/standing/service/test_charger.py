@@ -20,6 +20,7 @@ from tests.standing.service.conftest import confirmed
 from vicinal._standing.member.ledger import Ledger
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.broker
 @pytest.mark.processes
 async def test_an_agent_votes_once_its_charger_is_connected_and_books_its_energy(make_garage):
@@ -49,6 +50,7 @@ async def test_an_agent_votes_once_its_charger_is_connected_and_books_its_energy
     assert metered == [0.25]
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.broker
 @pytest.mark.processes
 async def test_the_guide_connects_a_charger_and_plugging_in_makes_a_request(make_garage, monkeypatch):

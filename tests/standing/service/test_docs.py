@@ -14,6 +14,7 @@ from vicinal import Schedule
 from vicinal._standing.service.owner_messages import encode_versioned_json, parse_input, schedule_to_json
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.broker
 @pytest.mark.processes
 async def test_the_python_example_buys_from_its_neighbours(make_garage, monkeypatch):

@@ -50,6 +50,7 @@ async def test_a_readmitted_member_gets_new_logins_and_the_others_keep_theirs(ma
     assert changed == {"c.login", "c.owner.login"}
 
 
+@pytest.mark.further_cases(core=["abc-remaining0-change0"])
 @pytest.mark.parametrize("change", [("share", "c=0"), ("remove", "c", "--device-off")])
 @pytest.mark.parametrize(("group", "remaining"), [("abc", {"groups": [["a", "b"]]}), ("bc", None)])
 async def test_a_member_that_gives_up_its_share_leaves_its_turns(
@@ -164,6 +165,7 @@ async def test_a_broken_file_is_ignored_and_other_rules_are_named_by_both_sides(
     await c.feed.until(lambda each: "rules" in str(each["reason"]))
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.broker
 @pytest.mark.parametrize("server", [pytest.param("mosquitto", marks=pytest.mark.mosquitto)], indirect=True)
 async def test_a_separate_mosquitto_admits_a_member_on_sighup(make_garage, server):

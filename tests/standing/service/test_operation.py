@@ -30,6 +30,7 @@ def served_certificate(garage, ca):
         return ssl.DER_cert_to_PEM_cert(secure.getpeercert(binary_form=True))
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.broker
 @pytest.mark.processes
 async def test_certificates_passwords_and_inputs_change_without_a_restart(make_garage, server, tmp_path):

@@ -62,6 +62,7 @@ def small_disk(tmp_path):
     return folder, prefix
 
 
+@pytest.mark.extended("starts real processes")
 async def test_an_agent_with_a_full_disk_stays_out_until_there_is_room(make_garage, small_disk):
     garage, (disk, prefix) = make_garage(), small_disk
     await garage.serve()

@@ -104,6 +104,7 @@ def settle(run, export, tmp_path):
     return settle
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_honest_statements_settle_and_hold_nothing_private(tmp_path, settle, run):
     write_ledgers(tmp_path)
     with Ledger.open(tmp_path / "a/ledger.sqlite", CONFIG, "a") as ledger:
@@ -119,6 +120,7 @@ def test_honest_statements_settle_and_hold_nothing_private(tmp_path, settle, run
     ]
 
 
+@pytest.mark.further_cases(core=["delete from decisions-denied0-version 0.2"])
 @pytest.mark.parametrize("roster", [{}, {"roster": None}], ids=["roster", "version 0.2"])
 @pytest.mark.parametrize(
     ("command", "denied"),
@@ -139,6 +141,7 @@ def test_hidden_debts_are_attributed_and_rebuilt(tmp_path, settle, command, deni
     ]
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_only_a_roster_tells_a_deleted_row_from_an_offline_member(tmp_path, settle):
     write_ledgers(tmp_path)
     delete_debts(tmp_path / "a")
@@ -151,6 +154,7 @@ def test_only_a_roster_tells_a_deleted_row_from_an_offline_member(tmp_path, sett
     assert (code, due["a"], found["joint"]) == (1, 2.5, [{"members": [], "due": 1}])
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_one_confirmation_makes_a_decision_due(tmp_path, settle):
     write_ledgers(tmp_path)
     edit(tmp_path / "a", "update decisions set entry = json_set(entry, '$.status', 'unconfirmed')")
@@ -158,6 +162,7 @@ def test_one_confirmation_makes_a_decision_due(tmp_path, settle):
     assert (code, due, found["bills"]["a"]["confirmed_by_others"]) == (0, DUE, 4)
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_members_without_statements_are_named(tmp_path, settle, run):
     write_ledgers(tmp_path)
     assert settle("ab", like_ledger=False)[:2] == (1, DUE)
@@ -179,6 +184,7 @@ def test_the_records_of_one_member_merge(tmp_path, settle):
     assert "the records of b contradict each other" in found["conflicts"][0]
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_payments_must_sum_to_the_imbalance(tmp_path, settle):
     write_ledgers(tmp_path, [{"a": 3.0, "b": -1.0, "c": 0.0}])
     assert "the payments sum to 2 instead of 0" in settle()[2]["conflicts"][0]
@@ -224,6 +230,7 @@ def test_damaged_statements_are_refused(tmp_path, export, run, old, new, cause):
     assert cause in error
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_a_study_of_version_0_2_settles(tmp_path, export, run):
     study = shutil.copytree(Path(__file__).parents[2] / "released/d8d0b335/study", tmp_path / "study")
     with Ledger.read(study / "dana/ledger.sqlite") as ledger:

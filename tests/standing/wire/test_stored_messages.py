@@ -14,6 +14,7 @@ ADVICE = (
 )
 
 
+@pytest.mark.further_cases(core=["envelope"])
 @pytest.mark.parametrize("name", NAMES)
 def test_messages_equal_the_stored_ones(name):
     stored = (FOLDER / f"{name}.txt").read_text(encoding="ascii")

@@ -66,6 +66,7 @@ def python(tmp_path):
     return run
 
 
+@pytest.mark.extended("starts another program")
 @pytest.mark.parametrize(
     ("system", "commands"),
     [
@@ -92,6 +93,7 @@ def test_supported_commands_succeed(python, system, commands):
     assert {line: code for line, (code, _) in results.items()} == dict.fromkeys(commands, 0), results
 
 
+@pytest.mark.extended("starts another program")
 def test_windows_refuses_the_rest_in_one_line(python, tmp_path):
     commands = [
         "run star-9 --set broker.client=aiomqtt",

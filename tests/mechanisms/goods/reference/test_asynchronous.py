@@ -72,6 +72,7 @@ CASES = {
 }
 
 
+@pytest.mark.further_cases(core=["private-storm"])
 @pytest.mark.parametrize("weather", [STORM, WORSE], ids=["storm", "slow and absent agents"])
 @pytest.mark.parametrize("name", CASES)
 def test_asynchronous_play_ends_at_the_nash_message(name, weather):
@@ -79,6 +80,7 @@ def test_asynchronous_play_ends_at_the_nash_message(name, weather):
     ticks(mechanism, nash, 1e-6, weather, seed=1)  # raises unless play converges
 
 
+@pytest.mark.further_cases(core=["private"])
 @pytest.mark.parametrize("name", CASES)
 def test_without_delay_and_loss_a_tick_is_a_round(name):
     mechanism, nash = CASES[name]()
@@ -86,6 +88,7 @@ def test_without_delay_and_loss_a_tick_is_a_round(name):
     assert ticks(mechanism, nash, 1e-6, FaultModel(), seed=0) == sync
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize("name", ["private", "public", "anchored private", "anchored public"])
 def test_heavy_faults_cost_about_ten_ticks_per_round(name):
     """Test that asynchronous best responses under faults converge in about ten times as many time steps

@@ -36,6 +36,7 @@ def agreed(net, utilities, kind, **rules):
     return compute_parameters_centrally([(routes[i], utilities[i]) for i in sorted(routes)], rules)
 
 
+@pytest.mark.further_cases(core=["tree-private-tuned"])
 @pytest.mark.parametrize("mode", MODES)
 @pytest.mark.parametrize("kind", ["private", "public"])
 @pytest.mark.parametrize("name", GRAPHS)
@@ -84,6 +85,7 @@ UTILITIES = {
 }
 
 
+@pytest.mark.further_cases(core=["tree-private-woven", "tree-public-quadratic"])
 @pytest.mark.parametrize("utilities", UTILITIES)
 @pytest.mark.parametrize("kind", ["private", "public"])
 @pytest.mark.parametrize("hears", [samples.binary_tree(5), samples.one_way_ring(4)], ids=["tree", "one-way"])

@@ -126,6 +126,7 @@ def instance(request):
     return (kind, hears_of(network), *pair(network, UTILITIES[utilities](len(network), kind), kind))
 
 
+@pytest.mark.further_cases(core=["plain-random-quadratic"])
 def test_contracts_match_the_reference_implementation(instance):
     _, hears, literal, mine, _ = instance
     for seed in range(2):
@@ -164,6 +165,7 @@ def unit(literal):
     return 1.0 if isinstance(literal, Weighted) else n**2 / (n - 1)
 
 
+@pytest.mark.further_cases(core=["plain-random-quadratic"])
 def test_all_residuals_together_are_the_weighted_norm_of_response_minus_message(instance):
     """Test that the agents' convergence measures (residuals) together cover every entry of every message.
 
@@ -181,6 +183,7 @@ def test_all_residuals_together_are_the_weighted_norm_of_response_minus_message(
         assert got == pytest.approx(unit(literal) * max(off), rel=1e-11)
 
 
+@pytest.mark.further_cases(core=["plain-random-quadratic"])
 def test_residual_bounds_the_allocation_error(instance):
     """Test that the allocation is nearly optimal whenever the messages are close to their best responses.
 
@@ -257,6 +260,7 @@ def conformance_arguments(graph, v, kind):
     }
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize(("name", "utilities"), [("random", "quadratic"), ("grid", "bent")])
 @pytest.mark.parametrize("kind", VARIANTS)
 def test_every_variant_passes_all_checks(kind, name, utilities):
@@ -266,6 +270,7 @@ def test_every_variant_passes_all_checks(kind, name, utilities):
     ).raise_if_broken()
 
 
+@pytest.mark.further_cases(core=["anchored private"])
 @pytest.mark.parametrize("kind", VARIANTS[2:])
 def test_two_non_separable_goods_pass_all_checks(kind):
     graph = GRAPHS["path"]

@@ -69,6 +69,7 @@ def test_some_graphs_have_echoes_longer_than_one():
     assert Net(GRAPHS["directed"]).g.max() >= 3
 
 
+@pytest.mark.further_cases(core=["private-tree-K1"])
 def test_gradient_of_the_own_utility_vanishes_at_the_best_response(case):
     mechanism = case[0]
     m = mechanism.random(np.random.default_rng(1), 20.0)
@@ -82,6 +83,7 @@ def test_gradient_of_the_own_utility_vanishes_at_the_best_response(case):
         assert np.abs(slope).max() <= 1e-12 * scale
 
 
+@pytest.mark.further_cases(core=["private-tree-K1"])
 def test_hessian_of_the_own_utility_is_negative_definite(case):
     mechanism = case[0]
     m = mechanism.zero()
@@ -112,6 +114,7 @@ def test_off_the_equilibrium_taxes_do_not_balance(case):
     assert abs(math.fsum(mechanism.tax(mechanism.random(np.random.default_rng(2), 3.0)))) > 0.1
 
 
+@pytest.mark.further_cases(core=["private-tree-K1"])
 def test_nobody_gains_by_deviating_from_the_nash_message(case):
     mechanism, nash, _, _ = case
     rng = np.random.default_rng(4)
@@ -129,6 +132,7 @@ def test_nobody_gains_by_deviating_from_the_nash_message(case):
 # Errata --------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize("kind", ["private", "public"])
 def test_e1_exponent_one_is_wrong_where_the_echo_is_longer(kind):
     mechanism, nash, x, _ = instance(kind, "directed", 1)
@@ -389,6 +393,7 @@ PROVED = {
 }
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize(
     ("graph", "memory", "median"),
     [
@@ -410,6 +415,7 @@ def test_public_goods_take_the_tabled_rounds(graph, memory, median):
 
 # Of the five reference seeds, test only the one with the median round count. Running all five would take over
 # 15 seconds.
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize(
     ("graph", "memory", "median"), [("tree", 1, 10269), ("er", 1, 3650), ("er", "exponential", 5481)]
 )
@@ -418,6 +424,7 @@ def test_private_goods_take_the_tabled_rounds(graph, memory, median):
     assert game.rounds(mechanism, nash, tolerance, 20_000, memory) == median
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize("kind", ["private", "public"])
 def test_under_fictitious_play_the_error_decreases(kind):
     mechanism, nash, _ = table_instance(kind, "er", 0)

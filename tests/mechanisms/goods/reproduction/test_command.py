@@ -30,6 +30,7 @@ def few(monkeypatch):
     monkeypatch.setattr(chapter4, "table_1_cases", lambda seeds: SMALL[:1])
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.parametrize("jobs", [1, pytest.param(2, marks=pytest.mark.processes)])
 def test_recorded_runs_are_replotted_without_rerunning(few, tmp_path, monkeypatch, capsys, jobs):
     out = tmp_path / "out"
@@ -56,6 +57,7 @@ def test_recorded_runs_are_replotted_without_rerunning(few, tmp_path, monkeypatc
     assert picture.startswith(b"\x89PNG")
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_all_figures_are_small_enough_for_a_web_page(tmp_path):
     curves = {case: curve for case, curve in samples.curves().items() if case.seed == 0}
     drawn = figures.plot_all_figures(curves, 0, tmp_path)
@@ -114,6 +116,7 @@ def test_table_shows_published_value_our_value_and_verdict(capsys, tmp_path):
     assert row.split()[-4:] == ["1005.6", "1005.6", "✓", "same"]
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.broker
 @pytest.mark.processes
 def test_over_a_real_broker_the_curve_has_the_same_bits(tmp_path):

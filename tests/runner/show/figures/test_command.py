@@ -30,6 +30,7 @@ def copied(runs: dict[str, Path], tmp_path: Path) -> Path:
     return shutil.copytree(runs["private"], tmp_path / "run")
 
 
+@pytest.mark.extended("draws figures")
 def test_one_run_is_drawn_into_its_directory(
     runs: dict[str, Path], tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ):
@@ -40,6 +41,7 @@ def test_one_run_is_drawn_into_its_directory(
     assert (run / "graph.svg").read_text().startswith("<?xml")
 
 
+@pytest.mark.extended("draws figures")
 def test_several_runs_are_plotted_into_the_current_directory(
     runs: dict[str, Path], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ):
@@ -50,6 +52,7 @@ def test_several_runs_are_plotted_into_the_current_directory(
     assert (tmp_path / "taxes.SVG").read_text().startswith("<?xml")
 
 
+@pytest.mark.extended("draws figures")
 def test_plot_can_be_limited_to_selected_agents(
     runs: dict[str, Path], tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ):
@@ -61,6 +64,7 @@ def test_plot_can_be_limited_to_selected_agents(
     assert "did you mean a03?" in said
 
 
+@pytest.mark.further_cases(core=["tax-taxes"])
 @pytest.mark.parametrize(
     ("what", "meant"),
     [
@@ -164,6 +168,7 @@ def test_interrupted_run_is_plotted_as_far_as_recorded(
     assert (tmp_path / "cut.svg").stat().st_size > 10_000
 
 
+@pytest.mark.extended("draws figures")
 def test_paper_figure_has_the_requested_width_and_font(
     runs: dict[str, Path], tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ):

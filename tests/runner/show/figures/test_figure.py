@@ -55,6 +55,7 @@ DRAWN = {
 }
 
 
+@pytest.mark.extended("draws figures")
 @pytest.mark.parametrize(("kind", "what"), DRAWN.items(), ids=DRAWN)
 def test_every_kind_of_run_is_drawn(runs: dict[str, Path], tmp_path: Path, kind: str, what: list[str]):
     path = tmp_path / "all.svg"
@@ -93,6 +94,7 @@ def test_several_runs_share_a_figure_and_are_named_in_it(runs: dict[str, Path], 
     assert path.read_bytes().startswith(b"\x89PNG")
 
 
+@pytest.mark.extended("draws figures")
 def test_the_same_figure_is_the_same_file(runs: dict[str, Path], tmp_path: Path):
     (run,) = open_runs([runs["private"]])
     for name in ("a.svg", "b.svg"):
