@@ -86,8 +86,8 @@ def _run_agents(
         parts = {i: replace(part, record_every=0) for i, part in parts.items()}
     if lockstep:
         faults = spec.faults
-        if faults is not None and faults.limits_only_bandwidth:
-            faults.warn_of_ignored_bandwidth("in lockstep", warn)
+        if faults is not None and faults.sets_only_timing:
+            faults.warn_of_ignored_timing("in lockstep", warn)
             faults = None
         if faults is not None or spec.synchrony.mode != "rounds":
             raise UserError(

@@ -324,8 +324,8 @@ def _uses_lockstep(loaded: LoadedScenario, chosen: Options) -> bool:
     """
     spec = loaded.spec
     faults = spec.faults
-    if chosen.lockstep and faults is not None and faults.limits_only_bandwidth:
-        faults.warn_of_ignored_bandwidth("in lockstep", chosen.warn)
+    if chosen.lockstep and faults is not None and faults.sets_only_timing:
+        faults.warn_of_ignored_timing("in lockstep", chosen.warn)
         faults = None
     calm = faults is None and spec.synchrony.mode == "rounds"
     if chosen.lockstep and loaded._has_async_agents:

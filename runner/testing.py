@@ -40,7 +40,7 @@ from vicinal.node.protocol.plain_data import to_plain_data
 from vicinal.runner._launch.link_control import NetworkMembers
 from vicinal.runner._launch.link_control import ProcessNetwork as ProcessNetwork
 from vicinal.runner._mode_comparison import assert_same_in_all_modes as assert_same_in_all_modes
-from vicinal.runner._virtual.link_faults import apply_slowdowns, build_delivery_model
+from vicinal.runner._virtual.link_faults import apply_slowdowns, build_timed_delivery_model
 from vicinal.runner._virtual.world import SimulatedWorld
 from vicinal.topologies._files.naming import assign_agent_ids
 from vicinal.topologies._python_api.from_python import to_simple_graph
@@ -273,7 +273,7 @@ class Network(NetworkMembers):
         links = [(i, j) for i, part in self.parts.items() for j in part.hears]
         events: Sequence[AnyEvent] = () if table is None else schedule(table, list(self.parts), links, seed)
         if fate is None:
-            fate = uniform_delay() if table is None else build_delivery_model(table, events, free=free)
+            fate = uniform_delay() if table is None else build_timed_delivery_model(table, events, free=free)
         self._fate = fate
         self._has_reported_gaps = False
         self._outages: list[LinkOutage] = []
@@ -286,7 +286,7 @@ class Network(NetworkMembers):
             snapshot_every=snapshot_every,
             watcher=self.trace,
         )
-        self.world.limit_bandwidth(table)
+        self.world.apply_timing(table)
         self.world.start(events)
 
     @property

@@ -263,6 +263,12 @@ class FaultsSection(Section):
     )
     delay: Seconds = Field(default=None, title="the range of extra delay per message, in seconds")
     bandwidth: Bandwidth = Field(default=None, title="the bytes per second of each link, in virtual time")
+    latency: float | None = Field(
+        default=None,
+        gt=0,
+        title="the exact seconds that a message travels, in virtual time",
+        description="a number of seconds > 0; by default each message takes a random 0.5 to 20 ms",
+    )
     until: float | None = Field(
         default=None,
         ge=0,
@@ -295,7 +301,7 @@ class FaultsSection(Section):
         default=None, title="a random fault schedule", description="a table with `between` and counts by kind"
     )
 
-    _omit_unused_keys = omit_false_from_dumps("drift", "bandwidth")
+    _omit_unused_keys = omit_false_from_dumps("drift", "bandwidth", "latency")
 
     @property
     def link_rates(self) -> tuple[LinkFaults, ...]:
@@ -308,15 +314,16 @@ class FaultsSection(Section):
         return bool(self.bandwidth or any(table.bandwidth for table in self.link))
 
     @property
-    def limits_only_bandwidth(self) -> bool:
-        """Whether a bandwidth is the only fault, so that a run without a network can ignore the section."""
+    def sets_only_timing(self) -> bool:
+        """Whether there is only a bandwidth or latency, so that a run without a network can ignore them."""
         others = (self.has_random_link_faults, self.slow, self.drift, self.event, self.storm)
-        return self.limits_bandwidth and not any(others)
+        return (self.limits_bandwidth or self.latency is not None) and not any(others)
 
-    def warn_of_ignored_bandwidth(self, where: str, warn: Callable[[str], None]) -> None:
-        """Give notice that a bandwidth has no effect ``where``, such as "in lockstep"."""
-        if self.limits_bandwidth:
-            warn(f"faults.bandwidth has no effect {where}; it applies to `vicinal run --virtual`")
+    def warn_of_ignored_timing(self, where: str, warn: Callable[[str], None]) -> None:
+        """Give notice that a bandwidth or latency has no effect ``where``, such as "in lockstep"."""
+        for key, is_set in (("bandwidth", self.limits_bandwidth), ("latency", self.latency is not None)):
+            if is_set:
+                warn(f"faults.{key} has no effect {where}; it applies to `vicinal run --virtual`")
 
     @property
     def has_random_link_faults(self) -> bool:

@@ -600,6 +600,7 @@ class AgentDriver:
             return True
         instance = self.protocol_instance
         seconds = instance.compute_step(messages, gone)
+        instance.step_began_at = self._simulator.unix_time() if seconds else None
         if seconds:
             instance.is_busy = True
             self._simulator.call_later(seconds, partial(self._end_step, instance, later))
@@ -623,7 +624,8 @@ class AgentDriver:
             self.traffic.sent_bytes += len(payload)
         self.traffic.sent += len(instance.recent_messages[-1])
         if (measured := instance.current_measurements) is not None:
-            self.telemetry.add_round(*measured)
+            # They belong to the round that ended when this step began.
+            self.telemetry.add_round(*measured, at=instance.step_began_at)
 
     def retransmit(self, messages: Outgoing) -> None:
         """Retransmit messages."""

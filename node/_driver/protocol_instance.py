@@ -139,6 +139,7 @@ class ProtocolInstance:
         send_log: what a user's protocol has sent; None for other protocols.
         has_computed_step: whether ``compute_step`` has run the protocol ahead of ``step``.
         is_busy: whether the virtual time that this step takes is still passing.
+        step_began_at: the Unix time at which the latest step began, if it takes virtual time.
     """
 
     def __init__(
@@ -164,6 +165,7 @@ class ProtocolInstance:
         self.send_log = SendLog(links.config) if links.config._is_user_protocol else None
         self.has_computed_step = False
         self.is_busy = False
+        self.step_began_at: float | None = None
         self._computed_message: Say | None = None
         self._agent = agent
         self._is_asynchronous = asynchronous

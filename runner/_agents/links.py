@@ -43,6 +43,7 @@ class Links:
 
     def set_faults(self, faults: FaultsSection, events: Sequence[AnyEvent]) -> None:
         """Apply these rates, cuts and partitions from now on."""
+        self._latency = faults.latency
         self.queues = build_link_queues(faults)
         faulty = faults.has_random_link_faults or any(event.kind in ("cut", "partition") for event in events)
         self._extra_delays = build_delivery_model(faults, events, base=(0.0, 0.0)) if faulty else None
@@ -68,6 +69,8 @@ class Links:
             stream = random.Random(f"delay {self._seed} {sender} {receiver}")
             self._delay_streams[sender, receiver] = stream
         delay = _SHORTEST_DELAY + (LONGEST_DELAY - _SHORTEST_DELAY) * stream.random()
+        if self._latency is not None:
+            delay = self._latency
         if self._slow:
             delay *= self._slow.get(sender, 1.0)
         return delay

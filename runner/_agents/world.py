@@ -126,7 +126,7 @@ class World:
         rng = random.Random(f"start {self.seed}")
         for member in self.members.values():
             # An agent that joins late draws a delay too, so that it does not change those of the others.
-            delay = rng.uniform(0.0, START_SPREAD)
+            delay = rng.uniform(0.0, START_SPREAD if self.faults.latency is None else 0.0)
             if self.setup.intercept:
                 delay = 0.0  # a datagram would be lost if its receiver had not yet opened its port
             if member.down_until:

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 from vicinal.interface import plugins
 from vicinal.interface._claim_checks import list_mechanism_checks, measure_claims
+from vicinal.interface._generic.answer_check import EXPECTED_CHECK
 from vicinal.interface._overrides import is_outdated
 from vicinal.interface._payment_rules import select_payment_rule
 from vicinal.interface.game import FinishedRun
@@ -308,12 +309,34 @@ class Result(RunStatistics):
         return [law for law in self.list_run_checks() if law.verdict == "fail"]
 
     @property
+    def _misses_only_tolerance(self) -> bool:
+        """Whether the run's only flaw is that its error from the expected answer exceeds the tolerance."""
+        if (
+            self.stopped_unsatisfied
+            or self.explain_stall()
+            or self.stranded
+            or "worst_agent" not in self.numbers
+        ):
+            return False
+        return [check.name for check in self._broken] == [EXPECTED_CHECK]
+
+    @property
+    def _is_unconverged(self) -> bool:
+        """Whether the run ended in order, but before it had converged."""
+        ran_out_of_rounds = self.stopped_unsatisfied and not (self.explain_stall() or self.stranded)
+        return bool(ran_out_of_rounds) or self._misses_only_tolerance
+
+    @property
     def verdict(self) -> str:
         """The string "kept" if the run passed, and otherwise a description of the failures."""
         if self.has_passed():
             return "kept"
         if isinstance(reason := self.numbers.get("infeasible"), str):
             return f"infeasible: {reason}{self.trouble}"
+        if self._misses_only_tolerance:
+            (check,) = self._broken
+            error = f"the error is {check.text}, above the tolerance {check.tolerance:.3g}"
+            return f"expected answer not reached: {error}{self.trouble}"
         if self._tick_seconds:
             return "; ".join(
                 f"{law.name} {law.flaw or f'{law.text}, tolerance {law.tolerance:.3g}'}"

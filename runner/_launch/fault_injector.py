@@ -112,7 +112,7 @@ class FaultInjector:
     ) -> None:
         faults = loaded.spec.faults
         assert faults is not None
-        faults.warn_of_ignored_bandwidth("in processes", warn)
+        faults.warn_of_ignored_timing("in processes", warn)
         self.done: list[tuple[float, AnyEvent]] = []
         self.proxy: FaultInjectingProxy | None = None
         self._faults = faults

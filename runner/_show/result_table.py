@@ -12,6 +12,7 @@ from rich.cells import cell_len
 from rich.table import Table
 from rich.text import Text
 
+from vicinal.interface._generic.answer_check import ROUNDS_TO_TOLERANCE
 from vicinal.runner._judge.result import get_units
 from vicinal.runner._judge.verdict_summary import summarise_verdict
 from vicinal.runner._show.declared_tables import list_table_names, list_tables_after_outcome
@@ -237,7 +238,10 @@ def result_sections(result: Result, *, brief: bool = False) -> Iterator[tuple[st
     """
     parts: dict[str, list[ResultRow]] = {}
     for law in list_plain_checks(result) if brief else result.list_run_checks():
-        parts.setdefault("checks" if law.group == "outcome" else law.group, []).append(_check_to_row(law))
+        rows = parts.setdefault("checks" if law.group == "outcome" else law.group, [])
+        rows.append(_check_to_row(law))
+        if law.name == ROUNDS_TO_TOLERANCE and "expected" in result.numbers:
+            rows += _list_costs_to_tolerance(result)
     yield from parts.items()
     rows = _async_agent_rows(result) if result._tick_seconds else _communication_rows(result)
     yield f"{result.scenario}: network", rows
@@ -262,6 +266,15 @@ def result_sections(result: Result, *, brief: bool = False) -> Iterator[tuple[st
                 ),
             ],
         )
+
+
+def _list_costs_to_tolerance(result: Result) -> Iterator[ResultRow]:
+    """Yield the bytes and seconds to the tolerance. They are kept out of the checks, which modes share."""
+    if (size := result.numbers.get("bytes_to_tolerance")) is not None:
+        yield ResultRow("bytes to tolerance", f"{size:,}", "sent by all agents' function")
+    if (seconds := result.numbers.get("seconds_to_tolerance")) is not None:
+        clock = "virtual" if result.mode == "virtual" else "real"
+        yield ResultRow("seconds to tolerance", f"{seconds:.6g}", f"in {clock} time")
 
 
 def _check_to_row(law: Check) -> ResultRow:

@@ -9,7 +9,7 @@ from vicinal.runner._show.figures.canvas import blank_control_characters, create
 from vicinal.runner._show.figures.convergence import draw_error_bands
 from vicinal.runner._show.figures.figure import MAX_RUNS, add_figure_legend
 from vicinal.runner._show.figures.horizontal_axis import format_horizontal_axis
-from vicinal.runner._sweep.curves import read_line
+from vicinal.runner._sweep.curves import read_ending, read_line
 from vicinal.runner._sweep.options import CURVE_ERROR, CURVE_LABEL, CURVE_TOLERANCE
 from vicinal.runner.errors import UserError
 
@@ -64,7 +64,7 @@ def build_curve_figure(
         remove_captions(panels)
     entries = [
         describe_group(
-            name, [not row["kept"] for row in group], sum(not row.get(CURVE_ERROR) for row in group)
+            name, [read_ending(row) for row in group], sum(not row.get(CURVE_ERROR) for row in group)
         )
         for name, group in zip(_name_combinations(keys, list(groups)), groups.values(), strict=True)
     ]

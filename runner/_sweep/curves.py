@@ -16,7 +16,13 @@ from vicinal.runner._show.figures.horizontal_axis import (
     place_on_axis,
 )
 from vicinal.runner._show.figures.plotted_run import PlottedRun, build_placeholder_result
-from vicinal.runner._sweep.options import CURVE_ERROR, CURVE_ERROR_IN_TIME, CURVE_LABEL, CURVE_TOLERANCE
+from vicinal.runner._sweep.options import (
+    CURVE_ENDING,
+    CURVE_ERROR,
+    CURVE_ERROR_IN_TIME,
+    CURVE_LABEL,
+    CURVE_TOLERANCE,
+)
 from vicinal.runner.errors import UserError
 
 if TYPE_CHECKING:
@@ -25,6 +31,7 @@ if TYPE_CHECKING:
 
     from vicinal.runner._judge.result import Result
     from vicinal.runner._record.columns import Integers
+    from vicinal.runner._show.figures.bands import RunEnding
     from vicinal.runner._sweep.cell import MetricsRow
     from vicinal.topologies import LoadedScenario
 
@@ -70,6 +77,7 @@ def extract_curve(folder: Path, loaded: LoadedScenario, result: Result | None, m
         CURVE_ERROR: by_round.y[kept].tolist(),
         CURVE_LABEL: error_axis_label(run),
         CURVE_TOLERANCE: shown.numbers.get("tolerance"),
+        CURVE_ENDING: run.ending,
     }
     for x in X_AXES:
         try:
@@ -99,11 +107,18 @@ def _choose_points(count: int) -> Integers:
     return np.unique(np.concatenate([even, early]).round().astype(np.int64))
 
 
+def read_ending(row: MetricsRow) -> RunEnding:
+    """Return how the run of a sweep's row ended."""
+    if row["kept"]:
+        return "passed"
+    return "not converged" if row.get(CURVE_ENDING) == "not converged" else "failed"
+
+
 def read_line(row: MetricsRow, x: str) -> RunLine:
     """Return the curve in a sweep's row against an axis. It has no points if the run lacks either."""
-    failed = not row["kept"]
+    ending = read_ending(row)
     positions = row.get(f"curve.{x}")
     if not positions:
-        return RunLine(np.empty(0), np.empty(0), failed)
+        return RunLine(np.empty(0), np.empty(0), ending)
     errors = (row.get(CURVE_ERROR_IN_TIME) if x == "seconds" else None) or row[CURVE_ERROR]
-    return RunLine(np.array(positions, float), np.array(errors, float), failed)
+    return RunLine(np.array(positions, float), np.array(errors, float), ending)

@@ -24,6 +24,7 @@ from vicinal.runner._sweep.grid import SweepCell, convert_grid_values
 from vicinal.runner._sweep.options import (
     CURVE_COLUMNS,
     CURVE_COUNTS,
+    CURVE_ENDING,
     CURVE_LABEL,
     CURVE_MEASUREMENTS,
     CURVE_TOLERANCE,
@@ -303,7 +304,11 @@ class FinishedCells:
         if own.keys() & CURVE_COLUMNS:
             schema += [(name, pa.list_(pa.int64())) for name in CURVE_COUNTS]
             schema += [(name, pa.list_(pa.float64())) for name in CURVE_MEASUREMENTS]
-            schema += [(CURVE_LABEL, pa.string()), (CURVE_TOLERANCE, pa.float64())]
+            schema += [
+                (CURVE_LABEL, pa.string()),
+                (CURVE_TOLERANCE, pa.float64()),
+                (CURVE_ENDING, pa.string()),
+            ]
         columns = {name: pa.array([row.get(name) for row in rows], kind) for name, kind in schema}
         path = self.directory / RESULT_FILE
         with replace_atomically(path) as temporary:

@@ -38,9 +38,10 @@ CURVE_ERROR = "curve.error"
 CURVE_ERROR_IN_TIME = "curve.error_in_time"
 CURVE_LABEL = "curve.label"
 CURVE_TOLERANCE = "curve.tolerance"
+CURVE_ENDING = "curve.ending"  # "passed", "not converged" or "failed"
 CURVE_COUNTS = ("curve.rounds", "curve.messages", "curve.bytes")
 CURVE_MEASUREMENTS = ("curve.seconds", CURVE_ERROR, CURVE_ERROR_IN_TIME)
-CURVE_COLUMNS = (*CURVE_COUNTS, *CURVE_MEASUREMENTS, CURVE_LABEL, CURVE_TOLERANCE)
+CURVE_COLUMNS = (*CURVE_COUNTS, *CURVE_MEASUREMENTS, CURVE_LABEL, CURVE_TOLERANCE, CURVE_ENDING)
 MAX_JOBS = 256
 SEEDS_IRRELEVANT_NOTICE = (
     "the seeds change nothing in this scenario, so they repeat the same run and the intervals are "

@@ -12,6 +12,11 @@ if TYPE_CHECKING:
 _STATUS_SUFFIX = f"/{topics.STATUS}"
 
 
+def is_status_topic(topic: str) -> bool:
+    """Return whether a topic carries an agent's status, and not messages to an agent named "status"."""
+    return topic.endswith(_STATUS_SUFFIX) and topic.count("/") <= 2
+
+
 class BandwidthModel:
     """The time that published messages spend on links of limited bandwidth.
 
@@ -27,7 +32,7 @@ class BandwidthModel:
     def enqueue(self, sender: str, receiver: str, topic: str, payload: bytes, now: float) -> float:
         """Put a payload on a link, and return the seconds until it has left."""
         size = 0
-        if not topic.endswith(_STATUS_SUFFIX) or topic.count("/") > 2:
+        if not is_status_topic(topic):
             for message in codec.decode_all_checked(payload):
                 number = (message.incarnation, message.epoch, message.round)
                 if number > self._newest.get((sender, receiver), (-1, -1, -1)):

@@ -9,11 +9,14 @@ from typing import TYPE_CHECKING
 from vicinal.broker._faults.link_queues import LinkQueues
 from vicinal.broker._faults.virtual_links import FaultyLinks, LinkFaultRates, LinkOutage
 from vicinal.broker.virtual import DEFAULT_DELAY
+from vicinal.runner._virtual.bandwidth import is_status_topic
 from vicinal.topologies.faults import LinkCutEvent, PartitionEvent
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
+    import random
+    from collections.abc import Iterable, Mapping, Sequence
 
+    from vicinal.broker.virtual import Fate
     from vicinal.node.protocol.agent_config import AgentConfig, AgentId
     from vicinal.topologies.faults import AnyEvent, FaultsSection, LinkFaults
 
@@ -39,6 +42,22 @@ def build_delivery_model(
     outages = [build_outage(e, e.at) for e in events if isinstance(e, LinkCutEvent | PartitionEvent)]
     until = faults.until if faults.until is not None else math.inf
     return FaultyLinks(rates, by_link, {} if free else faults.slow, outages, until, base)
+
+
+def build_timed_delivery_model(faults: FaultsSection, events: Iterable[AnyEvent], *, free: bool) -> Fate:
+    """Return the model of ``build_delivery_model``, with ``faults.latency`` if that is given.
+
+    The agents' greetings at second 0 then take no time, so that all protocols start at that second.
+    """
+    if faults.latency is None:
+        return build_delivery_model(faults, events, free=free)
+    links = build_delivery_model(faults, events, free=free, base=(faults.latency, faults.latency))
+
+    def sample_delays(rng: random.Random, src: str, dst: str, topic: str, now: float) -> Sequence[float]:
+        delays = links(rng, src, dst, topic, now)
+        return [0.0] * len(delays) if now == 0 and is_status_topic(topic) else delays
+
+    return sample_delays
 
 
 def read_link_rates(faults: FaultsSection) -> tuple[LinkFaultRates, dict[tuple[str, str], LinkFaultRates]]:

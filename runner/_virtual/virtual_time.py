@@ -21,7 +21,7 @@ from vicinal.runner._record.counters import IncarnationCounters
 from vicinal.runner._record.parquet import ChunkWriter, RecordError
 from vicinal.runner._record.send_logs import save_logged_costs
 from vicinal.runner._record.timeline import write_virtual_start
-from vicinal.runner._virtual.link_faults import apply_slowdowns, build_delivery_model
+from vicinal.runner._virtual.link_faults import apply_slowdowns, build_timed_delivery_model
 from vicinal.runner._virtual.world import TIMER_CHECK_SECONDS, SimulatedWorld
 from vicinal.runner.errors import Interrupted, RunFailed
 from vicinal.topologies.faults import max_stall_seconds, schedule
@@ -41,6 +41,9 @@ if TYPE_CHECKING:
 
 # Virtual seconds between two collections of telemetry.
 TELEMETRY_EVERY = 1.0
+# With a short ``faults.latency``, a second has more rounds than an agent can buffer. Telemetry is then also
+# collected after this many events per agent. It is a multiple of EVENTS_PER_CLOCK_CHECK.
+EVENTS_PER_AGENT_AND_COLLECTION = 256
 # Progress is reported at least every WATCH_EVERY seconds of real time. The simulator reads the real clock
 # only once every EVENTS_PER_CLOCK_CHECK events; an event takes about 50 microseconds.
 WATCH_EVERY = 0.5
@@ -95,7 +98,7 @@ def run_virtual(
     events = schedule(faults, tuple(parts), edges, seed) if faults is not None else []
     free = any(part.free for part in parts.values())
     if faults is not None and fate is None:
-        fate = build_delivery_model(faults, events, free=free)
+        fate = build_timed_delivery_model(faults, events, free=free)
     collector = _ReportCollector()
 
     def handle_kill(agent: AgentDriver) -> None:
@@ -114,11 +117,13 @@ def run_virtual(
         killed=handle_kill,
         happens=happens,
     )
-    world.limit_bandwidth(faults)
+    world.apply_timing(faults)
     recorder = DirectRecorder(directory, run, parts, warn)
     recorder.save_start(world.began_at)
     stall_timeout = STALL_TIMEOUT + max_stall_seconds(events) if free else math.inf
     monitor = _RunMonitor(world, recorder, watch, stopped, stall_timeout)
+    if faults is not None and faults.latency is not None:
+        monitor.events_per_collection = EVENTS_PER_AGENT_AND_COLLECTION * len(parts)
     try:
         world.start(events)
         world.network.call_later(TELEMETRY_EVERY + TIMER_CHECK_SECONDS / 2, monitor.check_periodically)
@@ -183,6 +188,8 @@ class _RunMonitor:
 
     Args:
         stall_timeout: the virtual seconds for which agents may suspect a neighbour of being down.
+    Attributes:
+        events_per_collection: the events after which telemetry is collected early, or None.
     """
 
     def __init__(
@@ -201,6 +208,7 @@ class _RunMonitor:
         self._last_without_suspicion = 0.0  # in virtual time
         self._last_progress_report = time.monotonic()
         self._events = count(1)
+        self.events_per_collection: int | None = None
 
     def is_finished(self) -> bool:
         """Return whether all agents have finished, checking for interrupts and reporting progress.
@@ -214,6 +222,8 @@ class _RunMonitor:
                 raise Interrupted("stopped")
             if time.monotonic() - self._last_progress_report > WATCH_EVERY:
                 self._report_progress()
+            if self.events_per_collection and events % self.events_per_collection == 0:
+                self._recorder.collect_telemetry(self._world.agents, self._world.network.now)
         return self._world.all_finished()
 
     def check_periodically(self) -> None:

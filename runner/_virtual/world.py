@@ -123,6 +123,7 @@ class SimulatedWorld:
         self._happens = happens
         self._numbers = dict.fromkeys(sorted(parts), 0)
         self._broker_back = -math.inf
+        self._start_spread = START_SPREAD_SECONDS
         self._unfinished = set(parts)
         self._laggard: SimulatedProcess | None = None  # the agent that `all_finished` last found unfinished
         self.lost: set[AgentId] = set()
@@ -139,13 +140,15 @@ class SimulatedWorld:
         self._to_join = {name for event in events if isinstance(event, JoinEvent) for name in event.agents}
         for k, name in enumerate(self._numbers):
             if name not in self._to_join:
-                self._start_agent(name, START_SPREAD_SECONDS * k / len(self._numbers))
+                self._start_agent(name, self._start_spread * k / len(self._numbers))
         self.schedule_faults(events)
         if not all(part.free for part in self.parts.values()):
             self.network.call_later(TIMER_CHECK_SECONDS, self._check_timers)
 
-    def limit_bandwidth(self, faults: FaultsSection | None) -> None:
-        """Give the links the bandwidth that these faults state, if any."""
+    def apply_timing(self, faults: FaultsSection | None) -> None:
+        """Give the links any bandwidth that these faults state. With a latency, all agents start at once."""
+        if faults is not None and faults.latency is not None:
+            self._start_spread = 0.0
         if (queues := build_link_queues(faults)) is not None:
             self.network.measure_wait = partial(self._enqueue, BandwidthModel(queues))
 

@@ -156,7 +156,7 @@ def _load_scenario(source: str, overrides: Sequence[str]) -> LoadedScenario:
         return loaded  # these runs end at their duration
     if spec.faults is not None:
         warn = make_warning_printer(Console(stderr=True, emoji=False))
-        spec.faults.warn_of_ignored_bandwidth("in `vicinal simulate`", warn)
+        spec.faults.warn_of_ignored_timing("in `vicinal simulate`", warn)
     if spec.faults is not None and spec.faults.until is None and spec.faults.has_random_link_faults:
         raise UserError(
             f"{source}: faults.until: missing; set the time at which the faults end, to check liveness"

@@ -335,8 +335,8 @@ def print_summary(
     console.print(title, style="table.title", soft_wrap=True, highlight=False, markup=False)
     table = create_titled_table("", console)
     for key in _shorten_keys(keys):
-        table.add_column(key)
-    table.add_column("runs", justify="right")
+        table.add_column(key, overflow="fold")
+    table.add_column("runs", justify="right", overflow="fold")
     for metric in metrics:
         table.add_column(metric, justify="right", no_wrap=True)
     for entry in summary:
@@ -348,6 +348,9 @@ def print_summary(
             for found in (entry["metrics"][metric] for metric in metrics)
         ]
         table.add_row(*map(str, entry["parameters"].values()), f"{entry['runs']}{lost}", *cells)
+    if not console.is_terminal:  # a file or a pipe has room for whole rows
+        needed = console.measure(table, options=console.options.update_width(sys.maxsize)).maximum
+        console.width = max(console.width, needed)
     console.print(table)
     seen = dict.fromkeys(row["error"] for row in rows if row["error"] is not None)
     for error in list(seen)[:5]:

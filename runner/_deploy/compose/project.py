@@ -302,7 +302,7 @@ def validate_for_containers(
     """
     refuse_masked_sums(loaded, "containers", "they publish their results through the broker")
     if loaded.spec.faults is not None:
-        loaded.spec.faults.warn_of_ignored_bandwidth("in containers", warn)
+        loaded.spec.faults.warn_of_ignored_timing("in containers", warn)
     if hosts is not None and not 1 <= hosts <= len(loaded.agents):
         raise UserError(f"hosts = {hosts}: expected 1 to {len(loaded.agents)}, the number of agents")
     if not 1 <= days <= 3650:

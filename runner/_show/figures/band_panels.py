@@ -35,9 +35,9 @@ def group_by_label(runs: Sequence[PlottedRun]) -> dict[str, list[PlottedRun]]:
 
 
 def list_legend_entries(runs: Sequence[PlottedRun]) -> list[str]:
-    """Return each group's label, with the number of its runs that failed."""
+    """Return each group's label, with the number of its runs that failed or did not converge."""
     groups = group_by_label(runs)
-    return [describe_group(label, [run.has_failed for run in group]) for label, group in groups.items()]
+    return [describe_group(label, [run.ending for run in group]) for label, group in groups.items()]
 
 
 def prepare_error_bands(runs: Sequence[PlottedRun], scale: str) -> Drawing:
@@ -102,7 +102,7 @@ def _summarise_agents(series: QuantitySeries, run: PlottedRun) -> RunLine:
         warnings.simplefilter("ignore", RuntimeWarning)  # a round without data is all NaN
         values = np.nanquantile(series.values, 1.0 if _is_maximised(series) else 0.5, axis=1)
     known = np.isfinite(values)
-    return RunLine(series.rounds[known].astype(float), values[known], run.has_failed)
+    return RunLine(series.rounds[known].astype(float), values[known], run.ending)
 
 
 def _draw_quantity(

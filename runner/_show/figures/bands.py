@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Literal
 
 import numpy as np
 
@@ -17,13 +17,16 @@ if TYPE_CHECKING:
 
     from vicinal.runner._record.columns import Vector
 
-# The vertical axis ends this factor above the curves' first values if a failed run grows further. Otherwise
-# one run that diverges would flatten all others.
+# The vertical axis ends this factor above the curves' first values if a run that did not pass grows further.
+# Otherwise one run that diverges would flatten all others.
 _DIVERGENCE_FACTOR = 1e3
 # A run ends early if it covers less than this part of its group's longest. Random delays make up the rest.
 _EARLY_FRACTION = 0.97
 _MAX_POINTS = 2000  # of a median; a figure cannot show more
 _MARKS = {"|": "| ended earlier", "x": "× failed", "*": "★ diverged"}
+
+# A run has "failed" if it raised an error, or failed a check for another reason than a lack of convergence.
+RunEnding = Literal["passed", "not converged", "failed"]
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,12 +35,12 @@ class RunLine:
 
     Attributes:
         x, y: its finite points, with ``x`` ascending. They are empty if the run recorded nothing.
-        failed: whether the run raised an error or failed a check.
+        ending: how the run ended.
     """
 
     x: Vector
     y: Vector
-    failed: bool = False
+    ending: RunEnding = "passed"
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,11 +71,9 @@ def compute_band(lines: Sequence[RunLine], *, log: bool) -> Band:
     return Band(x, np.median(values, axis=0), values.min(axis=0), values.max(axis=0))
 
 
-def describe_group(label: str, failed: Sequence[bool], without_curve: int = 0) -> str:
-    """Return a group's entry in the legend. ``failed`` says of each of its runs whether it failed."""
-    notes = []
-    if any(failed):
-        notes.append(f"{sum(failed)} of {len(failed)} failed")
+def describe_group(label: str, endings: Sequence[RunEnding], without_curve: int = 0) -> str:
+    """Return a group's entry in the legend, given how each of its runs ended."""
+    notes = [f"{endings.count(x)} of {len(endings)} {x}" for x in sorted(set(endings)) if x != "passed"]
     if without_curve:
         notes.append(f"{without_curve} without a curve")
     return f"{label} ({', '.join(notes)})" if notes else label
@@ -133,7 +134,7 @@ def _find_ceiling(lines: Sequence[RunLine]) -> float:
 
 
 def _has_diverged(line: RunLine) -> bool:
-    return line.failed and 0 < abs(line.y[0]) < np.abs(line.y).max() / _DIVERGENCE_FACTOR
+    return line.ending != "passed" and 0 < abs(line.y[0]) < np.abs(line.y).max() / _DIVERGENCE_FACTOR
 
 
 def _clip_line(line: RunLine, floor: float, ceiling: float) -> RunLine:
@@ -143,7 +144,7 @@ def _clip_line(line: RunLine, floor: float, ceiling: float) -> RunLine:
     """
     beyond = np.flatnonzero(np.abs(line.y) >= ceiling)
     end = beyond[0] + 1 if beyond.size else None
-    return RunLine(line.x[:end], line.y[:end].clip(floor, ceiling), line.failed)
+    return RunLine(line.x[:end], line.y[:end].clip(floor, ceiling), line.ending)
 
 
 def _find_floor(lines: Sequence[RunLine]) -> float:
@@ -176,8 +177,10 @@ def _mark_endings(axes: Axes, k: int, lines: Sequence[RunLine], ceiling: float) 
     for line in lines:
         if abs(line.y[-1]) >= ceiling:
             marker = "*"
-        elif line.failed or line.x[-1] < _EARLY_FRACTION * last:
-            marker = "x" if line.failed else "|"
+        elif line.ending == "failed":
+            marker = "x"
+        elif line.x[-1] < _EARLY_FRACTION * last:
+            marker = "|"
         else:
             continue
         axes.plot(line.x[-1], line.y[-1], linestyle="none", marker=marker, markeredgewidth=1.3, **style)

@@ -44,7 +44,8 @@ if TYPE_CHECKING:
     from vicinal.runner._record.costs import Costs
     from vicinal.runner._show.figures.plotted_run import PlottedRun
 
-_TOLERANCE_STYLE: dict[str, Any] = {"color": "black", "linewidth": 1.0, "linestyle": (0, (5, 3))}
+# A pale stripe behind the curves, which are thin lines with dashes and markers.
+_TOLERANCE_STYLE: dict[str, Any] = {"color": "#bbbbbb", "linewidth": 2.5, "zorder": 1.8}
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,7 +79,7 @@ def trace_error_line(run: PlottedRun) -> RunLine:
     errors = error_per_round(run) if len(run.record) else ErrorSeries(np.empty(0, np.int64), np.empty(0))
     known = ~np.isnan(errors.values)
     finite = errors.values[known].clip(max=np.finfo(float).max)
-    return RunLine(run.locate(errors.rounds[known]).astype(float), finite, run.has_failed)
+    return RunLine(run.locate(errors.rounds[known]).astype(float), finite, run.ending)
 
 
 def _quantity_errors(run: PlottedRun, quantity: Quantity) -> ErrorSeries:

@@ -28,6 +28,7 @@ if TYPE_CHECKING:
 
     from vicinal.runner._record.columns import Integers
     from vicinal.runner._record.timeline import RecordClock
+    from vicinal.runner._show.figures.bands import RunEnding
     from vicinal.topologies import LoadedScenario
 
 
@@ -93,9 +94,13 @@ class PlottedRun:
         return find_record_clock(self.directory, self.result.mode, self.loaded._tick_seconds, self.record)
 
     @property
-    def has_failed(self) -> bool:
-        """Whether the run has no result or failed a check."""
-        return not (self.ended and self.result.has_passed())
+    def ending(self) -> RunEnding:
+        """How the run ended. One without a result has failed."""
+        if not self.ended:
+            return "failed"
+        if self.result.has_passed():
+            return "passed"
+        return "not converged" if self.result._is_unconverged else "failed"
 
     @property
     def largest_component(self) -> Component | None:

@@ -1,16 +1,19 @@
 """The error curves of a sweep, compared with a plain NumPy loop."""
 
+import io
 import json
 import sys
 from pathlib import Path
 
 import numpy as np
 import pytest
+from rich.console import Console
 
 import vicinal
 from tests.interface import gossiping
 from tests.interface.gossiping import EDGES, GRAPH, INPUTS, MESSAGE_BYTES, compute_errors, draw_step
 from vicinal._cli.entry_point import main
+from vicinal._cli.sweep_command import print_summary
 from vicinal.runner._sweep import curves
 from vicinal.runner.errors import UserError
 
@@ -88,6 +91,24 @@ def test_a_grid_of_functions_gives_each_its_curves_and_band(tmp_path, caplog):
     assert medians[1] == pytest.approx(np.median(errors[3:], axis=0), rel=1e-8)
     with pytest.raises(UserError, match="6 of 6 runs have no seconds; lockstep has no clock"):
         vicinal.plot_sweep(tmp_path, x="seconds")
+
+
+def test_a_run_above_the_tolerance_is_told_from_one_that_failed(caplog):
+    runs = vicinal.sweep(GRAPH, {"mechanism.rules.rounds": [3]}, curves=True, **PROBLEM)
+    assert f"not reached: the error is {runs['distance'][0]:.1e}, above the tolerance 0.01" in caplog.text
+    assert (
+        vicinal.plot_sweep(runs, x="rounds").legends[0].get_texts()[0].get_text()
+        == "rounds = 3 (1 of 1 not converged)"
+    )
+
+
+def test_a_piped_summary_keeps_each_row_whole():
+    name = "algorithms:" + "long_" * 20
+    summary = [{"parameters": {"function": name}, "runs": 3, "failed": 0, "broken": 3, "metrics": {}}]
+    plain = {"scenario": "s", "interval": "t", "runs": 3, "result": "sweep.parquet"}
+    console = Console(file=io.StringIO(), width=80, force_terminal=False)
+    print_summary(plain, summary, ["function"], [], [], console)
+    assert f"{name}  3 (3 failed checks)" in console.file.getvalue()
 
 
 @pytest.mark.filterwarnings("ignore:overflow encountered", "ignore:invalid value encountered")

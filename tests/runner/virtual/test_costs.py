@@ -18,6 +18,7 @@ from vicinal.node.protocol._send_log import SendLog, unpack_costs
 from vicinal.runner._record.costs import read_costs
 from vicinal.runner._record.parquet import read_record
 from vicinal.runner._record.timeline import read_virtual_start
+from vicinal.runner._show.result_table import result_sections
 
 PATH = [("a", "b"), ("b", "c")]
 # A healthy link takes 0.5 to 20 ms, and the agents start within 50 ms.
@@ -133,13 +134,9 @@ def average(config):
 AVERAGE_BYTES = 1001
 
 
-def assert_sent_at(result, agent, expected):
-    """Assert when an agent sent its last three messages, apart from the delays of healthy links."""
-    record = read_record(Path(result.run_dir))
-    seconds = record.time[record.agent == record.agents.index(agent)] - read_virtual_start(
-        Path(result.run_dir)
-    )
-    lateness = np.sort(seconds)[-3:] - expected
+def assert_rounds_end_at(result, agent, expected):
+    """Assert when an agent ended its first three rounds, apart from the delays of healthy links."""
+    lateness = list_round_ends(result, agent)[-3:] - expected
     assert (lateness > 0).all(), lateness
     assert (lateness < LATEST_START + 3 * LONGEST_DELAY).all(), lateness
 
@@ -148,17 +145,17 @@ def test_a_straggler_sets_the_pace_and_changes_no_result():
     # The steps of a are longer than the time after which a silent agent would be left out.
     steps = {"a": 20, "b": 1.0, "c": 0.0}
     result = run(average, private=steps, virtual=True, overrides={"recovery.on_down": "continue"})
-    assert_sent_at(result, "a", [40, 60, 80])
-    assert_sent_at(result, "b", [21, 41, 61])
-    assert_sent_at(result, "c", [1, 21, 41])
+    assert_rounds_end_at(result, "a", [20, 40, 60])
+    assert_rounds_end_at(result, "b", [20, 40, 60])
+    assert_rounds_end_at(result, "c", [1, 21, 41])
     assert result.values == run(average, private=steps, lockstep=True).values
 
 
 def test_a_step_delays_the_next_tick_in_asynchronous_mode():
     overrides = {"synchrony.mode": "free", "synchrony.tick": 0.001}
     result = run(average, private={"a": 2.0, "b": 1.0, "c": 0.0}, virtual=True, overrides=overrides)
-    assert_sent_at(result, "a", [4, 6, 8])
-    assert_sent_at(result, "b", [2, 3, 4])
+    assert_rounds_end_at(result, "a", [2, 4, 6])
+    assert_rounds_end_at(result, "b", [1, 2, 3])
 
 
 @pytest.mark.parametrize("takes", [-1.0, "1"])
@@ -169,20 +166,68 @@ def test_a_step_must_take_a_duration(takes):
 
 def test_a_message_takes_its_bytes_divided_by_the_bandwidth():
     result = run(average, virtual=True, overrides={"faults.bandwidth": AVERAGE_BYTES / 2})
-    assert_sent_at(result, "b", [2, 4, 6])
+    assert_rounds_end_at(result, "b", [2, 4, 6])
 
 
 def test_a_slow_link_delays_its_direction_and_changes_no_result():
     link = {"links": [["a", "b"]], "bandwidth": AVERAGE_BYTES / 20}
     result = run(average, virtual=True, overrides={"faults.link": [link], "recovery.on_down": "continue"})
-    assert_sent_at(result, "b", [20, 40, 60])
-    assert_sent_at(result, "a", [0, 20, 40])
+    assert_rounds_end_at(result, "b", [20, 40, 60])
+    assert_rounds_end_at(result, "a", [0, 20, 40])
     assert result.values == run(average, lockstep=True).values
 
 
-def test_lockstep_says_that_a_bandwidth_has_no_effect():
-    (notice,) = run(average, lockstep=True, overrides={"faults.bandwidth": 1000}).notices
-    assert notice.startswith("faults.bandwidth has no effect in lockstep")
+def shrink(config):
+    x = 1.0
+    for takes, has_body in config.rules["steps"]:
+        yield Say(x if has_body else None, record={"estimate": x}, takes=takes)  # 9 bytes, or none
+        x /= 10
+    return x
+
+
+def list_round_ends(result, agent):
+    record = read_record(Path(result.run_dir))
+    seconds = record.time[record.agent == record.agents.index(agent)]
+    return np.sort(seconds) - read_virtual_start(Path(result.run_dir))
+
+
+def test_a_round_ends_at_the_second_worked_out_by_hand():
+    # A body needs 0.25 s from b to a, and 0.5 + 0.25 + 0.125 s from a to b. An empty round saves the 0.5 s.
+    #   round   a sends   b sends   a ends    b ends
+    #   0       1         1         1.25      1.875
+    #   1       11.25     11.875    12.125    11.875
+    #   2       112.125   111.875   112.125   113
+    link = {"links": [["a", "b"]], "bandwidth": 18, "delay": [0.125, 0.125]}
+    result = run(
+        shrink,
+        [("a", "b")],
+        rules={"steps": [(1, True), (10, False), (100, True), (1000, True)]},
+        expected=0.0,
+        virtual=True,
+        overrides={"faults.latency": 0.25, "faults.link": [link], "stopping.tolerance": 0.05},
+    )
+    assert list_round_ends(result, "a") == pytest.approx([1.25, 12.125, 112.125], abs=1e-6)
+    assert list_round_ends(result, "b") == pytest.approx([1.875, 11.875, 113], abs=1e-6)
+    assert result.seconds_to_tolerance == 12.125
+    for brief in (False, True):
+        printed = {row.name: row.value for _, rows in result_sections(result, brief=brief) for row in rows}
+        assert [printed[f"{x} to tolerance"] for x in ("rounds", "bytes", "seconds")] == ["2", "18", "12.125"]
+
+
+def record_much(config):
+    for k in range(3000):
+        yield Say(record={"x": np.full(64, float(k))})
+
+
+def test_a_short_latency_loses_no_recorded_round():
+    result = run(record_much, [("a", "b")], virtual=True, overrides={"faults.latency": 1e-6})
+    assert np.unique(read_record(Path(result.run_dir)).round).size == 2999
+
+
+@pytest.mark.parametrize("key", ["faults.bandwidth", "faults.latency"])
+def test_lockstep_says_that_the_timing_of_links_has_no_effect(key):
+    (notice,) = run(average, lockstep=True, overrides={key: 1000}).notices
+    assert notice.startswith(f"{key} has no effect in lockstep")
 
 
 def test_the_messages_of_async_agents_queue_on_a_link():
@@ -197,3 +242,5 @@ def test_the_messages_of_async_agents_queue_on_a_link():
 
     final = Simulation([("a", "b")], agent, faults={"bandwidth": 100}).run()
     np.testing.assert_allclose(final.results["a"], [1, 2], atol=0.01 + LONGEST_DELAY)
+    final = Simulation([("a", "b")], agent, faults={"bandwidth": 100, "latency": 0.25}).run()
+    assert final.results["a"] == pytest.approx([1.25, 2.25])

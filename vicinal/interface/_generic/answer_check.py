@@ -25,6 +25,7 @@ if TYPE_CHECKING:
     from vicinal.runner._record.parquet import Record
 
 EXPECTED_CHECK = "expected"
+ROUNDS_TO_TOLERANCE = "rounds to tolerance"
 # The numbers that a sweep adds as columns if the scenario has an expected answer.
 CONVERGENCE_MEASURES = {
     "rounds_to_tolerance": "rounds after which every agent's estimate stays within the tolerance",
@@ -178,7 +179,7 @@ def list_answer_checks(numbers: Mapping[str, Any]) -> Iterator[Check]:
     if absent := numbers["not_judged"]:
         yield unchecked("agents without a result", f"not judged: {format_name_list(absent)}")
     if (count := numbers.get("rounds_to_tolerance")) is not None:
-        yield shown("rounds to tolerance", count, f"from then on, every estimate is within {tolerance:g}")
+        yield shown(ROUNDS_TO_TOLERANCE, count, f"from then on, every estimate is within {tolerance:g}")
     if (rate := numbers.get("observed_rate")) is not None:
         yield shown("observed rate", rate, "factor of the error per round", value=f"{rate:.6g}")
 

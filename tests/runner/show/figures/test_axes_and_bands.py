@@ -49,9 +49,9 @@ def gossip(run):
 
 @pytest.fixture(scope="module")
 def halving(run):
-    """Agent 0 takes 2 s for each round, so round r ends when its message r + 1 leaves, at 2 (r + 2) s."""
+    """Agent 0 takes 2 s for each round, so round r ends when its message r arrives, at 2 (r + 1) s."""
     private = dict.fromkeys(GRAPH, 1.0)
-    overrides = {"stopping.tolerance": 0.1}
+    overrides = {"stopping.tolerance": 0.1, "faults.latency": 0.01}
     return run(halve_slowly, rounds=7, private=private, expected=0.0, overrides=overrides, virtual=True)
 
 
@@ -105,9 +105,7 @@ def test_a_round_ends_when_its_slowest_agent_does(halving):
     axes = draw(halving, x="seconds")
     seconds, errors = axes.lines[0].get_xydata().T
     assert errors.tolist() == [0.5**k for k in range(1, 7)]
-    # The agents greet each other first, which takes at most 0.07 s. Later delays are hidden by the straggler.
-    assert seconds - seconds[0] == pytest.approx(2.0 * np.arange(6), abs=1e-6)
-    assert 4.0 <= seconds[0] <= 4.07
+    assert seconds == pytest.approx(2.0 * np.arange(1, 7) + 0.01, abs=1e-6)
     assert axes.get_xlabel() == "virtual seconds"
     assert halving.seconds_to_tolerance == seconds[3]
 
@@ -188,9 +186,15 @@ def test_a_run_that_overflows_stays_visible_without_flattening_the_others(run, g
     assert axes.get_ylim()[1] < 1e6
 
 
+def test_a_run_above_the_tolerance_is_not_drawn_as_failed(run):
+    axes = draw({"short": [run(rounds=3), run(rounds=3)]})
+    assert read_legend(axes) == ["short (2 of 2 not converged)"]
+    assert "failed" not in axes.get_title("right")
+
+
 def test_a_run_that_ends_early_keeps_its_last_value_and_is_marked():
     lines = [
-        RunLine(np.array([0.0, 2.0]), np.array([8.0, 4.0]), failed=True),
+        RunLine(np.array([0.0, 2.0]), np.array([8.0, 4.0]), ending="failed"),
         RunLine(np.array([0.0, 1.0, 3.0]), np.array([4.0, 2.0, 1.0])),
         RunLine(np.array([0.0, 4.0]), np.array([4.0, 0.0])),
     ]
