@@ -31,7 +31,8 @@ class InputPart:
         choices: the values that the declaration names for it, such as the members of a ``Literal``.
         is_finite: whether it can have no other value. For a list or record: no other length or keys.
         bounds: the smallest and the largest valid number, each None unless it is declared.
-        in_record: whether it lies in a record or a tuple.
+        in_record: whether it lies in a record, a tuple, or a list whose items differ in form.
+        is_union: whether its type has several members, such as ``float | None``.
         is_ranking: whether it is a list that holds no item twice in any true input, or an item of one.
     """
 
@@ -41,6 +42,7 @@ class InputPart:
     is_finite: bool = False
     bounds: tuple[float | None, float | None] = (None, None)
     in_record: bool = False
+    is_union: bool = False
     is_ranking: bool = False
 
     @property
@@ -74,7 +76,8 @@ class DeclaredDomain:
 
     Some changes are *doubtful*: the type allows them, but the mechanism's author may not mean them as lies.
     These are a change of a word or truth value in a record, which may be a public role such as buyer or
-    seller; a ranking with an item twice; and a list of a length that no true input has.
+    seller; a change to a union's member of another form, which may be a role too; a ranking with an item
+    twice; and a list of a length that no true input has.
 
     Args:
         schema: the declaration of an input.
@@ -107,6 +110,7 @@ class DeclaredDomain:
     def _walk(self, part: InputPart, schema: InputSchema) -> Iterator[InputPart]:
         own = schema.select(part.value)
         alternatives = schema.list_alternatives()
+        part = replace(part, is_union=len(alternatives) > 1)
         choices = [member for one in alternatives for member in one.list_members() or ()]
         if isinstance(part.value, bool) and not choices:
             yield replace(part, choices=(False, True), is_finite=True)
@@ -118,11 +122,11 @@ class DeclaredDomain:
         if not isinstance(part.value, list | dict) or own.list_members() is not None:
             yield replace(part, choices=tuple(choices), is_finite=is_finite, bounds=own.find_bounds())
             return
-        is_record = isinstance(part.value, dict) or own.is_tuple
+        is_record = isinstance(part.value, dict) or own.is_tuple or len(set(map(_form_of, part.value))) > 1
         is_ranking = not is_record and self._holds_rankings(part.place)
         if isinstance(part.value, list) and not is_record and not own.fixes_shape(part.value):
             choices += _resize(part.value, own)
-        is_finite = len(alternatives) == 1 and own.fixes_shape(part.value)
+        is_finite = not part.is_union and own.fixes_shape(part.value)
         yield replace(part, choices=tuple(choices), is_finite=is_finite, is_ranking=is_ranking)
         for key, item in part.value.items() if isinstance(part.value, dict) else enumerate(part.value):
             child = InputPart(
@@ -195,6 +199,9 @@ class DeclaredDomain:
         if self.may_have_roles and self.changes_role(entry, changed):
             return True
         for part in self.list_parts(entry):
+            for new in _look_up(changed, part.place) if part.is_union else ():
+                if _form_of(new) != _form_of(part.value):
+                    return True
             for new in _look_up(changed, part.place) if isinstance(part.value, list) else ():
                 if isinstance(new, list) and not part.is_finite:
                     true_lengths = {len(x) for x in self._list_true_values(part.place) if isinstance(x, list)}
@@ -254,6 +261,15 @@ def _resize(items: list[Any], schema: InputSchema) -> list[object]:
         return []
     shorter: list[object] = [[*items[:k], *items[k + 1 :]] for k in range(len(items))]
     return shorter + [[*items, word] for word in words if word not in items]
+
+
+def _form_of(value: object) -> object:
+    """Return the keys of a record, or whether a value is a list, a number or a choice such as a word."""
+    if isinstance(value, dict):
+        return frozenset(value)
+    if isinstance(value, list):
+        return "list"
+    return "number" if type(value) in (int, float) else "choice"
 
 
 def _has_repeats(items: Sequence[object]) -> bool:

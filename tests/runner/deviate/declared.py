@@ -84,6 +84,36 @@ class TradeReduction(DirectMechanism[Order]):
     utility = textbook.DoubleAuction.utility
 
 
+class SellerByForm:
+    """The seller gets 1. Every bidder gets nothing, whatever it bids."""
+
+    def decide(self, agent, own, other):
+        return Allocation([0.0], -float(own in (None, "seller", {"ask": 2.0}, [True, 2.0])))
+
+    def utility(self, own, allocation):
+        return 0.0
+
+
+class Bid(TypedDict):
+    bid: float
+
+
+class Ask(TypedDict):
+    ask: float
+
+
+class SellerWithoutNumber(SellerByForm, Duel[float | Literal["seller"] | None]):
+    pass
+
+
+class SellerWithAsk(SellerByForm, Duel[Bid | Ask]):
+    pass
+
+
+class SellerInList(SellerByForm, Duel[list]):
+    pass
+
+
 class Ticket(TypedDict):
     student: bool
 

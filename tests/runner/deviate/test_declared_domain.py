@@ -135,6 +135,21 @@ def test_a_gain_from_another_role_is_named_but_does_not_count(caplog):
     assert finding.reason.startswith("not checked: a gains 8 with side = buy")
 
 
+@pytest.mark.parametrize(
+    ("mechanism", "inputs"),
+    [
+        (declared.SellerWithoutNumber, [2.0, None]),
+        (declared.SellerWithAsk, [{"bid": 2.0}, {"ask": 2.0}]),
+        (declared.SellerInList, [[False, 2.0], [True, 2.0]]),
+    ],
+)
+def test_a_role_outside_a_record_does_not_count_either(mechanism, inputs, caplog):
+    (found,) = vicinal.search_false_inputs(load(mechanism, inputs), ["a"])
+    assert (found.pays, found.doubtful_gain) == (False, 1)
+    assert not check(mechanism, inputs).broken
+    assert "not checked: a gains 1 with" in caplog.text
+
+
 def test_a_record_of_choices_alone_is_searched_but_fails_no_check(caplog):
     tickets = [{"student": False}] * 2
     assert vicinal.search_false_inputs(load(declared.Discount, tickets))[0].gain == 1
