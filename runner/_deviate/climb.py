@@ -7,7 +7,7 @@ import logging
 import math
 from typing import TYPE_CHECKING
 
-from vicinal.interface._input_changes import format_values
+from vicinal.interface._input_changes import collect_numbers, format_values
 from vicinal.runner._deviate.cpu_limit import CutOff
 
 if TYPE_CHECKING:
@@ -22,6 +22,8 @@ FIRST_FACTOR = 2.0
 _LAST_FACTOR = 1.001
 # After a climb of this many runs, distant entries get every other run, since a climb towards 0 leaves none.
 _NEARBY_RUNS = 20
+# A sum that includes a report is off by some units in the report's last place. This count is a plain choice.
+_ROUNDING_ULPS = 16
 
 
 class Climb:
@@ -218,20 +220,28 @@ class Climb:
 
     def _record(self, entry: object, result: Result, payoff: float) -> None:
         self.last_usable_result = result
+        rounding = self._estimate_rounding(entry)
+        negligible = max(self.negligible_gain, rounding)
         if self.is_in_doubt:
-            if payoff > self.doubtful_payoff + self.negligible_gain:
+            if payoff > self.doubtful_payoff + negligible and payoff > self.best_payoff + rounding:
                 self.doubtful_entry = entry
                 self.doubtful_payoff = payoff
             return
         keeps_signs = not self._trials.has_foreign_sign(entry)
-        if keeps_signs and payoff > self.sign_keeping_payoff + self.negligible_gain:
+        if keeps_signs and payoff > self.sign_keeping_payoff + negligible:
             self.sign_keeping_entry = entry
             self.sign_keeping_payoff = payoff
-        if payoff > self.best_payoff + self.negligible_gain:
+        if payoff > self.best_payoff + negligible:
             self.best_entry = entry
             self.best_result = result
             self.best_payoff = payoff
             self.noise = self.start_noise + self._trials.estimate_error(result, self.agent)
+
+    def _estimate_rounding(self, entry: object) -> float:
+        """Return the gain that rounding can explain. A declared bound may be far larger than any payoff."""
+        if not self.uses_domain:
+            return 0.0
+        return _ROUNDING_ULPS * math.ulp(max(map(abs, collect_numbers(entry)), default=0.0))
 
     def _run(self, scenario: LoadedScenario, entry: object) -> Result | None:
         try:

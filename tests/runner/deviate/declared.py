@@ -70,6 +70,17 @@ class PrizeAtTheBound(Duel[Annotated[float, Interval(ge=-7.5, lt=900)]]):
         return allocation[0]
 
 
+class Pivotal(Duel[Annotated[float, Interval(ge=0, le=1e12)]]):
+    """Clarke's mechanism for a project that costs 10. It finds the other's value by a subtraction."""
+
+    def decide(self, agent, own, other):
+        is_built = own + other >= 10
+        return Allocation([float(is_built)], is_built * max(10 - (own + other - own), 0))
+
+    def utility(self, value, allocation):
+        return value * allocation[0]
+
+
 class Order(TypedDict):
     side: Literal["buy", "sell"]
     price: float

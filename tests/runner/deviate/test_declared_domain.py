@@ -113,6 +113,11 @@ def test_declared_bounds_are_tried_even_with_another_sign():
     assert found.reports == pytest.approx({"a": -7.5, "b": 900})
 
 
+def test_rounding_at_a_large_bound_is_no_gain():
+    assert 1e12 + 5.4 - 1e12 > 5.4 + 2e-5
+    assert not check(declared.Pivotal, [6.1, 5.4]).broken
+
+
 def test_a_full_budget_is_rearranged_in_the_search_and_in_the_kit(caplog):
     post = {"name": rules.TradingPost, "prices": [1.0, 1.0]}
     (found,) = vicinal.search_false_inputs(load(post, [[5.0, 5.0], [9.0, 1.0]]), ["a"])
