@@ -178,8 +178,16 @@ class DeclaredDomain:
         ]
 
     def list_declared_entries(self, entry: object) -> list[object]:
-        """Return the single changes of an entry, and then the combinations of its choices."""
-        return [*self.list_single_changes(entry), *(self.list_combinations(entry) or ())]
+        """Return the single changes of an entry, and then the combinations of its choices.
+
+        Most combinations of a ranking's items repeat one. They are left out unless they make a result exact.
+        """
+        combinations = self.list_combinations(entry) or []
+        if not self.is_enumerable(entry):
+            for part in self.list_parts(entry):
+                if part.is_ranking and isinstance(part.value, list):
+                    combinations = [one for one in combinations if not _repeats_an_item(one, part.place)]
+        return [*self.list_single_changes(entry), *combinations]
 
     def is_enumerable(self, entry: object) -> bool:
         """Return whether ``list_combinations`` gives every valid input."""
@@ -207,8 +215,8 @@ class DeclaredDomain:
                     true_lengths = {len(x) for x in self._list_true_values(part.place) if isinstance(x, list)}
                     if len(true_lengths) == 1 and len(new) not in true_lengths:
                         return True
-                if part.is_ranking and isinstance(new, list) and _has_repeats(new):
-                    return True
+            if part.is_ranking and _repeats_an_item(changed, part.place):
+                return True
         return False
 
     def changes_role(self, entry: object, changed: object) -> bool:
@@ -270,6 +278,10 @@ def _form_of(value: object) -> object:
     if isinstance(value, list):
         return "list"
     return "number" if type(value) in (int, float) else "choice"
+
+
+def _repeats_an_item(entry: object, place: Place) -> bool:
+    return any(isinstance(items, list) and _has_repeats(items) for items in _look_up(entry, place))
 
 
 def _has_repeats(items: Sequence[object]) -> bool:

@@ -228,3 +228,9 @@ def test_a_ranking_with_an_item_twice_or_of_a_new_length_is_doubtful():
     domain = describe(list[Literal["x", "y", "z"]], [["x", "y"], ["y", "x"]])
     doubts = [domain.is_doubtful(["x", "y"], other) for other in (["x", "x"], ["x"], ["z", "y"])]
     assert doubts == [True, True, False]
+
+
+def test_the_items_of_a_ranking_are_not_repeated_in_every_combination():
+    domain = describe(list[Literal["w", "x", "y", "z"]], [list("wxyz")])
+    candidates = {"".join(one) for one in domain.list_declared_entries(list("wxyz"))}
+    assert len(candidates) == 24 + 4 * 3 + 4  # the orders, one item replaced, and one item left out
