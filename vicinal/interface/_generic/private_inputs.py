@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import json
 from typing import TYPE_CHECKING, Any
 
@@ -59,7 +60,7 @@ class PrivateInputs(Environment):
             raise Invalid(*problems)
         mechanism = plugins.load_mechanism(spec.mechanism.name)
         try:
-            adapter = TypeAdapter(backport_typed_dicts(find_input_type(type(mechanism))))
+            adapter = _build_input_adapter(type(mechanism))
         except (PydanticUserError, NameError) as error:  # NameError: an annotation cannot be resolved
             raise invalid(
                 "mechanism.name",
@@ -102,6 +103,12 @@ class PrivateInputs(Environment):
     def allocation_cost(self, game: Game, amounts: Amounts) -> float:
         mechanism = _find_claiming_mechanism(game)
         return 0.0 if mechanism is None else float(mechanism.allocation_cost(amounts))
+
+
+@functools.lru_cache(maxsize=8)
+def _build_input_adapter(mechanism: type) -> TypeAdapter[Any]:
+    """Return the validator of a mechanism's inputs. It is cached, since a search needs it for each run."""
+    return TypeAdapter(backport_typed_dicts(find_input_type(mechanism)))
 
 
 def _list_inputs(game: Game) -> dict[AgentId, Any]:
