@@ -44,6 +44,7 @@ class Climb:
         last_usable_result: the latest usable run, whether or not it helped.
         noise: the gain that the inaccuracy of the runs can explain.
         runs, skipped, cut_off: the number of runs, how many were unusable, and how many of those too long.
+            A doubtful entry counts only if it is usable.
         stake: the size of the agent's utility and payment at the start.
         uses_domain: whether a sign counts as possible if the declared domain admits it.
         is_in_doubt: whether the entries now tried may be no possible lies. They never become the best entry.
@@ -100,6 +101,11 @@ class Climb:
     def usable_runs(self) -> int:
         """The number of other entries that were tested."""
         return self.runs - self.skipped
+
+    @property
+    def has_only_failed(self) -> bool:
+        """Whether other entries were run, and none was usable."""
+        return self.runs > 0 and not self.usable_runs
 
     @property
     def doubtful_gain(self) -> float:
@@ -199,11 +205,12 @@ class Climb:
         result = self._run(scenario, entry)
         payoff = -math.inf if result is None else self._trials.payoff(result, self.agent)
         self._payoffs[key] = payoff
-        self.runs += 1
-        if result is None or not math.isfinite(payoff):
-            self.skipped += 1
-        else:
+        if result is not None and math.isfinite(payoff):
+            self.runs += 1
             self._record(entry, result, payoff)
+        elif not self.is_in_doubt:  # a doubtful entry that fails was no possible lie
+            self.runs += 1
+            self.skipped += 1
         yield
         return payoff
 

@@ -37,7 +37,7 @@ def list_search_gaps(trials: InputTrials, climb: Climb) -> list[str]:
     name = trials.name_of(climb.agent)
     if climb.doubtful_gain:
         gaps.append(describe_open_question(trials, climb.agent, climb.doubtful_gain, climb.doubtful_entry))
-    if trials.is_users_mechanism and climb.runs and not climb.usable_runs:
+    if trials.is_users_mechanism and climb.has_only_failed:
         gaps.append(f"the gain of {name}, whose {format_count(climb.runs, 'run')} failed or were unusable")
     if has_only_labels(trials, climb.agent):
         gaps.append(f"words that no agent holds, since the type of the input lists none; {_DECLARE_WORDS}")

@@ -229,13 +229,16 @@ def _choose_default_agents(
     trials: InputTrials, honest: Result, liars: Sequence[str], margins: dict[str, float]
 ) -> tuple[list[str], list[str]]:
     """Return the agents that get all their runs, and those that get a few. Agents with numbers and agents
-    without, such as those with only a ranking, do not compete for these places.
+    without, such as those with only a ranking, do not compete for these places. Nor do those that have
+    only the choices of their declared type.
     """
     without_numbers = [i for i in liars if trials.can_lie(i) and not trials.can_change_numbers(i)]
     with_numbers = [i for i in liars if i not in without_numbers]
+    reshapable = [i for i in without_numbers if trials.list_reshaped_candidates(trials.entry_of(i))]
+    with_choices = [i for i in without_numbers if i not in reshapable]
     chosen: list[str] = []
     probed: list[str] = []
-    for group in (with_numbers, without_numbers):
+    for group in (with_numbers, reshapable, with_choices):
         first, further = _choose_agents(trials, honest, group, margins)
         chosen += first
         probed += further
@@ -340,7 +343,7 @@ def _add_coverage(
     """Return the finding with what the search has covered and left out."""
     gaps = list_search_gaps(trials, climb)
     notices = list_search_notices(trials, climb.agent)
-    if search is not None and not search.has_tried_declared_values and not climb.pays:
+    if search is not None and not (search.has_tried_declared_values or climb.pays or climb.has_only_failed):
         untried = "the limit of runs left too few for {}; raise the limit, or leave it out"
         if trials.domain is not None and trials.domain.has_choices(climb.start_entry):
             gaps.append(untried.format("the values that the input's type declares"))

@@ -125,6 +125,20 @@ class SellerInList(SellerByForm, Duel[list]):
     pass
 
 
+class NeedsItsSeller(SellerByForm, Duel[float | None]):
+    def decide(self, agent, own, other):
+        if [own, other].count(None) != 1:
+            raise ValueError("there must be one seller")
+        return Allocation([0.0])
+
+
+class BrokenPrices(SellerInList):
+    def decide(self, agent, own, other):
+        if own[1] != 2:
+            raise RuntimeError("a mistake in the protocol")
+        return Allocation([0.0])
+
+
 class Ticket(TypedDict):
     student: bool
 
@@ -135,6 +149,15 @@ class Discount(Duel[Ticket]):
 
     def utility(self, ticket, allocation):
         return 3 * allocation[0]
+
+
+class PrizeForY(DirectMechanism[list[Literal["x", "y"]]]):
+    def protocol(self, agent, ranking, routes):
+        yield from ()
+        return Allocation([float(ranking[:1] == ["y"])])
+
+    def utility(self, ranking, allocation):
+        return allocation[0]
 
 
 class Complements(Duel[dict[str, float]]):

@@ -169,6 +169,23 @@ def test_a_comparison_has_no_gain_if_every_lie_of_an_agent_fails(caplog):
     assert "not checked: the gain of a, whose" in caplog.text
 
 
+def test_changes_of_role_do_not_decide_whether_a_gain_was_measured(caplog):
+    arguments = {"utilities": {"a": 3.0, "b": None}, "lockstep": True, "library": "pandas"}
+    assert vicinal.compare([("a", "b")], [declared.NeedsItsSeller], gain=True, **arguments)["gain"][0] == 0
+    assert "the gain of" not in caplog.text
+    (found,) = vicinal.search_false_inputs(load(declared.BrokenPrices, [[True, 2.0]] * 2), ["a"])
+    (gap,) = found.not_checked
+    assert gap.startswith("the gain of a, whose")
+    assert gap in caplog.text
+
+
+def test_agents_with_only_declared_choices_displace_no_other():
+    private = {f"a{k:02}": ["x"] for k in range(12)} | {"last": ["x", "y"]}
+    star = [("last", i) for i in private if i != "last"]
+    findings = vicinal.search_false_inputs(star, runs=1, mechanism=declared.PrizeForY, private=private)
+    assert (findings[0].agent, findings[0].gain) == ("last", 1)
+
+
 def test_a_kink_among_several_numbers_is_named(caplog):
     loaded = load(declared.Complements, [{"x": 250.0, "y": 250.0}] * 2)
     found = vicinal.find_equilibria(loaded, ["a"])
