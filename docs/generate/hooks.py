@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any
 import api
 import commands
 import formulas
+import reference_links
 import scenario_keys
 import size_limits
 import sources
@@ -58,8 +59,11 @@ def on_files(files: Files, config: MkDocsConfig) -> Files:
 
 
 def on_page_markdown(markdown: str, page: Page, **_: Any) -> str:
-    """Redirect links that leave ``docs/`` to the site's page for the target file."""
-    return sources.rewritten(markdown, page.file.src_uri)
+    """Redirect links that leave ``docs/`` to the reference, or to the site's page for the target file."""
+    path = page.file.src_uri
+    if path.startswith("source/"):
+        return markdown
+    return reference_links.link_to_site(sources.rewritten(markdown, path), path)
 
 
 def on_page_content(html: str, page: Page, config: MkDocsConfig, **_: Any) -> str:

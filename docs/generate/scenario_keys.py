@@ -115,14 +115,49 @@ def _merged(found: list[Table]) -> list[Table]:
     return [Table(header, models) for header, models in by_header.items()]
 
 
+def list_subjects() -> Iterator[tuple[str, str, type[BaseModel]]]:
+    """Yield each table, variant and key that a link can name, with its anchor and the model that defines it.
+
+    A key that several variants of a table have is yielded for each of them.
+    """
+    for table in _merged(tables()):
+        yield table.header, _anchor(table.header), table.models[0]
+        for model, names in _name_variants(table).items():
+            section = f"{table.header} {names[0]}" if names else table.header
+            for name in names:
+                yield f"{table.header} {name}", _anchor(section), model
+            for key in _listed_fields(model):
+                for prefix in (table.header, *(f"{table.header} {name}" for name in names)):
+                    yield f"{prefix} {key}", _anchor(section, key), model
+
+
+def _name_variants(table: Table) -> dict[type[BaseModel], list[str]]:
+    """Return the names by which links refer to each variant: the values that select it, or its first key."""
+    if len(table.models) == 1:
+        return {table.models[0]: []}
+    names: dict[type[BaseModel], list[str]] = {}
+    for number, model in enumerate(table.models, 1):
+        heading = _variant(model)
+        first_key = [f"with {key}" for key in re.findall(r"`(\w+)`", heading)[:1]]
+        values = re.findall(r'"([^"]+)"', heading) or first_key or ["own"]
+        names[model] = [f"{values[0]}-{number}"] if values in names.values() else values
+    return names
+
+
+def _anchor(section: str, key: str = "") -> str:
+    slug = "-".join(re.findall(r"\w+", section.lower().replace("]]", " array")))
+    return f"{slug}--{key}" if key else slug
+
+
 def _table(table: Table) -> str:
     title = f"`{table.header}`" if table.header.startswith("[") else table.header
-    parts = [f"## {title[0].upper()}{title[1:]}\n"]
-    for model in table.models:
-        if len(table.models) > 1:
-            parts.append(f"### {_variant(model)}\n")
+    parts = [f"## {title[0].upper()}{title[1:]} {{#{_anchor(table.header)}}}\n"]
+    for model, names in _name_variants(table).items():
+        section = f"{table.header} {names[0]}" if names else table.header
+        if names:
+            parts.append(f"### {_variant(model)} {{#{_anchor(section)}}}\n")
         parts.append(f"{_prose(model)}\n")
-        if rows := _rows(model):
+        if rows := _rows(model, section):
             parts.append(
                 "| key | type | range | default | |\n|---|---|---|---|---|\n" + "\n".join(rows) + "\n"
             )
@@ -152,20 +187,28 @@ def _prose(model: type[BaseModel]) -> str:
     return re.sub(r" \(docs/[^)]*\)", "", doc).replace("``", "`")
 
 
-def _rows(model: type[BaseModel]) -> list[str]:
-    rows = []
-    for key, field in model.model_fields.items():
-        if (
+def _listed_fields(model: type[BaseModel]) -> dict[str, FieldInfo]:
+    """Return a model's fields by key, without the key whose only value selects the variant."""
+    return {
+        field.alias or key: field
+        for key, field in model.model_fields.items()
+        if not (
             key in _LEFT_OUT
             and get_origin(field.annotation) is Literal
             and len(get_args(field.annotation)) == 1
-        ):
-            continue
+        )
+    }
+
+
+def _rows(model: type[BaseModel], section: str) -> list[str]:
+    rows = []
+    for key, field in _listed_fields(model).items():
         annotation = _annotation(field)
         said = described(field)
         expected = f"*Expected:* {_escaped(said)}" if said not in _OBVIOUS else ""
         text = "<br>".join(part for part in (_escaped(field.title or ""), expected) if part)
-        cells = (f"`{field.alias or key}`", _type(annotation), _range(field), _default(field), text)
+        anchor = f'<span id="{_anchor(section, key)}"></span>'
+        cells = (f"`{key}`", _type(annotation), _range(field), _default(field), anchor + text)
         rows.append("| " + " | ".join(cells) + " |")
     return rows
 
