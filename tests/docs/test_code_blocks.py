@@ -22,7 +22,7 @@ def names(page):
     return str(page.relative_to(ROOT))
 
 
-@pytest.mark.further_cases(core=["docs/mechanisms/convex.md"])
+@pytest.mark.further_cases(extended=["docs/mechanisms/consensus.md"])
 @pytest.mark.parametrize("page", OTHERS, ids=names)
 def test_the_blocks_of_a_page_work(page, tmp_path, monkeypatch):
     reader = Sandbox(tmp_path, monkeypatch, runs=False)

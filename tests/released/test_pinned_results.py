@@ -40,6 +40,7 @@ def assert_same_outcome(found, pinned, tolerance):
         "apex-budgeting-4",
         "apex-voting-31",
         "fair-grid-100",
+        "leaving-er-12",
         "network-abilene-18",
         "network-corn-strategic-5",
         "network-multicast-9",

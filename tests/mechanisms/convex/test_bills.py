@@ -76,7 +76,7 @@ def test_a_schedule_that_needs_waste_fails_the_check():
     assert "the battery of battery cannot follow" in result.verdict
 
 
-@pytest.mark.further_cases(core=["agents0-prices0-newton"])
+@pytest.mark.further_cases(core=["agents0-prices0-admm"])
 @both_rules
 @pytest.mark.parametrize(
     ("agents", "prices"),

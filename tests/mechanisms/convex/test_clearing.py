@@ -130,6 +130,7 @@ def test_a_prohibitive_cost_that_nobody_pays_leaves_the_optimum_unchanged(rule, 
     assert (result.cost, result.optimal_cost) == pytest.approx((5.1, 5.1), abs=2e-5)
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_admm_adapts_its_penalty_to_a_large_fixed_load():
     base = 3e4
     house = [base + power for power in (4, 1, 2)]
@@ -154,6 +155,7 @@ def test_piecewise_linear_cost_sets_the_price_of_energy():
     assert [result.cost, *result.limit_prices["balance"]] == pytest.approx([5.5, 3.0], abs=1e-4)
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_settling_in_batches_gives_the_same_taxes(monkeypatch):
     loaded = scenario_from_arguments(STREET)
     whole = run(loaded)
@@ -178,6 +180,7 @@ def kiln(periods, hours, need, cones):
     return use, cp.tv(use) + cp.sum_squares(use - need) + 5, [use <= 6, hours * cp.sum(use) >= need]
 
 
+@pytest.mark.further_cases(core=["False-newton"])
 @pytest.mark.parametrize(("cones", "rule"), [(False, "newton"), (True, "admm")])
 def test_models_are_compiled_and_choose_the_rule(cones, rule, tmp_path):
     first, second = kiln(3, 1.0, 4.0, cones), kiln(3, 1.0, 7.0, cones)

@@ -189,6 +189,7 @@ def test_households_find_their_columns_by_name_with_one_notice_and_one_parse(mon
     assert len(calls) == 1
 
 
+@pytest.mark.further_cases(core=["end-2027-10-31-25"])
 @pytest.mark.parametrize(("day", "hours"), [("2027-03-28", 23), ("2027-10-31", 25)])
 @pytest.mark.parametrize("spelling", ["start", "end", "end on the clock of the start", "last second"])
 def test_each_row_keeps_its_place_when_the_clocks_change(day, hours, spelling):
@@ -281,6 +282,7 @@ REGISTERS = hourly(
 TWINS = hourly("in_day,in_night,out_day,out_night", ",1,,0", "2,,0,", "3,,5,", ",4,,0")
 
 
+@pytest.mark.further_cases(core=["text0-keys0-power0-in_night"])
 @pytest.mark.parametrize(
     ("text", "keys", "power", "unread"),
     [
@@ -381,6 +383,7 @@ def read_tariff(heading, value, **keys):
     return loaded.spec.environment.tariff, [x for x in loaded.notes if "far off" in x]
 
 
+@pytest.mark.further_cases(core=["EUR/MWhe-250"])
 @pytest.mark.parametrize(
     ("unit", "value"),
     [(x, 250) for x in ("EUR/MWhe", "EUR/MWh_el", "€/MWhel", "USD per megawatt-hour", "EUR je MWh")]

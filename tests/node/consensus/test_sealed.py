@@ -70,6 +70,7 @@ def run_tampered(graph, protocols, change):
         says, round_ = following, round_ + 1
 
 
+@pytest.mark.extended("tries many random examples")
 @LAWS
 @given(data=st.data(), graph=graphs)
 def test_all_learn_the_same_values_bit_for_bit(data, graph):
@@ -79,6 +80,7 @@ def test_all_learn_the_same_values_bit_for_bit(data, graph):
     assert not any(opened.broken for opened in found.values())
 
 
+@pytest.mark.extended("tries many random examples")
 @LAWS
 @given(data=st.data(), graph=graphs)
 def test_commitments_sent_during_discovery_are_binding(data, graph):

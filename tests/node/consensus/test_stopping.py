@@ -91,6 +91,7 @@ def test_a_window_shorter_than_the_diameter_breaks_the_guarantee():
     assert "n0" not in net.left
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize("graph", ["tree", "er"])
 @pytest.mark.parametrize("primitive", [ratio, flow_updating])
 @pytest.mark.parametrize("factor", [1, 2])
@@ -123,6 +124,7 @@ def stopped(primitive, rule, x, neighbours, d, local):
     )
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize("rule", ["windows", "counters"])
 @pytest.mark.parametrize("primitive", [ratio, flow_updating])
 def test_asynchronous_runs_stop_in_the_same_pulse_within_the_tolerance(rule, primitive):

@@ -43,6 +43,7 @@ def test_everybody_leaves_at_the_end_of_round_2d_plus_2(surveys):
         assert log.left == dict.fromkeys(graph, 2 * diameter(graph) + 2)
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_everybody_finds_everybody_and_the_diameter(surveys):
     for graph, log in surveys:
         for i, got in log.results.items():
@@ -173,10 +174,12 @@ def strongly_connected(n):
             yield named(graph)
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_flooding_the_largest_eccentricity_is_enough_on_undirected_graphs():
     assert all(exact_by_maximum(random_graph(n, seed, directed=False)) for n in SIZES for seed in range(6))
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_flooding_the_largest_eccentricity_is_enough_on_directed_graphs_too():
     """Test that agents can find the diameter of a directed graph by flooding their eccentricities. Each stops
     after round 2M + 2, where M is the largest eccentricity that it knows.
@@ -192,6 +195,7 @@ def test_flooding_the_largest_eccentricity_is_enough_on_directed_graphs_too():
     assert all(exact_by_maximum(random_graph(n, seed, directed=True)) for n in SIZES for seed in range(20))
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize("n", [4])
 def test_flooding_the_largest_eccentricity_is_enough_on_every_directed_graph_of_four(n):
     graphs = list(strongly_connected(n))

@@ -84,6 +84,7 @@ def assert_equals_lockstep_of_what_is_left(net, make=long):
 # Continuing without a neighbour
 
 
+@pytest.mark.further_cases(core=["1"])
 @pytest.mark.parametrize("seed", range(3))
 def test_the_others_go_on_without_one_that_died(seed):
     net = network(seed=seed)
@@ -137,6 +138,7 @@ def test_isolated_agent_ends_with_its_own_value():
     assert net.agents["a"].result.value == (0.1,)
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_agent_that_returns_after_being_given_up_is_readmitted():
     net = network(seed=1)
     net.run_until(lambda: net.agents["a"].round > 20)
@@ -150,6 +152,7 @@ def test_agent_that_returns_after_being_given_up_is_readmitted():
     assert_equals_lockstep_of_what_is_left(net)
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_an_agent_that_was_only_slow_is_taken_back_by_all_its_neighbours():
     net = network(seed=2)
     net.run_until(lambda: net.agents["a"].round > 20)
@@ -160,6 +163,7 @@ def test_an_agent_that_was_only_slow_is_taken_back_by_all_its_neighbours():
     assert_equals_lockstep_of_what_is_left(net)
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_partition_gives_two_components_that_merge_again():
     cut = {"event": [{"kind": "partition", "at": 1.0, "groups": [["a", "b", "c"]], "lasts": 4 * GRACE}]}
     net = network(seed=3, faults=cut, make=slowly)
@@ -197,6 +201,7 @@ def test_broker_outage_longer_than_the_grace_period_evicts_nobody():
 # Tests of agents that join after the others have started
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_the_others_start_without_one_that_does_not_say_hello_and_take_it_in_when_it_does():
     late = {"event": [{"kind": "join", "at": 2 * GRACE, "agents": ["c"]}]}
     net = network(faults=late, make=slowly)
@@ -209,6 +214,7 @@ def test_the_others_start_without_one_that_does_not_say_hello_and_take_it_in_whe
     assert_equals_lockstep_of_what_is_left(net, slowly)
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_agents_that_would_wait_wait_for_one_that_joins_late():
     late = {"event": [{"kind": "join", "at": 20.0, "agents": ["c"]}]}
     net = Network(parts_of(RING, contract=SET, private=VALUES), long, faults=late)
@@ -218,6 +224,7 @@ def test_agents_that_would_wait_wait_for_one_that_joins_late():
     net.assert_equals_lockstep()
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 def test_agent_that_joins_after_the_end_triggers_a_recomputation():
     late = {"event": [{"kind": "join", "at": 10 * GRACE, "agents": ["c"]}]}
     net = network(faults=late)
@@ -231,6 +238,7 @@ def test_agent_that_joins_after_the_end_triggers_a_recomputation():
 # Tests of losing a neighbour in asynchronous mode
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize("seed", range(2))
 def test_asynchronous_run_restarts_without_a_dead_agent(seed):
     net = network(contract=RATIO, seed=seed, make=protocol_of, synchrony="free", tick=0.05)

@@ -113,10 +113,12 @@ def test_windows_refuses_the_rest_in_one_line(python, tmp_path):
     assert list(tmp_path.iterdir()) == []
 
 
+@pytest.mark.extended("starts another program")
 def test_modules_import_on_windows(python):
     assert "vicinal.runner._launch.fork_server" in python("windows", "-c", IMPORT_ALL).split()
 
 
+@pytest.mark.extended("starts another program")
 def test_a_store_is_written_on_windows(python, tmp_path):
     python("windows", "-c", STORE)
     assert b"saved state" in (tmp_path / "store" / "snapshot").read_bytes()

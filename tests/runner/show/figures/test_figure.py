@@ -55,7 +55,7 @@ DRAWN = {
 }
 
 
-@pytest.mark.extended("draws figures")
+@pytest.mark.further_cases(core=["private"])
 @pytest.mark.parametrize(("kind", "what"), DRAWN.items(), ids=DRAWN)
 def test_every_kind_of_run_is_drawn(runs: dict[str, Path], tmp_path: Path, kind: str, what: list[str]):
     path = tmp_path / "all.svg"
@@ -85,6 +85,7 @@ def test_every_metric_is_among_those_drawn():
     assert {name for what in DRAWN.values() for name in what} == {*figure.STANDARD_PANELS, *KEYS}
 
 
+@pytest.mark.extended("draws figures")
 def test_several_runs_share_a_figure_and_are_named_in_it(runs: dict[str, Path], tmp_path: Path):
     chosen = open_runs([runs["private"], runs["free"], runs["summary"]])
     assert [run.label for run in chosen] == ["private", "free", "summary"]
@@ -102,10 +103,12 @@ def test_the_same_figure_is_the_same_file(runs: dict[str, Path], tmp_path: Path)
     assert (tmp_path / "a.svg").read_bytes() == (tmp_path / "b.svg").read_bytes()
 
 
+@pytest.mark.extended("draws figures")
 def test_a_network_run_leaves_a_picture(runs: dict[str, Path]):
     assert (runs["multicast"] / "convergence.png").read_bytes().startswith(b"\x89PNG")
 
 
+@pytest.mark.extended("draws figures")
 def test_lines_of_runs_differ_without_colour_too(tmp_path: Path):
     with figure_saved_on_exit(tmp_path / "p.png", (4, 3)) as drawn:
         axes = drawn.subplots()
@@ -115,6 +118,7 @@ def test_lines_of_runs_differ_without_colour_too(tmp_path: Path):
     assert len(looks) == figure.MAX_RUNS
 
 
+@pytest.mark.extended("draws figures")
 def test_names_at_the_ends_of_lines_do_not_cover_one_another(tmp_path: Path):
     with figure_saved_on_exit(tmp_path / "p.png", (4, 3)) as drawn:
         axes = drawn.subplots()
@@ -127,6 +131,7 @@ def test_names_at_the_ends_of_lines_do_not_cover_one_another(tmp_path: Path):
         assert one.y0 >= other.y1 - 1 or other.y0 >= one.y1 - 1
 
 
+@pytest.mark.extended("draws figures")
 @pytest.mark.parametrize(
     "shape",
     [{"n": 70, "rounds": 20}, {"rounds": 1, "goods": 2}, {"rate": 1.05}, {"n": 1, "rate": 0.0}],
@@ -148,6 +153,7 @@ def test_the_overview_is_drawn(tmp_path: Path, shape: dict[str, Any]):
     assert not list(tmp_path.glob(".convergence*"))
 
 
+@pytest.mark.extended("draws figures")
 def test_overview_plots_only_the_available_series(tmp_path: Path):
     writer = ChunkWriter(tmp_path, "r1")
     k = np.arange(20)
@@ -190,6 +196,7 @@ def test_a_path_that_cannot_be_written_leaves_nothing(tmp_path: Path):
     assert not list(tmp_path.iterdir())
 
 
+@pytest.mark.further_cases(core=["directed-8"])
 @pytest.mark.parametrize(
     "scenario",
     ["binary-tree-31", "ring-12", "directed-8", "erdos-renyi-31", "summary-tree-1023", "summary-er-1023"],
@@ -213,6 +220,7 @@ def test_control_characters_in_names_become_blanks_in_an_svg_file(tmp_path):
     assert "Late shift" in text
 
 
+@pytest.mark.further_cases(core=["star-9"])
 @pytest.mark.parametrize("scenario", ["network-microgrid-7", "star-9", "trading-lie-5"])
 def test_the_title_agrees_with_the_end_of_setup_and_the_stop(scenario, tmp_path):
     result = vicinal.run(scenario, lockstep=True, plot=False, out=tmp_path / "run")

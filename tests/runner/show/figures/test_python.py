@@ -33,6 +33,7 @@ def test_given_axes_are_used_and_returned(runs: dict[str, Path], axes):
     assert axes.get_title(loc="left") == ""
 
 
+@pytest.mark.extended("draws figures")
 def test_a_new_figure_is_what_a_notebook_shows(runs: dict[str, Path], tmp_path: Path):
     drawn = vicinal.plot(runs["private"], width=4.0, headline=False, out=tmp_path / "f.svg")
     assert drawn.get_figwidth() == 4.0

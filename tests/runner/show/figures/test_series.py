@@ -24,6 +24,7 @@ def opened(runs: dict[str, Path], kind: str) -> PlottedRun:
     return open_runs([runs[kind]])[0]
 
 
+@pytest.mark.further_cases(core=["private"])
 @pytest.mark.parametrize("kind", ["private", "two-goods", "public", "free", "network"])
 def test_allocations_end_at_the_result_and_have_the_optimum_as_target(runs: dict[str, Path], kind: str):
     run = opened(runs, kind)
@@ -38,6 +39,7 @@ def test_allocations_end_at_the_result_and_have_the_optimum_as_target(runs: dict
             assert each.targets[k] == run.result.optimal_allocation[agent][good]
 
 
+@pytest.mark.extended("a long computation in code that the core covers")
 @pytest.mark.parametrize("kind", ["network", "multicast"])
 def test_the_error_of_a_network_run_ends_at_that_of_the_outcome(runs: dict[str, Path], kind: str):
     run = opened(runs, kind)
@@ -120,6 +122,7 @@ def test_stopped_asynchronous_agent_keeps_its_last_value(tmp_path: Path):
     assert np.isnan(in_rounds[2, 1])
 
 
+@pytest.mark.further_cases(core=["private"])
 @pytest.mark.parametrize("kind", ["private", "directed", "network", "consensus"])
 def test_messages_are_counted_as_the_run_counted_them(runs: dict[str, Path], kind: str):
     run = opened(runs, kind)

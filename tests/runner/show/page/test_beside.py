@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
 
+@pytest.mark.extended("starts real processes")
 @pytest.mark.processes
 def test_page_of_a_run_stays_until_ctrl_c_and_the_exit_code_is_that_of_the_run(tmp_path: Path) -> None:
     pytest.importorskip("uvicorn")
@@ -61,6 +62,7 @@ def test_page_of_a_run_stays_until_ctrl_c_and_the_exit_code_is_that_of_the_run(t
             process.kill()
 
 
+@pytest.mark.extended("starts another program")
 def test_what_cannot_be_shown_is_refused_before_the_run(
     recorded: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:

@@ -40,6 +40,7 @@ REWIND = """() => {
 DRAWN = """document.querySelector("#above canvas").toDataURL()"""
 
 
+@pytest.mark.extended("drives a browser")
 def test_recorded_run_is_drawn_replayed_and_summarised_without_console_errors(
     recorded: Path, served: Callable[..., str], eyes: WatchedPage
 ) -> None:
@@ -90,6 +91,7 @@ def test_recorded_run_is_drawn_replayed_and_summarised_without_console_errors(
     assert all(request.startswith(url) for request in eyes.asked if not request.startswith("data:"))
 
 
+@pytest.mark.extended("drives a browser")
 def test_private_data_are_not_even_fetched_until_somebody_asks(
     recorded: Path, served: Callable[..., str], eyes: WatchedPage
 ) -> None:
@@ -107,6 +109,7 @@ def test_private_data_are_not_even_fetched_until_somebody_asks(
     assert eyes.complaints == []
 
 
+@pytest.mark.extended("drives a browser")
 def test_live_run_is_followed_and_its_end_is_seen(
     tmp_path: Path, served: Callable[..., str], eyes: WatchedPage
 ) -> None:
