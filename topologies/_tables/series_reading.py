@@ -1,5 +1,5 @@
 """Read a time series from a file, a data frame, a pandas Series or a table of a scenario
-(docs/guides/time-series.md).
+(docs/reference/series-files.md).
 """
 
 from __future__ import annotations

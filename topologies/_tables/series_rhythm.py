@@ -2,6 +2,19 @@
 
 A register counts during its twin's pauses, or on the meter's own grid of times. A thermometer or a door is
 logged between two readings, at times of its own.
+
+Rows are certainly a sensor's if they overlap the readings' stated ends. Otherwise they must lie between
+readings that are one usual step apart, of at most four hours, and each of these is one sign of a sensor:
+
+- The readings are regular, and at most an hour apart.
+- The rows divide the step unevenly.
+- They also follow a reading within a minute.
+- They state another unit, such as "Air (°C)", or are those of a finer column beside energies.
+
+Two signs are enough, and three with ``gaps = "zero"``. With fewer, each such row ends the load, as in a
+timer's log. So an irregular log of several sensors without units passes for registers, because it looks like
+a battery's log of charging and discharging. So does a column "Temperature" that is filled exactly halfway
+between the readings. The key ``time`` avoids these guesses.
 """
 
 from __future__ import annotations

@@ -1,4 +1,16 @@
-"""Find the places in which a table states a unit, and judge whether that is the unit of one column."""
+"""Find the places in which a table states a unit, and judge whether that is the unit of one column.
+
+A unit applies if it stands in the column's heading, in a row below the headings, in a column of its own or in
+a title. These do not apply:
+
+- another column's unit, such as "Usage unit" beside "Usage" and "Demand", or the "Total (kWh)" of a summary
+  above the table;
+- an occasional comment, or a flag "W", unless its heading says "unit" or the values average more than 50;
+- a size, as in "Wallbox 11 kW (kWh)" or "Battery 10kWh". Without another unit, "Battery 10 kWh" is read as
+  kWh, like "Flat 10 kWh".
+
+Prices above 3 are too large to be per kWh, so ``series_units.choose_unit`` gives them such a unit too.
+"""
 
 from __future__ import annotations
 
