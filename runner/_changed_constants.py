@@ -66,7 +66,7 @@ def _is_made_by_class(attribute: Variable) -> bool:
 class _Sources:
     """The syntax trees of the user's modules, and what their code may change in an agent's process.
 
-    A plain function that neither an import nor an agent calls is left out, because only a script can run it.
+    A plain function that neither an import nor an agent mentions is left out: only a script can run it.
 
     Args:
         entry_points: the names of the functions with which agents start.
@@ -80,13 +80,13 @@ class _Sources:
         self._assigned_attributes: set[str] = set()
         self._passed_on: set[str] = set()  # names whose objects may be changed in place
         self._is_dynamic = False
-        self._called = set(entry_points)
-        self._uncalled: list[tuple[str, ast.FunctionDef | ast.AsyncFunctionDef]] = []
+        self._mentioned = set(entry_points)
+        self._unscanned: list[tuple[str, ast.FunctionDef | ast.AsyncFunctionDef]] = []
         for module, tree in self._trees.items():
             self._scan(tree, module, module)
-        while called := [entry for entry in self._uncalled if entry[1].name in self._called]:
-            for module, function in called:
-                self._uncalled.remove((module, function))
+        while reached := [entry for entry in self._unscanned if entry[1].name in self._mentioned]:
+            for module, function in reached:
+                self._unscanned.remove((module, function))
                 self._scan(function, module, f"{module}.{function.name}")
 
     def find_imported_value(self, module: str, path: Sequence[str], depth: int = 0) -> object:
@@ -117,7 +117,7 @@ class _Sources:
         return value if is_flat and name not in self._passed_on else _UNKNOWN
 
     def _scan(self, root: ast.AST, module: str, scope: str) -> None:
-        """Note what the code under a node binds, calls and may change."""
+        """Note what the code under a node binds, mentions and may change."""
         pending = [(root, scope)]
         while pending:
             parent, scope = pending.pop()
@@ -127,20 +127,19 @@ class _Sources:
                 if not isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef | ast.ClassDef):
                     pending.append((node, scope))
                 elif scope == module and not isinstance(node, ast.ClassDef) and not node.decorator_list:
-                    self._uncalled.append((module, node))
+                    self._unscanned.append((module, node))
                 else:
-                    self._called.update(map(_name_of, node.decorator_list))
                     pending.append((node, f"{scope}.{node.name}"))
 
     def _note_effects(self, node: ast.AST, parent: ast.AST, module: str) -> None:
+        self._mentioned.add(_name_of(node))
         match node:
             case ast.Global(names):
                 self._bindings.update((module, name) for name in names)
             case ast.alias(name, str()):
-                self._called.add(name)
+                self._mentioned.add(name)
                 self._passed_on.add(name)
             case ast.Call(ast.Name() | ast.Attribute() as function, arguments):
-                self._called.add(_name_of(function))
                 if _name_of(function) in _DYNAMIC_ASSIGNERS:
                     self._is_dynamic |= not arguments or _name_of(arguments[0]) != "self"
             case ast.Attribute(owner, "__dict__"):

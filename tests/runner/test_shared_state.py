@@ -213,6 +213,7 @@ def test_a_changed_constant_is_named(write_protocol, top, step, script, named):
         "X = {'a': []}\nX['a'].append(1)",
         "X = []\ndef register(f):\n    X.append(f)\n@register\ndef rule(): pass",
         "X = None\ndef load():\n    global X\n    X = 1\ndef setup(): load()\nsetup()",
+        "X = None\ndef load():\n    global X\n    X = 1\nfor setup in [load]: setup()",
         "X = 1\nglobals().update(X=2)",
         "X = 1\nimport sys\nsys.modules[__name__].X = 2",
         "pi = 3\nfrom math import *\ndef X(): return pi",
