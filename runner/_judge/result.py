@@ -327,16 +327,21 @@ class Result(RunStatistics):
         return bool(ran_out_of_rounds) or self._misses_only_tolerance
 
     @property
+    def _printed_verdict(self) -> str:
+        """The verdict for a reader. Programs may parse ``verdict``, so its released wording must stay."""
+        if not self._misses_only_tolerance:
+            return self.verdict
+        (check,) = self._broken
+        error = f"the error is {check.text}, above the tolerance {check.tolerance:.3g}"
+        return f"expected answer not reached: {error}{self.trouble}"
+
+    @property
     def verdict(self) -> str:
         """The string "kept" if the run passed, and otherwise a description of the failures."""
         if self.has_passed():
             return "kept"
         if isinstance(reason := self.numbers.get("infeasible"), str):
             return f"infeasible: {reason}{self.trouble}"
-        if self._misses_only_tolerance:
-            (check,) = self._broken
-            error = f"the error is {check.text}, above the tolerance {check.tolerance:.3g}"
-            return f"expected answer not reached: {error}{self.trouble}"
         if self._tick_seconds:
             return "; ".join(
                 f"{law.name} {law.flaw or f'{law.text}, tolerance {law.tolerance:.3g}'}"

@@ -30,6 +30,8 @@ MetricsRow = dict[str, Any]
 STATUS_COLUMNS = ("kept", "verdict", "error", "hash")
 # The key of a row that words its verdict if the run was not fully checked. It is no column of the table.
 INCONCLUSIVE_KEY = "inconclusive verdict"
+# The key of a row that words its failure more clearly than ``verdict``, if it can. It is no column either.
+PRINTED_VERDICT_KEY = "printed verdict"
 # The key of a row that lists its run's other notices, if there are any. It is not stored.
 NOTICES_KEY = "notices of the run"
 
@@ -103,6 +105,8 @@ def run_cell(plan: SweepPlan, cell: SweepCell, stopped: Callable[[], bool] = lam
             row[NOTICES_KEY] = notices
         if (verdict := summarise_verdict(result)).is_inconclusive:
             row[INCONCLUSIVE_KEY] = str(verdict)
+        if (printed := result._printed_verdict) != row["verdict"]:
+            row[PRINTED_VERDICT_KEY] = printed
         if plan.counts_steps and row["steps"] is not None:
             row["play_rounds"] = row["steps"]
     except Interrupted:

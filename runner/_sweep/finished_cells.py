@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Any, TypedDict
 from vicinal.broker._system.portability import lock_file
 from vicinal.interface._generic.answer_check import CONVERGENCE_MEASURES
 from vicinal.runner._record.files import replace_atomically
-from vicinal.runner._sweep.cell import INCONCLUSIVE_KEY, METRICS, STATUS_COLUMNS
+from vicinal.runner._sweep.cell import INCONCLUSIVE_KEY, METRICS, PRINTED_VERDICT_KEY, STATUS_COLUMNS
 from vicinal.runner._sweep.grid import SweepCell, convert_grid_values
 from vicinal.runner._sweep.options import (
     CURVE_COLUMNS,
@@ -296,7 +296,7 @@ class FinishedCells:
         own = dict.fromkeys(key for row in rows for key in row if key not in dict(schema))
         if EXPECTED_COLUMN in own:
             own |= dict.fromkeys(CONVERGENCE_MEASURES)  # rows of earlier versions lack some
-        no_metrics = (EXPECTED_COLUMN, *STATUS_COLUMNS, INCONCLUSIVE_KEY, *CURVE_COLUMNS)
+        no_metrics = (EXPECTED_COLUMN, *STATUS_COLUMNS, INCONCLUSIVE_KEY, PRINTED_VERDICT_KEY, *CURVE_COLUMNS)
         schema += [(name, pa.float64()) for name in own if name not in no_metrics]
         if EXPECTED_COLUMN in own:
             schema.append((EXPECTED_COLUMN, pa.bool_()))

@@ -19,7 +19,7 @@ from vicinal.runner._show.figures import canvas
 from vicinal.runner._show.figures.horizontal_axis import X_AXES, parse_axes
 from vicinal.runner._show.figures.python_api import figure_to_png
 from vicinal.runner._show.frame_libraries import arrow_to_frame, choose_frame_library
-from vicinal.runner._sweep.cell import STATUS_COLUMNS, SweepPlan
+from vicinal.runner._sweep.cell import PRINTED_VERDICT_KEY, STATUS_COLUMNS, SweepPlan
 from vicinal.runner._sweep.curve_figure import build_curve_figure
 from vicinal.runner._sweep.figure import draw_metric_panels
 from vicinal.runner._sweep.finished_cells import RESULT_FILE
@@ -131,8 +131,9 @@ def sweep(
     if prepared.alike:
         _warn(SEEDS_IRRELEVANT_NOTICE)
     rows, path = prepared.run(jobs, again=again, progress=progress, warn=_warn, workers=workers)
-    if failed := [row["error"] or row["verdict"] for row in rows if not row["kept"]]:
-        _warn(f"{len(failed)} of {len(rows)} runs failed; the first: {failed[0]}")
+    if failed := [row for row in rows if not row["kept"]]:
+        reason = failed[0]["error"] or failed[0].get(PRINTED_VERDICT_KEY, failed[0]["verdict"])
+        _warn(f"{len(failed)} of {len(rows)} runs failed; the first: {reason}")
     return arrow_to_frame(pq.ParquetFile(path).read(), chosen_library)
 
 

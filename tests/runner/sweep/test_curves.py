@@ -93,6 +93,18 @@ def test_a_grid_of_functions_gives_each_its_curves_and_band(tmp_path, caplog):
         vicinal.plot_sweep(tmp_path, x="seconds")
 
 
+def test_a_missed_answer_keeps_its_released_verdict_beside_the_printed_one(folder, capsys):
+    released = "expected 1.2e-01, tolerance 0.01; 0 agents did not converge"
+    settings = ["stopping.tolerance=0.01", "record.plot=false"]
+    assert main(["run", "shrink.toml", "--lockstep", "--json", *(f"--set={x}" for x in settings)]) == 1
+    printed = capsys.readouterr()
+    assert json.loads(printed.out)["verdict"] == released
+    assert "expected answer not reached: the error is 1.2e-01" in printed.err
+    runs = vicinal.sweep("shrink.toml", overrides=settings, lockstep=True, library="pyarrow")
+    assert runs["verdict"].to_pylist() == [released]
+    assert "printed verdict" not in runs.column_names
+
+
 def test_a_run_above_the_tolerance_is_told_from_one_that_failed(caplog):
     runs = vicinal.sweep(GRAPH, {"mechanism.rules.rounds": [3]}, curves=True, **PROBLEM)
     assert f"not reached: the error is {runs['distance'][0]:.1e}, above the tolerance 0.01" in caplog.text
