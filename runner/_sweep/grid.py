@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+import ast
 import itertools
-import re
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -206,9 +206,20 @@ def load_grid_variants(
 
 
 def may_read_seed(loaded: LoadedScenario) -> bool:
-    """Return whether the user's code mentions an attribute ``seed``, such as ``config.seed``."""
-    contents = loaded._bundle.contents
-    return any(re.search(rb"\.seed\b", code) for name, code in contents.items() if name.endswith(".py"))
+    """Return whether the user's code reads an attribute ``seed``, such as ``config.seed``. A call such as
+    ``random.seed(0)`` does not count.
+    """
+    for name, code in loaded._bundle.contents.items():
+        if not name.endswith(".py") or b"seed" not in code:
+            continue
+        try:
+            nodes = list(ast.walk(ast.parse(code)))
+        except (SyntaxError, ValueError):
+            continue  # an included file that no agent can import
+        called = {node.func for node in nodes if isinstance(node, ast.Call)}
+        if any(isinstance(node, ast.Attribute) and node.attr == "seed" for node in set(nodes) - called):
+            return True
+    return False
 
 
 def seeds_matter(source: SweepSource, overrides: Sequence[str], grid: Grid, seeds: Sequence[int]) -> bool:

@@ -105,6 +105,19 @@ def test_a_missed_answer_keeps_its_released_verdict_beside_the_printed_one(folde
     assert "printed verdict" not in runs.column_names
 
 
+@pytest.mark.parametrize(
+    ("line", "alike"),
+    [("import random; random.seed(0)", True), ("# config.seed is unused", True), ("config.seed", False)],
+)
+def test_seeds_are_alike_unless_the_code_reads_one(folder, capsys, line, alike):
+    code = Path("halves.py")
+    code.write_text(code.read_text().replace("    return x", f"    {line}\n    return x"))
+    assert main([*COMMAND, "--seeds=0-1", "--json"]) == 0
+    printed = capsys.readouterr()
+    assert json.loads(printed.out)["seeds_alike"] is alike
+    assert ("seeds change nothing" in printed.err) is alike
+
+
 def test_a_run_above_the_tolerance_is_told_from_one_that_failed(caplog):
     runs = vicinal.sweep(GRAPH, {"mechanism.rules.rounds": [3]}, curves=True, **PROBLEM)
     assert f"not reached: the error is {runs['distance'][0]:.1e}, above the tolerance 0.01" in caplog.text
