@@ -48,6 +48,8 @@ class LockstepWire:
             i: codec.Prefix(config.voice, i, 0, wire=self._format) for i, config in configs.items()
         }
         self._longest_prefix = max(len(prefix.head) for prefix in self._prefixes.values())
+        # Sender -> body and encoding. Flooding repeats one object for many rounds, which is encoded once.
+        self._latest_broadcasts: dict[AgentId, tuple[object, bytes]] = {}
         self._type_notice: str | None = None
         self._refusal_notice: str | None = None
 
@@ -74,7 +76,10 @@ class LockstepWire:
             messages = size = 0
             payload = b""
             if body is not None:
-                payload, body = self._transmit_body(i, round_, kind, body)
+                previous_body, payload = self._latest_broadcasts.get(i, (None, b""))
+                if self.exact or body is not previous_body:
+                    payload, body = self._transmit_body(i, round_, kind, body)
+                    self._latest_broadcasts[i] = body, payload
                 messages = self._listener_counts[i]
                 size = messages * len(payload)
                 if len(payload) > safe_size:
@@ -162,18 +167,20 @@ def _decode(payload: bytes) -> Any:
     return codec.unpack(payload, len(payload), typed_arrays=True)
 
 
-def _find_changed_part(body: Any) -> object:
-    """Return the first part of a message that arrives with another type, or None if there is none.
+def _find_changed_part(body: object) -> object:
+    """Return the outermost part of a message that arrives with another type, or None if there is none.
 
     NumPy's scalars do not count, because sound programs send them.
     """
-    if type(body) is tuple:
-        parts = body
-    elif type(body) is dict:
-        parts = (*body, *body.values())
-    else:
-        return None if isinstance(body, np.generic) else body
-    for part in parts:
-        if type(part) not in _ATOMIC_TYPES and (changed := _find_changed_part(part)) is not None:
-            return changed
+    parts: list[Any] = [body]
+    while not _ATOMIC_TYPES.issuperset(map(type, parts)):
+        inner_parts: list[Any] = []
+        for part in parts:
+            if type(part) is tuple:
+                inner_parts += part
+            elif type(part) is dict:
+                inner_parts += (*part, *part.values())
+            elif type(part) not in _ATOMIC_TYPES and not isinstance(part, np.generic):
+                return part
+        parts = inner_parts
     return None

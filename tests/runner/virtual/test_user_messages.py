@@ -13,6 +13,7 @@ from threadpoolctl import threadpool_info, threadpool_limits
 
 import vicinal
 from tests.runner.user_module import user_module  # noqa: F401
+from vicinal.broker import codec
 from vicinal.interface._default_evaluation import _describe_first_difference
 from vicinal.mechanisms import Say
 from vicinal.runner._judge.recorded_run import load_recorded_run
@@ -201,3 +202,19 @@ def test_the_replay_of_a_run_in_processes_has_one_blas_thread():
 )
 def test_a_mismatch_names_the_first_entry_that_differs(reported, replayed, expected):
     assert _describe_first_difference("x", reported, replayed) == expected
+
+
+def repeat_then_change(config):
+    for body in [((1, "a"),)] * 3 + [((1, ["a"]),)]:
+        yield Say(body)
+
+
+def test_lockstep_encodes_a_repeated_broadcast_once(monkeypatch):
+    encoded = []
+    encode_body = codec.encode_body
+    monkeypatch.setattr(
+        codec, "encode_body", lambda body, wire: encoded.append(body) or encode_body(body, wire)
+    )
+    (notice,) = run(repeat_then_change, "lockstep").notices
+    assert notice.startswith("in round 3, agent a sent a value of type list")
+    assert encoded.count(((1, "a"),)) == 3  # once for each agent
