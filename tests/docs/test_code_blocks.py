@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import re
+import sys
+from types import ModuleType
 
 import pytest
 
@@ -13,7 +15,8 @@ from vicinal.topologies import ScenarioError
 
 TUTORIAL = [DOCS / page for page in navigation() if page.startswith("tutorial/")]
 GUIDES = [page for page in pages() if page.parent.name in ("guides", "operation") or page.parent == ROOT]
-OTHERS = [page for page in pages() if page not in TUTORIAL + GUIDES]
+RECIPES = DOCS / "recipes.md"
+OTHERS = [page for page in pages() if page not in [*TUTORIAL, *GUIDES, RECIPES]]
 # The only reasons for not running a guide's block. A test that runs it in another way is named by its path.
 EXCUSE = re.compile(r"hardware|root|Docker|several machines|(tests/\S+\.py)")
 
@@ -30,6 +33,16 @@ def test_the_blocks_of_a_page_work(page, tmp_path, monkeypatch):
         reader.work_through(block)
     if reader.tests:
         pytest_passes(reader)
+
+
+def test_the_recipes_work_in_a_notebook(tmp_path, monkeypatch):
+    # vicinal looks a protocol up in its module, which for the cells of a notebook is `__main__`.
+    notebook = ModuleType("__main__")
+    monkeypatch.setitem(sys.modules, "__main__", notebook)
+    reader = Sandbox(tmp_path, monkeypatch, runs=True)
+    reader.names = vars(notebook)
+    for block in blocks(RECIPES):
+        reader.work_through(block)
 
 
 @pytest.mark.extended("the core runs the commands of the README")
