@@ -1,4 +1,14 @@
-"""Estimate how far a register that is refreshed slowly lags behind the energy that the car has drawn."""
+"""Estimate how far a register that is refreshed slowly lags behind the energy that the car has drawn.
+
+Any register may be a minute behind the limits. A slower one shows an excess only when it is refreshed, and
+hides up to 0.1 kWh. Until its first refresh it is doubted like a dead one, and an outage in that time can
+make its catching up look like an excess. Afterwards it may be five minutes behind, also across an outage,
+whose unused limits it then hides until its next refresh.
+
+A register in steps of 0.1 kWh also stands still at a low power, and can then hide about 0.25 kWh in an
+outage. A slow register that counts whole kWh looks like a prompt one, so its catching up can be reported as
+an excess.
+"""
 
 from __future__ import annotations
 

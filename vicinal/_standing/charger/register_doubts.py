@@ -1,4 +1,9 @@
-"""Compare a charger's energy register with its reported power and status, to find a faulty meter."""
+"""Compare a charger's energy register with its reported power and status, to find a faulty meter.
+
+A register that stands still is doubted after about 0.4 kWh of reported power. If the power is 0 W too, it is
+doubted after three minutes with the status ``Charging`` and a limit of at least 6 A. A charger that keeps
+that status at 0 W for a full car looks the same.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,12 @@
-"""Compare a charger's energy register with the energy that its limits allowed."""
+"""Compare a charger's energy register with the energy that its limits allowed.
+
+If no reading shows the power, only the register can show an excess. It hides one of its steps, plus the
+energy that the limit allows between two readings and in a few seconds more.
+
+Across an outage the register gives only a total. That also hides whatever the car left unused of the limits,
+and of the 10 % by which it may exceed them. At 11 kW, this is 0.02 kWh a minute for a car that draws its
+whole limit. So 10 s at 3.5 kW too much after a power cut can go unnoticed.
+"""
 
 from __future__ import annotations
 
