@@ -61,10 +61,23 @@ class ServerLog:
         self._rest = b""
         self.source, self.sink = os.pipe()
         self.over = False
+        self._set_blocking(False)
+
+    def read_to_end(self) -> None:
+        """Process the server's output until the pipe is closed."""
+        self._set_blocking(True)
+        while self.read_chunk():
+            pass
 
     def read_chunk(self) -> bool:
-        """Wait for one chunk of the server's output and process it. Return False at the output's end."""
-        text = os.read(self.source, 65536)
+        """Process one chunk of the server's output, and return whether any output was available.
+
+        On Windows, wait for the output.
+        """
+        try:
+            text = os.read(self.source, 65536)
+        except BlockingIOError:
+            return False
         self.over = not text
         self._append_to_log(text)
         *lines, self._rest = (self._rest + text).split(b"\n")
@@ -76,6 +89,10 @@ class ServerLog:
             ):
                 _report_to_owner("unstored " + said.decode(errors="replace")[:1000])
         return bool(text)
+
+    def _set_blocking(self, blocking: bool) -> None:
+        if sys.platform != "win32":  # before Python 3.12, its pipes always block
+            os.set_blocking(self.source, blocking)
 
     def _append_to_log(self, text: bytes) -> None:
         with contextlib.suppress(OSError):  # drop the output if the disk is full
@@ -119,10 +136,6 @@ def _supervise(
 ) -> None:
     """Stop the server at the first reason, and return when the owner no longer needs the log."""
 
-    def copy_log() -> None:
-        while log.read_chunk():
-            pass
-
     def wait_for_owner() -> None:
         with contextlib.suppress(OSError):  # a broken pipe also means that the owner has gone
             while os.read(0, 64):
@@ -135,7 +148,7 @@ def _supervise(
         _report_to_owner(f"exit {code}")
         reasons_to_stop.put("exit")
 
-    log_thread = threading.Thread(target=copy_log, daemon=True)
+    log_thread = threading.Thread(target=log.read_to_end, daemon=True)
     owner_thread = threading.Thread(target=wait_for_owner, daemon=True)
     server_thread = threading.Thread(target=wait_for_server, daemon=True)
     for thread in (log_thread, owner_thread, server_thread):
