@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import secrets
 from typing import TYPE_CHECKING
 
 from vicinal.broker._system import children
@@ -42,7 +43,7 @@ class SpawnLauncher:
         self.process = spawn_process(
             {"ticket": self._server_entrance.ticket, "temporary": temporary},
             cwd="/",
-            env=launcher.build_agent_environment(),
+            env=_build_environment(),
             **children.SHIELD_FROM_CTRL_C,
         )
 
@@ -106,6 +107,14 @@ class SpawnLauncher:
             await asyncio.wait({admitting})
             entrance.close()
             del self._expected[host]
+
+
+def _build_environment() -> dict[str, str]:
+    """Return an environment in which all hosts hash strings alike, as forked and simulated agents do."""
+    environment = launcher.build_agent_environment()
+    if environment.get("PYTHONHASHSEED", "") in ("", "random"):
+        environment["PYTHONHASHSEED"] = str(secrets.randbits(32))
+    return environment
 
 
 def _open_entrance() -> Entrance:

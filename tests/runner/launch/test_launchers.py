@@ -112,6 +112,23 @@ async def test_host_that_fails_in_its_imports_is_reported(monkeypatch, tmp_path,
     assert "cannot be loaded" in capfd.readouterr().err
 
 
+@pytest.mark.extended("starts real processes")
+async def test_spawned_hosts_hash_strings_alike(monkeypatch, tmp_path, capfd):
+    (tmp_path / "hashing_library.py").write_text("import os; os.write(1, b'%d ' % hash('key'))")
+    monkeypatch.setenv("PYTHONPATH", str(tmp_path))
+    monkeypatch.setenv("VICINAL_START", "spawn")
+    monkeypatch.delenv("PYTHONHASHSEED", raising=False)
+    async with started_hosts(2, ["hashing_library"]) as (hosts, _), asyncio.timeout(table.WAIT):
+        await hosts.all_forked.wait()
+    first, second = capfd.readouterr().out.split()
+    assert first == second
+
+
+def test_spawned_hosts_keep_the_users_hash_seed(monkeypatch):
+    monkeypatch.setenv("PYTHONHASHSEED", "0")
+    assert spawn_launcher._build_environment()["PYTHONHASHSEED"] == "0"
+
+
 async def test_sockets_stay_open_until_the_fork_server_has_received_them(monkeypatch):
     sent = []
 
