@@ -180,6 +180,7 @@ class _Launch:
         self.state = LaunchState(layout.shares, settings.watch, settings.warn, settings.roll, continues)
         self._histories: dict[str, Path] = {}
         self._hosts = self._create_hosts()
+        self.state.hosts_are_starting = self._hosts.are_starting
         self._timer = AsyncRunTimer(loaded, self.state, self._hosts) if loaded._has_async_agents else None
         self._recorder: RecorderProcess | None = None
         self._recorder_start: asyncio.Task[None] | None = None
@@ -437,8 +438,9 @@ async def _wait_for_results(launched: LaunchState, stall_timeout: float, cuts: C
     while not launched.outcome.done():
         await asyncio.wait({launched.outcome}, timeout=STALL_POLL_SECONDS)
         cuts.forward_changes()
-        if cuts.links:
-            # While the user has cut a link with `vicinal cut`, waiting does not count as a stall.
+        if cuts.links or launched.hosts_are_starting():
+            # Waiting is no stall while the user has cut a link with `vicinal cut`, or while a spawned host
+            # does its imports after a crash.
             launched.moved = time.monotonic()
         if patience.has_expired(launched.moved):
             launched.fail(RunFailed(describe_timeout(stall_timeout, launched.describe_stall(stall_timeout))))

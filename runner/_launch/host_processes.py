@@ -93,7 +93,12 @@ class HostProcesses:
         if host in self._writers:
             self._writers.pop(host).close()
         self._unsent[host] = []
+        self._starting.add(host)
         await self._launcher.start_hosts([host])
+
+    def are_starting(self) -> bool:
+        """Return whether a host, perhaps a restarted one, is not yet ready for its start message."""
+        return bool(self._starting)
 
     def send(self, host: int, message: ControlMessage, *, if_room: bool = False) -> None:
         """Send a message to a host, unless the host has exited.

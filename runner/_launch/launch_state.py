@@ -67,6 +67,7 @@ class LaunchState:
         outcome: completes when all remaining agents have reported consistent results, or with the error that
             ended the run.
         revive: called with (host, exit code); returns whether the host is being restarted.
+        hosts_are_starting: returns whether a host's process is still doing its imports.
         progress: agent -> its latest progress report.
         moved: monotonic time of the last progress. Asynchronous agents always tick, so their ticks do not
             count while any of them suspects a neighbour.
@@ -91,6 +92,7 @@ class LaunchState:
     outcome: asyncio.Future[None] = field(default_factory=lambda: asyncio.get_running_loop().create_future())
     all_left: asyncio.Event = field(default_factory=asyncio.Event)
     revive: Callable[[int, int], bool] = lambda host, code: False
+    hosts_are_starting: Callable[[], bool] = lambda: False
     storms: RestartStormDetector = field(init=False)
     all_heard: asyncio.Event = field(init=False, default_factory=asyncio.Event)
     _reported_at: dict[str, float] = field(init=False, default_factory=dict)

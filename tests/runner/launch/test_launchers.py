@@ -7,17 +7,21 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import os
+import signal
 import sys
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
 from tests.runner.launch import table
 from vicinal.node._process.ticket import GREETING, LOOPBACK, SECRET_BYTES, connect_to_runner
-from vicinal.runner._launch import entrance, fork_server, spawn_launcher
+from vicinal.runner._judge.components import MembershipLog
+from vicinal.runner._launch import broker_run, entrance, fork_server, spawn_launcher
 from vicinal.runner._launch.host_processes import HostProcesses
+from vicinal.runner._launch.launch_state import LaunchState
 from vicinal.runner._launch.platform_support import uses_fork
-from vicinal.runner.errors import UserError
+from vicinal.runner.errors import RunFailed, UserError
 
 
 @pytest.mark.parametrize(
@@ -127,6 +131,25 @@ async def test_spawned_hosts_hash_strings_alike(monkeypatch, tmp_path, capfd):
 def test_spawned_hosts_keep_the_users_hash_seed(monkeypatch):
     monkeypatch.setenv("PYTHONHASHSEED", "0")
     assert spawn_launcher._build_environment()["PYTHONHASHSEED"] == "0"
+
+
+@pytest.mark.extended("starts real processes")
+async def test_imports_of_a_restarted_host_are_no_stall(monkeypatch):
+    monkeypatch.setenv("VICINAL_START", "spawn")
+    monkeypatch.setattr(broker_run, "STALL_POLL_SECONDS", 0.01)
+    cuts = SimpleNamespace(links=[], forward_changes=lambda: None)
+    state = LaunchState([["a"]], print, print, MembershipLog(), False)
+    async with started_hosts(1) as (hosts, exits), asyncio.timeout(table.WAIT):
+        state.hosts_are_starting = hosts.are_starting
+        await hosts.all_forked.wait()
+        os.kill(hosts.pids[0], signal.SIGKILL)
+        while not exits:  # noqa: ASYNC110  # filled by a callback
+            await asyncio.sleep(0.01)
+        await hosts.restart(0)
+        with pytest.raises(RunFailed, match="no progress"):
+            await broker_run._wait_for_results(state, 0.01, cuts)
+        assert 0 in hosts.pids
+        assert not hosts.are_starting()
 
 
 async def test_sockets_stay_open_until_the_fork_server_has_received_them(monkeypatch):
