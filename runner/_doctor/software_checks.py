@@ -36,7 +36,7 @@ EXTRAS = {
     "fast": "a faster event loop",
 }
 # The extras whose purpose Windows cannot serve.
-_POSIX_EXTRAS = ("dask", "ocpp")
+_POSIX_EXTRAS = ("dask",)
 
 
 def check_python_version() -> Diagnosis:

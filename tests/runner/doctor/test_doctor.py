@@ -92,6 +92,12 @@ def test_only_the_packages_of_this_system_and_python_are_missed(monkeypatch: pyt
     assert missed == ["absent-b", "absent-d"]
 
 
+def test_windows_is_advised_on_the_extras_that_it_does_not_refuse(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(software_checks, "is_posix", lambda: False)
+    names = {finding.name for finding in software_checks.check_packages()}
+    assert names & {"ocpp", "distributed"} == {"ocpp"}
+
+
 def test_a_package_that_is_missing_is_broken_or_absent() -> None:
     needed = software_checks.check_package("no-such-package-here", ">=1")
     assert (needed.verdict, needed.todo) == ("broken", install_command("no-such-package-here>=1"))
