@@ -164,6 +164,8 @@ class LaunchState:
                 self.lives.count_restart(agent)
             return
         self.mark_host_left(host)
+        if code == 0 and not missing:
+            return  # an orderly exit, even if the end of the run's duration has just doomed the host
         if host in self.doomed or (self.goes_on and code < 0 and host not in self.failures):
             for agent in self.shares[host]:
                 self.mark_agent_lost(agent, died=code != -signal.SIGTERM)
