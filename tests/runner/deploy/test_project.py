@@ -430,7 +430,7 @@ def test_secrets_are_replaced_atomically(compose, monkeypatch):
     def full(*_):
         raise OSError(28, "No space left on device")
 
-    monkeypatch.setattr(os, "fchown", full)
+    monkeypatch.setattr(os, "chown", full)
     with pytest.raises(UserError, match="No space left"):
         compose()
     assert secret(first, "recorder.json")["run"] == first.run

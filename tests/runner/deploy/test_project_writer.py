@@ -83,3 +83,21 @@ def test_a_project_of_an_earlier_version_is_regenerated(generate, command, tmp_p
     (tmp_path / "play.sh").write_text(f"#!/bin/sh\n# Written by `vicinal {command.split()[0]}`: plays it.\n")
     assert generate(command) == 0
     assert (tmp_path / "play.sh").read_text() == script
+
+
+@pytest.mark.parametrize("command", [COMPOSE, DEPLOY])
+def test_an_earlier_version_s_secrets_are_told_from_the_user_s(command, tmp_path, capsys):
+    (tmp_path / "own.py").write_text("def greet(config):\n    yield\n")
+    (tmp_path / "own.toml").write_text(
+        'topology.edges = [["a", "b"]]\nmechanism = { name = "protocol", function = "own:greet" }\n'
+    )
+    project = tmp_path / "project"
+
+    def generate(command):
+        return main([*command.split(), str(tmp_path / "own.toml"), "--out", str(project)])
+
+    for _ in range(2):
+        assert generate(command) == 0
+        (project / "secrets" / INDEX_FILE).unlink()
+    assert (project / "secrets/own.py").exists()
+    assert_refused_without_writing(generate, command, project / "secrets/token", project, capsys)
