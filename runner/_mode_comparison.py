@@ -46,8 +46,6 @@ def assert_same_in_all_modes(source: Any, **arguments: Any) -> Result:
     """Assert that every agent sends the same messages and returns the same result in processes, in virtual
     time and in lockstep. A scenario with faults has no run in lockstep.
 
-    >>> assert_same_in_all_modes(graph, protocol=average, private=values)  # doctest: +SKIP
-
     Args:
         source, arguments: as for ``vicinal.run``, without ``lockstep`` and ``virtual``. ``hosts`` adds a run
             on that many hosts. The run with one process per agent is kept if ``out`` is given.
@@ -59,6 +57,24 @@ def assert_same_in_all_modes(source: Any, **arguments: Any) -> Result:
         RunFailed: if every mode fails.
         vicinal.topologies.ScenarioError, UserError: as for ``vicinal.run``, or if the agents do not run in
             synchronous rounds.
+
+    Examples:
+        The processes import the protocol, so save it in a module:
+
+        ```python
+        # averaging.py
+        from vicinal.mechanisms import Say
+
+
+        def average(config):
+            heard = yield Say(config.private)
+            return (config.private + sum(heard.messages.values())) / (1 + len(heard.messages))
+        ```
+
+        >>> from averaging import average
+        >>> from vicinal.runner.testing import assert_same_in_all_modes
+        >>> assert_same_in_all_modes([("a", "b")], protocol=average, private={"a": 1.0, "b": 2.0}).values
+        {'a': 1.5, 'b': 1.5}
     """
     __tracebackhide__ = True  # pytest then shows the caller's line
     for name in ("lockstep", "virtual"):

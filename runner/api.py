@@ -136,10 +136,6 @@ def run(
 ) -> Result:
     """Run a scenario, or a mechanism or protocol on a graph, and return the result.
 
-    >>> import vicinal, networkx
-    >>> utilities = {node: {"theta": -0.5, "sigma": 10.0 + node} for node in range(5)}
-    >>> vicinal.run(networkx.cycle_graph(5), utilities=utilities, capacities=[20.0])  # doctest: +SKIP
-
     Args:
         source: a scenario (a path, a bundled name, a loaded scenario, a ``Scenario`` or a dict of sections)
             or a graph (a networkx graph, a graph file, a dict of neighbours, edges as a list or frame, or an
@@ -167,6 +163,27 @@ def run(
         vicinal.topologies.ScenarioError, UserError: if the scenario or the options are invalid, or the run
             would exceed the available memory or the message size limit.
         RunFailed: if the run started but did not finish.
+
+    Examples:
+        Three agents on a path average their values, in virtual time:
+
+        >>> import vicinal
+        >>> result = vicinal.run(
+        ...     [("ann", "bob"), ("bob", "cyd")],
+        ...     environment={"kind": "consensus", "values": {"ann": 1, "bob": 2, "cyd": 9}},
+        ...     mechanism={"name": "consensus", "primitive": "ratio"},
+        ...     virtual=True,
+        ... )
+        >>> result.passed
+        True
+
+        Five agents share 20 units of a good. Without ``lockstep`` or ``virtual``, each would be a process:
+
+        >>> import networkx as nx
+        >>> utilities = {node: {"theta": -0.5, "sigma": 10.0 + node} for node in range(5)}
+        >>> result = vicinal.run(nx.cycle_graph(5), utilities=utilities, capacities=[20.0], lockstep=True)
+        >>> result.to_frame("pandas")["allocation"].round(2).tolist()
+        [2.0, 3.0, 4.0, 5.0, 6.0]
     """
     return run_blocking(
         run_async(
@@ -499,6 +516,13 @@ def open_run(path: str | os.PathLike[str]) -> Result:
         path: a run directory, or a folder of runs, of which the newest is opened.
     Raises:
         UserError: if the path is not the directory of a finished run.
+
+    Examples:
+        >>> import vicinal
+        >>> first = vicinal.run("star-9", lockstep=True, out="runs/star")
+        >>> stored = vicinal.open_run("runs/star")
+        >>> stored.passed, stored.rounds == first.rounds
+        (True, True)
     """
     from vicinal.runner._record.run_folder import resolve_newest_run
     from vicinal.runner._show.figures.plotted_run import open_runs

@@ -48,6 +48,21 @@ class AgentConfig:
         keyring: the agent's keys for masked sums, or None. It holds a secret, so never store or print it.
         seed: the scenario's seed, for your own protocols. For random numbers that survive a crash, use
             ``random.Random(f"{config.seed}/{config.agent}/{round}")``.
+
+    Examples:
+        A protocol function receives its agent's configuration as its argument:
+
+        >>> import vicinal
+        >>> from vicinal.mechanisms import Say
+        >>> def introduce(config):
+        ...     yield Say(None)
+        ...     amount = config.private * config.rules["factor"]
+        ...     return f"{config.agent} hears {' and '.join(config.in_neighbours)}, and has {amount}"
+        >>> path, amounts = [("ann", "bob"), ("bob", "cyd")], {"ann": 1, "bob": 2, "cyd": 3}
+        >>> rules = {"factor": 10}
+        >>> result = vicinal.run(path, protocol=introduce, private=amounts, rules=rules, lockstep=True)
+        >>> result.values["bob"]
+        'bob hears ann and cyd, and has 20'
     """
 
     agent: AgentId

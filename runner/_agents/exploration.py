@@ -101,6 +101,21 @@ def explore(
             for a condition of ``sometimes`` that no run has met.
         Nondeterministic: if the agents do not behave the same way twice.
         ValueError: if an argument is invalid.
+
+    Examples:
+        This agent sends its greeting only once, so a single fault can keep it from arriving:
+
+        >>> from vicinal.agents import Failure, explore
+        >>> async def greet(node):
+        ...     node.broadcast("hello")
+        ...     node.state["greeted_by"] = (await node.receive()).sender
+        >>> def all_greeted(net):
+        ...     return all("greeted_by" in state for state in net.states.values())
+        >>> try:
+        ...     explore([("a", "b")], greet, duration=1, eventually=[all_greeted])
+        ... except Failure as failure:
+        ...     print(failure.check)
+        all_greeted
     """
     _reject_unknown_options(options)
     setup, ids = build_setup(graph, agent, live_states=True, **options)

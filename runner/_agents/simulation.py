@@ -65,6 +65,21 @@ class Simulation:
     Raises:
         TypeError: if ``agent`` is not defined with ``async def``, or a condition is not a plain function.
         ValueError: if the graph, ``faults``, ``seed`` or ``duration`` is invalid.
+
+    Examples:
+        Kill an agent, and see that its store survives:
+
+        >>> import asyncio
+        >>> from vicinal.agents import Simulation
+        >>> async def count_starts(node):
+        ...     node.store["starts"] = node.state["starts"] = node.store.get("starts", 0) + 1
+        ...     await asyncio.sleep(60)
+        >>> with Simulation([("a", "b")], count_starts) as sim:
+        ...     sim.advance(1)
+        ...     sim.kill("a", down=2)
+        ...     sim.advance(5)
+        ...     print(sim.states["a"], sim.states["b"])
+        {'starts': 2} {'starts': 1}
     """
 
     def __init__(

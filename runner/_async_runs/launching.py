@@ -80,6 +80,21 @@ def launch(
     Raises:
         Failure: if a condition does not hold at the end.
         vicinal.RunFailed: if an agent raises an exception or spins, or its store cannot be written.
+
+    Examples:
+        The processes import the agent, so save it in a module:
+
+        ```python
+        # greeting.py
+        async def greet(node):
+            node.broadcast("hello")
+            node.state["greeted_by"] = (await node.receive()).sender
+        ```
+
+        >>> from greeting import greet
+        >>> from vicinal.agents import launch
+        >>> launch([("a", "b")], greet).states
+        {'a': {'greeted_by': 'b'}, 'b': {'greeted_by': 'a'}}
     """
     if intercept or datagram_kind is not None:
         raise ValueError(f"intercept: {INTERCEPT_NEEDS_SIMULATION}; use Simulation or explore")

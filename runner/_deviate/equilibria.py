@@ -149,6 +149,26 @@ def find_equilibria(
     Raises:
         UserError: if the scenario has no payoffs, or the agents' inputs have nothing to change.
         RunFailed: if the run with the true inputs fails.
+
+    Examples:
+        Two agents share a good in proportion to their bids, and pay their bids. Both bid far less than
+        their values:
+
+        >>> import vicinal
+        >>> from vicinal.mechanisms import Allocation, Claims, DirectMechanism, Say
+        >>> class Kelly(DirectMechanism[float]):
+        ...     claims = Claims()
+        ...
+        ...     def protocol(self, agent, bid, routes):
+        ...         heard = yield Say(bid)
+        ...         return Allocation([bid / (bid + sum(heard.messages.values()))], payment=bid)
+        ...
+        ...     def utility(self, value, allocation):
+        ...         return value * allocation[0]
+        >>> values = {"ann": 6.0, "ben": 4.0}
+        >>> (equilibrium,) = vicinal.find_equilibria([("ann", "ben")], mechanism=Kelly, private=values)
+        >>> {agent: round(bid, 2) for agent, bid in equilibrium.reports.items()}
+        {'ann': 1.44, 'ben': 0.96}
     """
     from vicinal.runner._show.python_progress import show_finished_runs
 

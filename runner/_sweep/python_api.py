@@ -91,6 +91,15 @@ def sweep(
         problem: the arguments of ``run`` that describe the problem, such as ``utilities`` and ``mechanism``.
     Raises:
         vicinal.topologies.ScenarioError, UserError: if the scenario, grid, seeds or directory are invalid.
+
+    Examples:
+        A smaller tolerance takes more rounds:
+
+        >>> import vicinal
+        >>> table = vicinal.sweep("star-9", {"stopping.tolerance": [1e-2, 1e-6]}, lockstep=True)
+        >>> coarse, fine = table["rounds"]
+        >>> coarse < fine
+        True
     """
     known = from_python.PROBLEM_ARGUMENTS
     if unknown := [name for name in problem if name not in known]:

@@ -75,6 +75,26 @@ class DirectMechanism(Mechanism, Generic[T]):
     ``reserve: float = 0.0``, become keys of ``[mechanism]``.
 
     Agents import the subclass, so its module must not import pydantic, networkx or pyarrow at the top.
+
+    Examples:
+        A second-price auction between two neighbours:
+
+        >>> import vicinal
+        >>> from vicinal.mechanisms import Allocation, DirectMechanism, Say
+        >>> class SecondPrice(DirectMechanism[float]):
+        ...     def protocol(self, agent, bid, routes):
+        ...         heard = yield Say(bid)
+        ...         ((rival, rival_bid),) = heard.messages.items()
+        ...         if (bid, agent) > (rival_bid, rival):
+        ...             return Allocation([1.0], payment=rival_bid)
+        ...         return Allocation([0.0])
+        ...
+        ...     def utility(self, value, allocation):
+        ...         return value * allocation[0]
+        >>> values = {"ann": 6.0, "ben": 4.0}
+        >>> result = vicinal.run([("ann", "ben")], mechanism=SecondPrice, private=values, lockstep=True)
+        >>> result.outcome_table.rows["ann"]
+        {'allocation': [1.0], 'payment': 4.0}
     """
 
     protocols: ClassVar[Mapping[str, str]] = {"rounds": _ENTRY_POINT}

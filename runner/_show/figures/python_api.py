@@ -72,6 +72,15 @@ def plot(
 
     Raises:
         UserError: if a run, quantity or agent does not exist, or matplotlib is missing.
+
+    Examples:
+        Compare the convergence at two tolerances, in a figure that fits one column of a paper:
+
+        >>> import vicinal
+        >>> coarse = vicinal.run("star-9", overrides={"stopping.tolerance": 1e-3}, lockstep=True)
+        >>> fine = vicinal.run("star-9", lockstep=True)
+        >>> runs = {"coarse": coarse, "fine": fine}
+        >>> figure = vicinal.plot(runs, "convergence", width="column", out="convergence.pdf")
     """
     require_scale(scale)
     axes = parse_axes(x)
