@@ -1,6 +1,6 @@
 # The documentation site: `make docs` builds it into site/, with warnings as errors and without the network.
 site_name: vicinal
-site_description: Resource allocation among self-interested agents, without a coordinator
+site_description: Launch, check and test networks of agents that work without a coordinator
 docs_dir: docs
 site_dir: site
 # Link to .html files, so the site can be read from a folder as well as from a server.
@@ -103,98 +103,130 @@ validation:
 nav:
   - Start:
       - index.md
-      - Which mechanism for my problem?: mechanisms/which.md
-      - From the papers to vicinal: mechanisms/papers.md
-      - Gallery: mechanisms/gallery.md
-  - Tutorial:
-      - tutorial/index.md
-      - A first run: tutorial/1-first-run.md
-      - A scenario of your own: tutorial/2-scenario.md
-      - A utility of your own: tutorial/3-utility.md
-      - A mechanism of your own: tutorial/4-mechanism.md
-      - A protocol and its test: tutorial/5-protocol.md
-  - Guides:
+      - Install: install.md
       - Launch a network: guides/running.md
       - Run your own algorithm: guides/your-algorithm.md
-      - Compare algorithms for a paper: guides/experiments.md
+      - Run in containers: operation/docker.md
       - Test an async protocol: guides/async-agents.md
-      - Find and debug rare bugs: guides/find-bugs.md
-      - Test an existing library: guides/existing-libraries.md
-      - Rules for async agents: guides/async-rules.md
-      - Study a mechanism: guides/study-a-mechanism.md
-      - Schedule and bill shared energy: guides/bills.md
-      - Make a group decision: guides/decide.md
-      - Describe a problem:
+  - Recipes: recipes.md
+  - Guides:
+      - Algorithms in rounds:
+          - Write and test a protocol in rounds: guides/protocol.md
+          - Compare algorithms for a paper: guides/experiments.md
+          - Long steps and large messages: guides/large-workloads.md
+      - Async protocols:
+          - Find and debug rare bugs: guides/find-bugs.md
+          - Check a replicated store: guides/async-stores.md
+          - Test an existing library: guides/existing-libraries.md
+      - Describe and run:
           - Write scenario files: guides/scenarios.md
           - Read agents and graphs from files: guides/tables.md
-          - Use prices, profiles and clock times: guides/time-series.md
-          - Choose or write utilities: guides/utilities.md
-      - Run:
           - Run from Python: guides/python.md
           - Inject faults: guides/faults.md
-          - Long steps and large messages: guides/large-workloads.md
-          - Let agents learn only totals: guides/masked-sums.md
       - Analyse:
           - Read, plot and watch a run: guides/outcome.md
+          - Sweep and compare: guides/sweep.md
           - Check a recorded run: guides/check.md
           - Know what a pass rests on: guides/verdicts.md
-          - Measure gains from deviating: guides/deviate.md
-          - Sweep and compare: guides/sweep.md
-      - Extend:
-          - Add a mechanism: guides/adding-a-mechanism.md
-          - Check a mechanism: guides/conformance.md
-          - Write and test a protocol in rounds: guides/protocol.md
-  - Mechanisms:
-      - Private and public goods: mechanisms/goods.md
-      - Summaries on a tree: mechanisms/summary.md
-      - Networks: mechanisms/networks.md
-      - Two-sided markets: mechanisms/two-sided-markets.md
-      - Truthful payments: mechanisms/truthful-payments.md
-      - Convex agents: mechanisms/convex.md
-      - Trading post, maxmin: mechanisms/trading.md
-      - Fair sharing: mechanisms/fair-sharing.md
-      - Consensus and gossip: mechanisms/consensus.md
-      - Decisions without money: mechanisms/apex.md
-      - Games over time: mechanisms/dynamic-games.md
-  - Operation:
-      - Standing networks:
-          - Run a standing network: operation/standing.md
-          - Try one in containers: operation/standing-demo.md
-          - Study a day: operation/standing-study.md
-          - Connect a charger or device: operation/chargers.md
-          - Connect Home Assistant: operation/home-assistant.md
-          - Keep it running: operation/maintenance.md
-          - Settle the bills: operation/settlement.md
-          - How cars are charged: operation/charging.md
-          - Network files and inputs: operation/standing-mechanisms.md
       - Machines and brokers:
+          - Run on several machines: operation/machines.md
+          - Use a broker of your own: operation/brokers.md
           - Check this machine: operation/doctor.md
           - Windows and macOS: operation/systems.md
-          - Use a broker of your own: operation/brokers.md
-          - Run in containers: operation/docker.md
-          - Run on several machines: operation/machines.md
+  - Mechanisms:
+      - Tutorial:
+          - tutorial/index.md
+          - A first run: tutorial/1-first-run.md
+          - A scenario of your own: tutorial/2-scenario.md
+          - A utility of your own: tutorial/3-utility.md
+          - A mechanism of your own: tutorial/4-mechanism.md
+          - A protocol and its test: tutorial/5-protocol.md
+      - Which mechanism for my problem?: mechanisms/which.md
+      - Gallery: mechanisms/gallery.md
+      - From the papers to vicinal: mechanisms/papers.md
+      - Study and extend:
+          - Study a mechanism: guides/study-a-mechanism.md
+          - Choose or write utilities: guides/utilities.md
+          - Measure gains from deviating: guides/deviate.md
+          - Let agents learn only totals: guides/masked-sums.md
+          - Add a mechanism: guides/adding-a-mechanism.md
+          - Check a mechanism: guides/conformance.md
+      - Bundled mechanisms:
+          - Private and public goods: mechanisms/goods.md
+          - Summaries on a tree: mechanisms/summary.md
+          - Networks: mechanisms/networks.md
+          - Two-sided markets: mechanisms/two-sided-markets.md
+          - Truthful payments: mechanisms/truthful-payments.md
+          - Convex agents: mechanisms/convex.md
+          - Trading post, maxmin: mechanisms/trading.md
+          - Fair sharing: mechanisms/fair-sharing.md
+          - Consensus and gossip: mechanisms/consensus.md
+          - Decisions without money: mechanisms/apex.md
+          - Games over time: mechanisms/dynamic-games.md
+  - Bills and decisions:
+      - Schedule and bill shared energy: guides/bills.md
+      - Use prices, profiles and clock times: guides/time-series.md
+      - Make a group decision: guides/decide.md
+  - Garage:
+      - Run a standing network: operation/standing.md
+      - Try one in containers: operation/standing-demo.md
+      - Study a day: operation/standing-study.md
+      - Connect a charger or device: operation/chargers.md
+      - Connect Home Assistant: operation/home-assistant.md
+      - Keep it running: operation/maintenance.md
+      - Settle the bills: operation/settlement.md
+      - How cars are charged: operation/charging.md
+      - Network files and inputs: operation/standing-mechanisms.md
   - Reference:
       - reference/index.md
+      - Commands: reference/commands.md
+      - Scenario file: reference/scenario.md
       - Glossary: reference/glossary.md
       - Limits: reference/limits.md
       - Size limits: reference/sizes.md
-      - The run directory: reference/run-directory.md
-      - Protocol functions: reference/protocol-functions.md
-      - False inputs: reference/false-inputs.md
-      - Commands: reference/commands.md
-      - Scenario file: reference/scenario.md
-      - Running from Python: reference/runner.md
-      - Scenarios from Python: reference/topologies.md
-      - Protocols: reference/protocols.md
-      - Async agents: reference/agents.md
-      - Consensus: reference/consensus.md
-      - Writing mechanisms: reference/mechanisms.md
-      - Contracts and plugins: reference/interface.md
-      - Bundled mechanisms: reference/bundled.md
-      - Learning and utilities: reference/learning.md
-      - Testing: reference/testing.md
-      - Transport: reference/broker.md
-      - Formats of a standing network: reference/messages.md
+      - Python:
+          - Running from Python: reference/runner.md
+          - Scenarios from Python: reference/topologies.md
+          - Protocols: reference/protocols.md
+          - Async agents: reference/agents.md
+          - Consensus: reference/consensus.md
+          - Writing mechanisms: reference/mechanisms.md
+          - Contracts and plugins: reference/interface.md
+          - Bundled mechanisms: reference/bundled.md
+          - Learning and utilities: reference/learning.md
+          - Testing: reference/testing.md
+          - Transport: reference/broker.md
+      - Runs:
+          - Modes and exit codes: reference/runs.md
+          - The run directory: reference/run-directory.md
+          - Inputs from Python: reference/python-inputs.md
+          - Tables and graph files: reference/table-files.md
+          - Faults: reference/faults.md
+          - Checks and notices: reference/checks.md
+          - Figures and sweeps: reference/figures.md
+          - Compose projects: reference/containers.md
+          - Machines, brokers and large workloads: reference/deployment.md
+          - Data of older versions: reference/older-versions.md
+      - Your own agents:
+          - Protocol functions: reference/protocol-functions.md
+          - Rules for async agents: guides/async-rules.md
+          - Running async agents: reference/async-runs.md
+          - Searching for bugs: reference/exploring.md
+      - Mechanisms:
+          - Mechanism and utility classes: reference/own-classes.md
+          - The conformance kit: reference/conformance.md
+          - Options of deviate: reference/deviate.md
+          - False inputs: reference/false-inputs.md
+          - Limits of masked sums: reference/masked-sums.md
+      - Bills and decisions:
+          - Price and meter files: reference/series-files.md
+          - How bills are computed: reference/bills.md
+          - Files and options of decide: reference/decide-files.md
+      - Garage:
+          - Files and rules of a standing network: reference/standing-networks.md
+          - Operating a standing network: reference/standing-operation.md
+          - Chargers and devices: reference/chargers.md
+          - Formats of a standing network: reference/messages.md
   - Design:
       - design/architecture.md
       - The driver: design/driver.md
