@@ -46,6 +46,7 @@ exclude_docs: |
   *.py
   /generate/
   __pycache__/
+  !/source/.github/
 not_in_nav: |
   /source/
 
@@ -218,6 +219,10 @@ nav:
           - Options of deviate: reference/deviate.md
           - False inputs: reference/false-inputs.md
           - Limits of masked sums: reference/masked-sums.md
+          - Special cases of the mechanisms: reference/mechanism-limits.md
+          - Special cases of the network mechanisms: reference/network-rules.md
+          - Devices of convex agents: reference/convex-agents.md
+          - Rules and checks of APEX: reference/apex-rules.md
       - Bills and decisions:
           - Price and meter files: reference/series-files.md
           - How bills are computed: reference/bills.md
