@@ -83,9 +83,9 @@ def compare(
         UserError: if a mechanism is unknown, or none accepts the problem.
     """
     chosen_library = choose_frame_library(library)
-    given = {"utilities": utilities, "capacities": capacities, "environment": environment}
-    given |= {"overrides": overrides, "seed": seed}
-    comparison = _Comparison(source, mechanisms, given, private)
+    problem_arguments = {"utilities": utilities, "capacities": capacities, "environment": environment}
+    problem_arguments |= {"overrides": overrides, "seed": seed}
+    comparison = _Comparison(source, mechanisms, problem_arguments, private)
     comparison.require_applicable_mechanism()
     comparison.log_notices()
     rows = comparison.run(out, lockstep=lockstep, gain=gain, progress=progress)
@@ -100,17 +100,17 @@ class _Comparison:
 
     Args:
         source, mechanisms, private: as for ``compare``.
-        given: the other arguments of ``compare`` that describe the problem.
+        problem_arguments: the other arguments of ``compare`` that describe the problem.
     """
 
-    def __init__(self, source: Any, mechanisms: Any, given: dict[str, Any], private: Any) -> None:
+    def __init__(self, source: Any, mechanisms: Any, problem_arguments: dict[str, Any], private: Any) -> None:
         self._source = source
-        self._given = given
+        self._problem_arguments = problem_arguments
         self._entries = _label_mechanisms(mechanisms)
         self._direct_classes = {
-            label: kind
+            label: direct_class
             for label, entry in self._entries.items()
-            if (kind := find_direct_class(entry, source))
+            if (direct_class := find_direct_class(entry, source))
         }
         if private is not None and not self._direct_classes:
             raise UserError("private: given without a DirectMechanism; expected utilities instead")
@@ -121,7 +121,7 @@ class _Comparison:
 
         # A DirectMechanism cannot load a scenario that is built around a capacity, so it gets its own.
         direct_stand_apart = not is_scenario(source) and (
-            given["capacities"] is not None or private is not None
+            problem_arguments["capacities"] is not None or private is not None
         )
         excluded = self._direct_classes if direct_stand_apart else ()
         self._pose_common_problem(excluded, named=mechanisms is not None)
@@ -131,16 +131,20 @@ class _Comparison:
             self._pose_to_direct_classes(private)
 
     def _pose_common_problem(self, excluded: Container[str], *, named: bool) -> None:
-        source, given = self._source, self._given
+        source, problem_arguments = self._source, self._problem_arguments
         common = {label: entry for label, entry in self._entries.items() if label not in excluded}
-        if _shares_one_capacity(source, given) and any(map(_reads_utilities, common.values())):
+        if _shares_one_capacity(source, problem_arguments) and any(map(_reads_utilities, common.values())):
             self._has_environment_per_mechanism = True
             for label, entry in common.items():
-                self._problems[label] = _build_capacity_scenario(source, entry, given)
+                self._problems[label] = _build_capacity_scenario(source, entry, problem_arguments)
             self._problems |= _refuse_ignored_bounds(self._problems)
         elif common:
-            self._base, self._problems = _copy_scenario_per_mechanism(source, common, given, named=named)
-            if given["environment"] and _shares_one_capacity(source, given | {"environment": None}):
+            self._base, self._problems = _copy_scenario_per_mechanism(
+                source, common, problem_arguments, named=named
+            )
+            if problem_arguments["environment"] and _shares_one_capacity(
+                source, problem_arguments | {"environment": None}
+            ):
                 _warn_of_lost_sharing_settings(self._base)
 
     def _add_scenarios_own_class(self) -> None:
@@ -154,13 +158,15 @@ class _Comparison:
         return self._base is not None and self._base.spec.environment.kind != PRIVATE_INPUTS
 
     def _pose_to_direct_classes(self, private: Any) -> None:
-        given = self._given | {"private": private}
-        for label, kind in self._direct_classes.items():
-            posed = pose_to_direct_class(kind, self._entries[label], self._source, self._base, given)
+        problem_arguments = self._problem_arguments | {"private": private}
+        for label, direct_class in self._direct_classes.items():
+            posed = pose_to_direct_class(
+                direct_class, self._entries[label], self._source, self._base, problem_arguments
+            )
             self._problems[label] = _load_source(**posed)
 
     def _accepted_scenarios(self) -> dict[str, LoadedScenario]:
-        return {label: found for label, found in self._problems.items() if not isinstance(found, str)}
+        return {label: loaded for label, loaded in self._problems.items() if not isinstance(loaded, str)}
 
     def _scenarios_with_utilities(self) -> list[LoadedScenario]:
         """Return the accepted scenarios that hold the agents' utilities."""
@@ -198,7 +204,9 @@ class _Comparison:
         """Run the mechanisms that apply, and return a row for every mechanism."""
         accepted = self._accepted_scenarios()
         folders = {} if out is None else _choose_run_folders(out, accepted)
-        rows: dict[str, dict[str, Any]] = {label: {"reason": why} for label, why in self._problems.items()}
+        rows: dict[str, dict[str, Any]] = {
+            label: {"reason": reason} for label, reason in self._problems.items()
+        }
         with show_finished_runs(len(accepted), progress=progress) as advance:
             for label, loaded in accepted.items():
                 valued = loaded
@@ -267,14 +275,14 @@ def _default_environment(entry: object) -> Environment:
 
 
 def _reads_utilities(entry: object) -> bool:
-    kind = _default_environment(entry)
-    return kind.capacity_sharing_settings is not None and not kind.allocates_without_utilities
+    environment = _default_environment(entry)
+    return environment.capacity_sharing_settings is not None and not environment.allocates_without_utilities
 
 
-def _shares_one_capacity(source: object, given: Mapping[str, object]) -> bool:
-    if is_scenario(source) or given["environment"] or given["utilities"] is None:
+def _shares_one_capacity(source: object, problem_arguments: Mapping[str, object]) -> bool:
+    if is_scenario(source) or problem_arguments["environment"] or problem_arguments["utilities"] is None:
         return False
-    amounts = to_builtin_types(given["capacities"])
+    amounts = to_builtin_types(problem_arguments["capacities"])
     return amounts is not None and (not isinstance(amounts, list | dict) or len(amounts) == 1)
 
 
@@ -292,18 +300,21 @@ def _load_source(source: Any, **arguments: Any) -> LoadedScenario | str:
 
 
 def _build_capacity_scenario(
-    source: object, entry: object, given: Mapping[str, object]
+    source: object, entry: object, problem_arguments: Mapping[str, object]
 ) -> LoadedScenario | str:
     """Build the scenario for one mechanism (``entry``) of a comparison in which the agents share one
     resource of limited capacity.
 
     If the mechanism cannot solve that problem, return a message with the reason instead.
     """
-    kind = _default_environment(entry)
-    if kind.capacity_sharing_settings is None:
-        return f'solves another kind of problem (environment.kind = "{kind.kind}")'
-    arguments = {**given, "environment": {"kind": kind.kind, **kind.capacity_sharing_settings}}
-    if kind.allocates_without_utilities:
+    environment = _default_environment(entry)
+    if environment.capacity_sharing_settings is None:
+        return f'solves another kind of problem (environment.kind = "{environment.kind}")'
+    arguments = {
+        **problem_arguments,
+        "environment": {"kind": environment.kind, **environment.capacity_sharing_settings},
+    }
+    if environment.allocates_without_utilities:
         del arguments["utilities"]
     return _load_source(source, mechanism=entry, **arguments)
 
@@ -317,7 +328,7 @@ def _refuse_ignored_bounds(problems: _Problems) -> _Problems:
     """
     refused: _Problems = {}
     sections = {
-        label: found.spec.environment for label, found in problems.items() if not isinstance(found, str)
+        label: loaded.spec.environment for label, loaded in problems.items() if not isinstance(loaded, str)
     }
     for key in ("floors", "ceilings"):
         unbounded = [label for label, section in sections.items() if not getattr(section, key, None)]
@@ -327,12 +338,12 @@ def _refuse_ignored_bounds(problems: _Problems) -> _Problems:
 
 
 def _copy_scenario_per_mechanism(
-    source: object, entries: Mapping[str, object], given: Mapping[str, Any], *, named: bool
+    source: object, entries: Mapping[str, object], problem_arguments: Mapping[str, Any], *, named: bool
 ) -> tuple[LoadedScenario, _Problems]:
     """Load a scenario and make a copy of it for each mechanism to compare. Return the original and the
     copies. The scenario is loaded only once, so that all mechanisms get the same inputs.
     """
-    arguments = {key: value for key, value in given.items() if value is not None}
+    arguments = {key: value for key, value in problem_arguments.items() if value is not None}
     if named and not is_scenario(source):
         arguments["mechanism"] = next(iter(entries.values()))
     base = from_python.scenario_from_arguments(source, **arguments)
@@ -348,11 +359,11 @@ def _copy_scenario_per_mechanism(
                 f'solves another kind of problem (environment.kind = "{kinds[0]}", not "{kind}")'
             )
         else:
-            found = problems[label] = _load_source(base, mechanism=entry)
-            if not isinstance(found, str):
+            loaded = problems[label] = _load_source(base, mechanism=entry)
+            if not isinstance(loaded, str):
                 stated = from_python.explicit_settings(base.spec).get("mechanism")
-                notes = (*base.notes, *from_python.describe_lost_settings(stated, found))
-                found.graph.graph |= base.graph.graph | found.graph.graph | {"notes": notes}
+                notes = (*base.notes, *from_python.describe_lost_settings(stated, loaded))
+                loaded.graph.graph |= base.graph.graph | loaded.graph.graph | {"notes": notes}
     return base, problems
 
 

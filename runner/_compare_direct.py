@@ -27,35 +27,43 @@ def is_scenario(source: object) -> bool:
 
 def find_direct_class(entry: object, source: object) -> type[DirectMechanism[Any]] | None:
     """Return the one-class mechanism that an entry of a comparison names, or None if it names another."""
-    kind = entry.get("name") if isinstance(entry, Mapping) else entry
-    if isinstance(kind, str):
+    direct_class = entry.get("name") if isinstance(entry, Mapping) else entry
+    if isinstance(direct_class, str):
         path = source if isinstance(source, str | Path) else getattr(source, "path", from_python.PSEUDO_PATH)
         try:
-            import_user_plugins({"mechanism": {"name": kind}}, Path(path).parent)
-            kind = type(plugins.load_mechanism(kind))
+            import_user_plugins({"mechanism": {"name": direct_class}}, Path(path).parent)
+            direct_class = type(plugins.load_mechanism(direct_class))
         except (Invalid, KeyError, plugins.BadFamily):
             return None  # loading its scenario reports the error
-    return kind if isinstance(kind, type) and issubclass(kind, DirectMechanism) else None
+    return (
+        direct_class if isinstance(direct_class, type) and issubclass(direct_class, DirectMechanism) else None
+    )
 
 
 def pose_to_direct_class(
-    kind: type[DirectMechanism[Any]],
+    direct_class: type[DirectMechanism[Any]],
     entry: object,
     source: object,
     base: LoadedScenario | None,
-    given: Mapping[str, Any],
+    problem_arguments: Mapping[str, Any],
 ) -> dict[str, Any]:
     """Return the arguments of ``run`` for a one-class mechanism.
 
     Args:
-        kind, entry: the class, and its entry in the list of mechanisms.
-        source, given: the arguments of the comparison.
+        direct_class, entry: the class, and its entry in the list of mechanisms.
+        source, problem_arguments: the arguments of the comparison.
         base: the problem as the other mechanisms get it, if they share one.
     """
     section = dict(entry) if isinstance(entry, Mapping) else {"name": entry}
-    inputs = {key: given[key] for key in ("private", "utilities") if given[key] is not None}
-    arguments = {"source": source, "overrides": given["overrides"], "seed": given["seed"]}
-    amounts = to_builtin_types(given["capacities"])
+    inputs = {
+        key: problem_arguments[key] for key in ("private", "utilities") if problem_arguments[key] is not None
+    }
+    arguments = {
+        "source": source,
+        "overrides": problem_arguments["overrides"],
+        "seed": problem_arguments["seed"],
+    }
+    amounts = to_builtin_types(problem_arguments["capacities"])
     if base is not None:
         stated = from_python.explicit_settings(base.spec)
         amounts = stated["environment"].get("capacities", amounts)  # type: ignore[attr-defined]
@@ -67,11 +75,11 @@ def pose_to_direct_class(
         listed = list(amounts.values()) if isinstance(amounts, dict) else amounts
         listed = listed if isinstance(listed, list) else [listed]
         offered = {"capacities": listed} | ({"capacity": listed[0]} if len(listed) == 1 else {})
-        declared = {key for owner in kind.__mro__ for key in inspect.get_annotations(owner)}
+        declared = {key for owner in direct_class.__mro__ for key in inspect.get_annotations(owner)}
         taken = {key: value for key, value in offered.items() if key in declared}
         if not taken:
             notice = "%s has no annotated attribute %s, so it is not told the capacity"
-            logging.getLogger("vicinal").warning(notice, kind.__name__, " or ".join(offered))
+            logging.getLogger("vicinal").warning(notice, direct_class.__name__, " or ".join(offered))
         section = taken | section
     first = next(iter(inputs), None)
     return arguments | {"mechanism": section} | ({first: inputs[first]} if first else {})

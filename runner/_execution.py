@@ -42,31 +42,31 @@ async def execute_scenario(
     """Run the agents, in this process or in separate processes as the options specify. Any failure or
     interruption is recorded in the run directory.
     """
-    asked = {
+    settings = {
         "virtual": chosen.virtual,
         "lockstep": lockstep,
         "hosts": chosen.hosts,
         "own_broker": broker is None,
     }
     with directory.record_failure_on_error(run_dir, chosen.warn):
-        directory.write_scenario_and_metadata(run_dir, loaded, run_id, asked)
+        directory.write_scenario_and_metadata(run_dir, loaded, run_id, settings)
         directory.mark_run_live(run_dir)
         if lockstep or chosen.virtual:
-            ended = await _run_in_this_process(loaded, run_id, run_dir, chosen, lockstep=lockstep)
+            run_reports = await _run_in_this_process(loaded, run_id, run_dir, chosen, lockstep=lockstep)
         else:
-            ended = await _run_over_broker(loaded, run_id, run_dir, broker, chosen)
+            run_reports = await _run_over_broker(loaded, run_id, run_dir, broker, chosen)
     if chosen._traces is not None:
-        reports, traces = split_off_traces(ended.reports)
+        reports, traces = split_off_traces(run_reports.reports)
         chosen._traces.update(traces)
-        return replace(ended, reports=reports)
-    return ended
+        return replace(run_reports, reports=reports)
+    return run_reports
 
 
 async def _run_in_this_process(
-    loaded: LoadedScenario, run_id: str, run_dir: Path, chosen: Options, *, lockstep: bool
+    loaded: LoadedScenario, run_id: str, run_dir: Path, options: Options, *, lockstep: bool
 ) -> RunReports:
     """Run the agents in a thread of this process, so that the main thread still handles signals."""
-    parts, stop, roll = loaded.parts(run_id), threading.Event(), MembershipLog()
+    configs, stop, membership = loaded.parts(run_id), threading.Event(), MembershipLog()
     record_in = run_dir if loaded.spec.record.every else None
     merged: list[Record] = []
     run_agents: Callable[..., _ReportsAndSeconds]
@@ -75,63 +75,63 @@ async def _run_in_this_process(
 
         run_agents = partial(
             run_scenario_in_lockstep,
-            parts,
+            configs,
             record_in,
-            chosen.watch,
+            options.watch,
             thin=loaded._thins_record,
             thin_above=loaded._thin_above,
             _merged=merged.append,
-            warn=chosen.warn,
+            warn=options.warn,
         )
     elif loaded._has_async_agents:
         from vicinal.runner._async_runs.virtual_run import RunOutput, run_async_agents_virtually
 
-        output = RunOutput(run_dir, chosen.watch, chosen.warn)
-        run_agents = partial(run_async_agents_virtually, parts, loaded.spec.faults, roll, output)
+        output = RunOutput(run_dir, options.watch, options.warn)
+        run_agents = partial(run_async_agents_virtually, configs, loaded.spec.faults, membership, output)
     else:
         from vicinal.runner._record.events import RunEventLog
         from vicinal.runner._virtual.virtual_time import run_virtual
 
         run_agents = partial(
             run_virtual,
-            parts,
+            configs,
             loaded.spec.seed,
             record_in,
-            chosen.watch,
+            options.watch,
             faults=loaded.spec.faults,
             durable=loaded.spec.recovery.durable != "none",
-            warn=chosen.warn,
-            roll=roll,
-            happens=RunEventLog(run_dir, chosen.warn).log_virtual_fault,
+            warn=options.warn,
+            roll=membership,
+            happens=RunEventLog(run_dir, options.warn).log_virtual_fault,
         )
-    if chosen._traces is not None:
+    if options._traces is not None:
         run_agents = partial(run_agents, protocol=run_and_hash_messages)
 
     def play() -> _ReportsAndSeconds:
-        with watch_shared_state(loaded, stop.is_set, chosen.warn) as stopped:
+        with watch_shared_state(loaded, stop.is_set, options.warn) as stopped:
             return run_agents(stopped=stopped)
 
     if loaded._has_async_agents and threading.current_thread() is threading.main_thread():
         reports, seconds = await _run_in_main_thread(play, stop)
-        return RunReports(run_id, "virtual", reports, seconds, None, str(run_dir), roll)
-    playing = asyncio.create_task(asyncio.to_thread(play))
+        return RunReports(run_id, "virtual", reports, seconds, None, str(run_dir), membership)
+    running = asyncio.create_task(asyncio.to_thread(play))
     try:
-        reports, seconds = await asyncio.shield(playing)
+        reports, seconds = await asyncio.shield(running)
     except asyncio.CancelledError:
         # A thread cannot be cancelled. Ask it to stop, or the interpreter would wait for it at exit.
         stop.set()
-        await asyncio.wait({playing})
-        playing.exception()
+        await asyncio.wait({running})
+        running.exception()
         raise
     mode = "lockstep" if lockstep else "virtual"
     return RunReports(
-        run_id, mode, reports, seconds, None, str(run_dir), roll, _record=next(iter(merged), None)
+        run_id, mode, reports, seconds, None, str(run_dir), membership, _record=next(iter(merged), None)
     )
 
 
-async def _run_in_main_thread(play: Callable[[], T], stop: threading.Event) -> T:
-    """Call ``play`` without a thread, because only the main thread can interrupt an async agent that never
-    suspends. The event loop is blocked meanwhile, so Ctrl-C and SIGTERM set ``stop`` directly.
+async def _run_in_main_thread(run_agents: Callable[[], T], stop: threading.Event) -> T:
+    """Call ``run_agents`` without a thread, because only the main thread can interrupt an async agent that
+    never suspends. The event loop is blocked meanwhile, so Ctrl-C and SIGTERM set ``stop`` directly.
     """
     handlers = {number: signal.getsignal(number) for number in (signal.SIGINT, signal.SIGTERM)}
     handlers = {number: handler for number, handler in handlers.items() if callable(handler)}
@@ -144,7 +144,7 @@ async def _run_in_main_thread(play: Callable[[], T], stop: threading.Event) -> T
     for number in handlers:
         signal.signal(number, on_signal)
     try:
-        return play()
+        return run_agents()
     finally:
         for number, handler in handlers.items():
             signal.signal(number, handler)
@@ -153,18 +153,24 @@ async def _run_in_main_thread(play: Callable[[], T], stop: threading.Event) -> T
 
 
 async def _run_over_broker(
-    loaded: LoadedScenario, run_id: str, run_dir: Path, broker: Address | None, chosen: Options
+    loaded: LoadedScenario, run_id: str, run_dir: Path, broker: Address | None, options: Options
 ) -> RunReports:
     """Run the agents in separate processes, over a broker."""
-    parts = loaded.parts(run_id)
-    warn_of_changed_constants(loaded, chosen.warn)
+    configs = loaded.parts(run_id)
+    warn_of_changed_constants(loaded, options.warn)
     from vicinal.runner._launch.broker_run import LaunchSettings, run_processes
 
-    roll = MembershipLog()
+    membership = MembershipLog()
     settings = LaunchSettings(
-        chosen.hosts, broker, run_dir, chosen.watch, chosen.warn, import_path=loaded.import_path, roll=roll
+        options.hosts,
+        broker,
+        run_dir,
+        options.watch,
+        options.warn,
+        import_path=loaded.import_path,
+        roll=membership,
     )
-    if chosen._traces is not None:
+    if options._traces is not None:
         settings = replace(settings, protocol=HASHING_PROTOCOL)
-    reports, seconds, launched_at = await run_processes(loaded, parts, run_id, settings)
-    return RunReports(run_id, "processes", reports, seconds, launched_at, str(run_dir), roll)
+    reports, seconds, launched_at = await run_processes(loaded, configs, run_id, settings)
+    return RunReports(run_id, "processes", reports, seconds, launched_at, str(run_dir), membership)

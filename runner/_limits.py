@@ -103,22 +103,29 @@ class MemoryEstimate:
     advice: str
 
 
-def select_execution(spec: Scenario, size: ProblemSize, asked: ExecutionMode) -> ExecutionMode:
+def select_execution(scenario: Scenario, size: ProblemSize, requested: ExecutionMode) -> ExecutionMode:
     """Return how a scenario will actually be executed. This differs from the request only for large
     simulated runs, whose agents ``vicinal run`` steps in turn (lockstep) without a simulated network.
     """
-    calm = spec.faults is None and spec.synchrony.mode == "rounds"
-    if asked.mode == "virtual" and asked.recorded and calm and size.agents >= LOCKSTEP_MIN_AGENTS:
+    is_fault_free_rounds = scenario.faults is None and scenario.synchrony.mode == "rounds"
+    if (
+        requested.mode == "virtual"
+        and requested.recorded
+        and is_fault_free_rounds
+        and size.agents >= LOCKSTEP_MIN_AGENTS
+    ):
         return ExecutionMode("lockstep")
-    return asked
+    return requested
 
 
-def estimate_footprint(spec: Scenario, size: ProblemSize, mechanism: Mechanism | None = None) -> Footprint:
+def estimate_footprint(
+    scenario: Scenario, size: ProblemSize, mechanism: Mechanism | None = None
+) -> Footprint:
     """Estimate a mechanism's memory use and message sizes. By default, use the scenario's mechanism."""
-    mechanism = mechanism or plugins.load_mechanism(spec.mechanism.name)
+    mechanism = mechanism or plugins.load_mechanism(scenario.mechanism.name)
     if is_outdated(mechanism, "estimate_footprint", PROTOCOL_MEMBERS):
         return Footprint()
-    return mechanism.estimate_footprint(spec, size)
+    return mechanism.estimate_footprint(scenario, size)
 
 
 def estimate_runner_memory(size: ProblemSize, footprint: Footprint) -> int:
@@ -132,36 +139,36 @@ def estimate_host_memory(size: ProblemSize, footprint: Footprint, agents: int, e
     ``edges`` incoming edges in total.
     """
     inputs = _RUNNER_NUMBER * size.numbers // max(1, size.agents)
-    each = footprint.agent + _DRIVER + inputs
-    return footprint.process + agents * each + edges * (_NEIGHBOUR + 3 * footprint.first_message // 2)
+    per_agent = footprint.agent + _DRIVER + inputs
+    return footprint.process + agents * per_agent + edges * (_NEIGHBOUR + 3 * footprint.first_message // 2)
 
 
 def estimate_run_memory(
-    spec: Scenario, size: ProblemSize, execution: ExecutionMode, mechanism: Mechanism | None = None
+    scenario: Scenario, size: ProblemSize, execution: ExecutionMode, mechanism: Mechanism | None = None
 ) -> MemoryEstimate:
     """Estimate the memory and the largest message of a run."""
-    footprint, mode = estimate_footprint(spec, size, mechanism), execution.mode
+    footprint, mode = estimate_footprint(scenario, size, mechanism), execution.mode
     total = largest = estimate_runner_memory(size, footprint)
     message, advice = max(footprint.message, footprint.first_message), footprint.advice
-    recorded = execution.recorded and spec.record.every > 0 and mode != "check"
+    recorded = execution.recorded and scenario.record.every > 0 and mode != "check"
     columns = footprint.columns if recorded else 0
-    everybody = estimate_host_memory(size, footprint, size.agents, size.edges) - footprint.process
+    all_agents = estimate_host_memory(size, footprint, size.agents, size.edges) - footprint.process
     if mode == "lockstep":
-        each = footprint.agent if footprint.lockstep_agent is None else footprint.lockstep_agent
-        total = largest = total + size.agents * each
+        per_agent = footprint.agent if footprint.lockstep_agent is None else footprint.lockstep_agent
+        total = largest = total + size.agents * per_agent
         message = footprint.first_message
     elif mode == "virtual":
-        total = largest = total + everybody
+        total = largest = total + all_agents
     elif mode == "processes":
         hosts = max(1, min(execution.hosts or size.agents, size.agents))
-        connections = hosts if spec.broker.connections == "host" else size.agents
+        connections = hosts if scenario.broker.connections == "host" else size.agents
         # Agents that share a connection may be stepped together as a group. Leave out the memory that each
         # would need to run on its own.
         if connections < size.agents:
-            everybody = size.agents * footprint.agent
+            all_agents = size.agents * footprint.agent
         overhead = hosts * _FORKED_PROCESS_BYTES + connections * _CONNECTION_BYTES
-        largest = max(largest, footprint.process + everybody // hosts)
-        total += everybody + hosts * footprint.process + overhead + _SERVICES
+        largest = max(largest, footprint.process + all_agents // hosts)
+        total += all_agents + hosts * footprint.process + overhead + _SERVICES
         if 2 * overhead > total:
             advice = "let the agents share processes with --hosts, or use --lockstep"
     elif mode == "containers":
@@ -171,7 +178,7 @@ def estimate_run_memory(
         message, advice = 0, "check the run on a machine with more memory"
     expected = total + _sizes.estimate_loaded_memory(size)
     if recorded:
-        values = max(1, columns) * min(spec.record.agents, size.agents)
+        values = max(1, columns) * min(scenario.record.agents, size.agents)
         expected += min(_RECORD_BUFFERS, _RECORDED_VALUE * values)
         expected += _RECORDER if mode in ("processes", "workers") else 0
     least, least_per_process = (_sizes.memory_lower_bound(value) for value in (total, largest))
@@ -179,8 +186,8 @@ def estimate_run_memory(
 
 
 def check_size_limits(
-    asked: ExecutionMode,
-    spec: Scenario,
+    requested: ExecutionMode,
+    scenario: Scenario,
     size: ProblemSize,
     unbuilt: int = 0,
     warn: Callable[[str], None] | None = None,
@@ -191,38 +198,38 @@ def check_size_limits(
 
     ``unbuilt`` is the estimated memory of the parts of the scenario that are not yet loaded.
     """
-    found = estimate_run_memory(spec, size, select_execution(spec, size, asked), mechanism)
-    subject = f"{spec.mechanism.name} with {size.agents:,} agents"
-    if found.message > SIZE_LIMIT:
+    estimate = estimate_run_memory(scenario, size, select_execution(scenario, size, requested), mechanism)
+    subject = f"{scenario.mechanism.name} with {size.agents:,} agents"
+    if estimate.message > SIZE_LIMIT:
         raise _sizes.ScenarioTooLarge(
-            f"{subject} sends messages of at least {found.message:,} bytes, but the limit is "
-            f"{SIZE_LIMIT:,}; {found.advice}"
+            f"{subject} sends messages of at least {estimate.message:,} bytes, but the limit is "
+            f"{SIZE_LIMIT:,}; {estimate.advice}"
         )
-    if found.columns > MAX_COLUMNS:
+    if estimate.columns > MAX_COLUMNS:
         text = (
-            f"{subject} records {found.columns:,} values per agent and round, but the limit is "
+            f"{subject} records {estimate.columns:,} values per agent and round, but the limit is "
             f"{MAX_COLUMNS:,}; set record.every = 0"
         )
-        if asked.mode in ("lockstep", "virtual"):
+        if requested.mode in ("lockstep", "virtual"):
             raise _sizes.ScenarioTooLarge(text)
         # Only warn in the other modes. There the recorder is a separate process that drops oversized
         # measurements, so the run can continue.
         if warn is not None:
             warn(f"the record will be incomplete: {text}")
-    doubt, loading = None, _sizes.estimate_loaded_memory(size)
+    warning, loading = None, _sizes.estimate_loaded_memory(size)
     for limit in _sizes.read_memory_limits():
-        least = found.least_per_process if limit.per_process else found.least
-        running = (found.expected - loading) * least // max(1, found.least)
+        least = estimate.least_per_process if limit.per_process else estimate.least
+        running = (estimate.expected - loading) * least // max(1, estimate.least)
         text = (
             f"{subject} needs about {format_size(unbuilt + running)} of memory, but "
-            f"{format_size(limit.available)} is available ({limit.source}); {found.advice}"
+            f"{format_size(limit.available)} is available ({limit.source}); {estimate.advice}"
         )
         if least + _sizes.memory_lower_bound(unbuilt) > limit.available:
             raise _sizes.ScenarioTooLarge(f"{text}; to try anyway, set {MEMORY_LIMIT_VARIABLE}=unlimited")
-        if doubt is None and running > limit.available:
-            doubt = f"the run may run out of memory: {text}"
-    if doubt is not None and warn is not None:
-        warn(doubt)
+        if warning is None and running > limit.available:
+            warning = f"the run may run out of memory: {text}"
+    if warning is not None and warn is not None:
+        warn(warning)
 
 
 def enforce_limits_on_load(execution: ExecutionMode, *, again: bool = False) -> AbstractContextManager[None]:

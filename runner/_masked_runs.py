@@ -11,7 +11,7 @@ if TYPE_CHECKING:
     from vicinal.topologies import LoadedScenario
 
 
-def refuse_masked_sums(loaded: LoadedScenario, what: str, reason: str) -> None:
-    """Raise ``UserError`` if the scenario masks its sums. ``what`` names the command or option."""
+def refuse_masked_sums(loaded: LoadedScenario, feature: str, reason: str) -> None:
+    """Raise ``UserError`` if the scenario masks its sums. ``feature`` names the command or option."""
     if is_masked(loaded.spec):
-        raise UserError(f"{loaded.path}: {what} cannot be used, {BECAUSE_MASKED}: {reason}")
+        raise UserError(f"{loaded.path}: {feature} cannot be used, {BECAUSE_MASKED}: {reason}")

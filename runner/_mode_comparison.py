@@ -106,10 +106,10 @@ def assert_same_in_all_modes(source: Any, **arguments: Any) -> Result:
 
 def _load_scenario(source: Any, arguments: dict[str, Any], warn: Callable[[str], None]) -> LoadedScenario:
     """Remove the arguments that describe the scenario, and return that scenario."""
-    given = {
+    problem_arguments = {
         name: arguments.pop(name, None) for name in (*from_python.PROBLEM_ARGUMENTS, "overrides", "seed")
     }
-    changes = {name: value for name, value in given.items() if value is not None}
+    changes = {name: value for name, value in problem_arguments.items() if value is not None}
     if isinstance(source, LoadedScenario) and not changes:
         loaded = source
     else:
@@ -161,12 +161,14 @@ def _describe_difference(mode: str, run: _ModeRun, reference: _ModeRun) -> str |
         return f"agent {only_once[0]} has a result only {mode if only_once[0] in run.traces else _REFERENCE}"
     if first := _find_first_different_message(run, reference):
         round_, agent = first
-        for where, each in ((mode, run), (_REFERENCE, reference)):
-            if round_ == len(each.traces[agent]["hashes"]):
-                return f"round {round_}: agent {agent} has already returned, but only {where}"
+        for mode_name, mode_run in ((mode, run), (_REFERENCE, reference)):
+            if round_ == len(mode_run.traces[agent]["hashes"]):
+                return f"round {round_}: agent {agent} has already returned, but only {mode_name}"
         return f"round {round_}: agent {agent} sends another message {mode} than {_REFERENCE}"
     for agent in sorted(run.traces):
-        returned, expected = (_format_result(each.traces[agent]["result"]) for each in (run, reference))
+        returned, expected = (
+            _format_result(mode_run.traces[agent]["result"]) for mode_run in (run, reference)
+        )
         if returned != expected:
             returned, expected = _cut_to_difference(returned, expected)
             return f"agent {agent} returns {returned} {mode}, but {expected} {_REFERENCE}"
@@ -177,10 +179,10 @@ def _find_first_different_message(run: _ModeRun, reference: _ModeRun) -> tuple[i
     """Return the earliest round in which an agent's messages differ, and the first such agent."""
     differences = []
     for agent, trace in run.traces.items():
-        for round_, (own, other) in enumerate(
+        for round_, (digest, reference_digest) in enumerate(
             zip_longest(trace["hashes"], reference.traces[agent]["hashes"])
         ):
-            if own != other:
+            if digest != reference_digest:
                 differences.append((round_, agent))
                 break
     return min(differences, default=None)
@@ -195,7 +197,7 @@ def _format_result(result: object) -> str:
 
 def _cut_to_difference(first: str, second: str) -> list[str]:
     """Shorten two texts to the place where they begin to differ."""
-    position = next(k for k, (own, other) in enumerate(zip_longest(first, second)) if own != other)
+    position = next(k for k, (a, b) in enumerate(zip_longest(first, second)) if a != b)
     start = max(0, position - _MAX_SHOWN_CHARS // 2)
     end = start + _MAX_SHOWN_CHARS
     return [

@@ -55,8 +55,8 @@ def run_unrecorded(
             folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="vicinal-")))
         watch = watch_shared_state(loaded, stopped, notices.append)
         with watch if watches_state else contextlib.nullcontext(stopped) as poll:
-            ended = _run_agents(loaded, folder, poll, notices.append, lockstep=lockstep)
-        result = _evaluate(loaded, ended, folder if judges_record else None, warn)
+            run_reports = _run_agents(loaded, folder, poll, notices.append, lockstep=lockstep)
+        result = _evaluate(loaded, run_reports, folder if judges_record else None, warn)
     for notice in notices:
         warn(notice)
     return replace(result, notices=notices) if notices else result
@@ -79,52 +79,52 @@ def _run_agents(
 ) -> RunReports:
     # Make the run id as long as the ids of `vicinal run`. Every message contains the id, so its length
     # affects the byte counts.
-    spec, run = loaded.spec, f"{str(loaded.spec.name)[:32]}-00000000-000000-0000"
-    roll = MembershipLog()
-    parts = loaded.parts(run)
+    scenario, run = loaded.spec, f"{str(loaded.spec.name)[:32]}-00000000-000000-0000"
+    membership = MembershipLog()
+    configs = loaded.parts(run)
     if record_in is None:
-        parts = {i: replace(part, record_every=0) for i, part in parts.items()}
+        configs = {i: replace(config, record_every=0) for i, config in configs.items()}
     if lockstep:
-        faults = spec.faults
+        faults = scenario.faults
         if faults is not None and faults.sets_only_timing:
             faults.warn_of_ignored_timing("in lockstep", warn)
             faults = None
-        if faults is not None or spec.synchrony.mode != "rounds":
+        if faults is not None or scenario.synchrony.mode != "rounds":
             raise UserError(
                 "there is no network in lockstep, but [faults] and asynchronous mode need one; omit "
                 "--lockstep"
             )
         from vicinal.runner._virtual.lockstep import run_scenario_in_lockstep
 
-        reports, seconds = run_scenario_in_lockstep(parts, record_in, stopped=stopped, warn=warn)
+        reports, seconds = run_scenario_in_lockstep(configs, record_in, stopped=stopped, warn=warn)
     elif loaded._has_async_agents:
         from vicinal.runner._async_runs.virtual_run import RunOutput, run_async_agents_virtually
 
         output = None if record_in is None else RunOutput(record_in, lambda agent, progress: None, warn)
         reports, seconds = run_async_agents_virtually(
-            parts, spec.faults, roll, output, stopped=stopped, on_gap=warn
+            configs, scenario.faults, membership, output, stopped=stopped, on_gap=warn
         )
     else:
         from vicinal.runner._virtual.virtual_time import run_virtual
 
         reports, seconds = run_virtual(
-            parts,
-            spec.seed,
+            configs,
+            scenario.seed,
             record_in,
-            faults=spec.faults,
-            durable=spec.recovery.durable != "none",
+            faults=scenario.faults,
+            durable=scenario.recovery.durable != "none",
             stopped=stopped,
             warn=warn,
-            roll=roll,
+            roll=membership,
         )
-    return RunReports(run, "lockstep" if lockstep else "virtual", reports, seconds, roll=roll)
+    return RunReports(run, "lockstep" if lockstep else "virtual", reports, seconds, roll=membership)
 
 
 def _evaluate(
-    loaded: LoadedScenario, ended: RunReports, record_in: Path | None, warn: Callable[[str], None]
+    loaded: LoadedScenario, run_reports: RunReports, record_in: Path | None, warn: Callable[[str], None]
 ) -> Result:
     record = None if record_in is None else _read_record(record_in)
     try:
-        return evaluate_reports(loaded, ended, record, warn=warn, record_in=record_in)
+        return evaluate_reports(loaded, run_reports, record, warn=warn, record_in=record_in)
     except UtilityError as error:
         raise RunFailed(f"the agents finished, but the optimum could not be computed: {error}") from error

@@ -210,34 +210,34 @@ async def run_async(source: Source, **arguments: Any) -> Result:
 
 
 async def _load_and_run(source: Source, arguments: Mapping[str, Any]) -> Result:
-    changes, chosen = _split_arguments(arguments)
-    execution = _limits.ExecutionMode.from_options(chosen)
+    changes, options = _split_arguments(arguments)
+    execution = _limits.ExecutionMode.from_options(options)
     if isinstance(source, LoadedScenario) and not changes:
         loaded = source  # whose notices the caller has seen
     else:
         with _limits.enforce_limits_on_load(execution):
             loaded = from_python.scenario_from_arguments(source, **changes)
         for note in loaded.notes:
-            chosen.warn(note)
-    chosen = replace(chosen, warn=_NoticeCollector(chosen.warn, list(loaded.notes)))
-    if chosen.hosts is not None and not 1 <= chosen.hosts <= len(loaded.agents):
-        raise UserError(f"hosts = {chosen.hosts}: expected 1 to {len(loaded.agents)}, the number of agents")
-    _reject_process_options(chosen)
-    broker = select_broker_address(loaded, chosen)
-    lockstep = _uses_lockstep(loaded, chosen)
-    if not (lockstep or chosen.virtual):
+            options.warn(note)
+    options = replace(options, warn=_NoticeCollector(options.warn, list(loaded.notes)))
+    if options.hosts is not None and not 1 <= options.hosts <= len(loaded.agents):
+        raise UserError(f"hosts = {options.hosts}: expected 1 to {len(loaded.agents)}, the number of agents")
+    _reject_process_options(options)
+    broker = select_broker_address(loaded, options)
+    lockstep = _uses_lockstep(loaded, options)
+    if not (lockstep or options.virtual):
         require_process_support(loaded, embedded=broker is None)
         _require_importable(loaded)
-    _limits.require_within_limits(loaded, execution, chosen.warn)
+    _limits.require_within_limits(loaded, execution, options.warn)
     try:
-        return await _run_validated_scenario(loaded, broker, chosen, lockstep=lockstep)
+        return await _run_validated_scenario(loaded, broker, options, lockstep=lockstep)
     except Exception as error:
         if not is_out_of_memory(error):
             raise
         # Free the memory that the traceback holds, because the caller needs some memory to clean up.
         release_frames(error)
-        where = f" ({str(error).strip(': ')})" if isinstance(error, RunFailed) else ""
-        raise RunFailed(f"{loaded.path}: out of memory{where}; {_limits.MEMORY_ADVICE}") from error
+        details = f" ({str(error).strip(': ')})" if isinstance(error, RunFailed) else ""
+        raise RunFailed(f"{loaded.path}: out of memory{details}; {_limits.MEMORY_ADVICE}") from error
 
 
 def _split_arguments(arguments: Mapping[str, Any]) -> tuple[dict[str, Any], Options]:
@@ -246,29 +246,31 @@ def _split_arguments(arguments: Mapping[str, Any]) -> tuple[dict[str, Any], Opti
     if unknown := [name for name in arguments if name not in known]:
         hint = _INPUTS_HINT if unknown[0] in _INPUT_WORDS else did_you_mean(unknown[0], ["source", *known])
         raise TypeError(f"run() has no argument {unknown[0]!r}{hint}")
-    options = {name: value for name, value in arguments.items() if name in _OPTIONS}
-    if options.get("out") is not None:
-        options["out"] = Path(options["out"])
+    option_values = {name: value for name, value in arguments.items() if name in _OPTIONS}
+    if option_values.get("out") is not None:
+        option_values["out"] = Path(option_values["out"])
     changes = {name: arguments[name] for name in _SCENARIO_ARGUMENTS if arguments.get(name) is not None}
     if not changes.get("overrides"):
         changes.pop("overrides", None)
-    return changes, Options(**options)
+    return changes, Options(**option_values)
 
 
 async def _run_validated_scenario(
-    loaded: LoadedScenario, broker: Address | None, chosen: Options, *, lockstep: bool
+    loaded: LoadedScenario, broker: Address | None, options: Options, *, lockstep: bool
 ) -> Result:
     """Run a scenario whose options and size have been checked."""
-    foreseen = precheck.require_solvable(loaded, chosen.warn)
+    precheck_values = precheck.require_solvable(loaded, options.warn)
     run_id = directory.new_run_id(str(loaded.spec.name))
-    run_dir = directory.create_run_directory(chosen.out, run_id)
+    run_dir = directory.create_run_directory(options.out, run_id)
     try:
-        local = lockstep or chosen.virtual
-        with show_run_progress(loaded.agents, chosen.watch, progress=chosen.progress, local=local) as watch:
-            watched = replace(chosen, watch=watch)
-            ended = await execute_scenario(loaded, run_id, run_dir, broker, watched, lockstep=lockstep)
-        with chosen._during_check():
-            return await asyncio.to_thread(evaluate_and_save_run, loaded, ended, foreseen, chosen)
+        local = lockstep or options.virtual
+        with show_run_progress(loaded.agents, options.watch, progress=options.progress, local=local) as watch:
+            watched = replace(options, watch=watch)
+            run_reports = await execute_scenario(loaded, run_id, run_dir, broker, watched, lockstep=lockstep)
+        with options._during_check():
+            return await asyncio.to_thread(
+                evaluate_and_save_run, loaded, run_reports, precheck_values, options
+            )
     finally:
         directory.mark_run_ended(run_dir)
 
@@ -279,13 +281,13 @@ def select_broker_address(loaded: LoadedScenario, chosen: Options) -> Address | 
     Raises:
         UserError: if the URL is invalid, or a certificate is given without TLS.
     """
-    spec = loaded.spec.broker
-    url = chosen.broker if chosen.broker is not None else spec.url
+    section = loaded.spec.broker
+    url = chosen.broker if chosen.broker is not None else section.url
     # Paths in options are relative to the working directory, and paths in a scenario to its folder.
     folder = loaded.path.parent
     files: dict[str, str | None] = {}
     for name in ("ca", "cert", "key"):
-        option, written = getattr(chosen, name), getattr(spec, name)
+        option, written = getattr(chosen, name), getattr(section, name)
         files[name] = str(option) if option is not None else str(folder / written) if written else None
     if url is None:
         for name, path in files.items():
@@ -313,51 +315,53 @@ def _require_importable(loaded: LoadedScenario) -> None:
             )
 
 
-def _reject_process_options(chosen: Options) -> None:
+def _reject_process_options(options: Options) -> None:
     """Reject options such as ``--hosts`` and ``--broker`` for a simulated run (``--virtual`` or
     ``--lockstep``). Such a run starts no agent processes and uses no broker.
 
     Raises:
         UserError: naming the options that contradict each other.
     """
-    if not (chosen.virtual or chosen.lockstep):
+    if not (options.virtual or options.lockstep):
         return
-    here = "--lockstep" if chosen.lockstep else "--virtual"
+    mode_flag = "--lockstep" if options.lockstep else "--virtual"
     for name in ("hosts", "broker", "ca", "cert", "key"):
-        if (given := getattr(chosen, name)) is not None:
+        if (value := getattr(options, name)) is not None:
             # Leave the broker URL out of the error message, because it may contain a password.
-            shown = f"--{name}" if name == "broker" else f"--{name} {given}"
+            shown = f"--{name}" if name == "broker" else f"--{name} {value}"
             raise UserError(
-                f"{shown}: {here} runs in one process without a broker; expected only one of the two"
+                f"{shown}: {mode_flag} runs in one process without a broker; expected only one of the two"
             )
 
 
-def _uses_lockstep(loaded: LoadedScenario, chosen: Options) -> bool:
+def _uses_lockstep(loaded: LoadedScenario, options: Options) -> bool:
     """Return whether to run in lockstep, which steps all agents in turn without a network.
 
     Raises:
         UserError: if lockstep was requested for a scenario with faults or in asynchronous mode, or
             processes for one with drift, holds or ``intercept``.
     """
-    spec = loaded.spec
-    faults = spec.faults
-    if chosen.lockstep and faults is not None and faults.sets_only_timing:
-        faults.warn_of_ignored_timing("in lockstep", chosen.warn)
+    scenario = loaded.spec
+    faults = scenario.faults
+    if options.lockstep and faults is not None and faults.sets_only_timing:
+        faults.warn_of_ignored_timing("in lockstep", options.warn)
         faults = None
-    calm = faults is None and spec.synchrony.mode == "rounds"
-    if chosen.lockstep and loaded._has_async_agents:
+    is_fault_free_rounds = faults is None and scenario.synchrony.mode == "rounds"
+    if options.lockstep and loaded._has_async_agents:
         raise UserError(f"--lockstep: the async agents of {loaded.path} have no rounds; expected --virtual")
-    if spec.faults is not None and spec.faults.drift and not chosen.virtual:
+    if scenario.faults is not None and scenario.faults.drift and not options.virtual:
         raise UserError(f"{loaded.path}: faults.drift: processes use the machine's clock; expected --virtual")
-    if spec.faults is not None and spec.faults.first_hold_key and not chosen.virtual:
-        key = spec.faults.first_hold_key
+    if scenario.faults is not None and scenario.faults.first_hold_key and not options.virtual:
+        key = scenario.faults.first_hold_key
         raise UserError(f"{loaded.path}: {key}: processes cannot hold messages; expected --virtual")
-    if loaded._has_async_agents and spec.mechanism.intercept and not chosen.virtual:
+    if loaded._has_async_agents and scenario.mechanism.intercept and not options.virtual:
         raise UserError(f"{loaded.path}: mechanism.intercept: {INTERCEPT_NEEDS_SIMULATION}; use --virtual")
-    if chosen.lockstep and not calm:
-        why = "[faults]" if faults is not None else f'synchrony.mode = "{spec.synchrony.mode}"'
-        raise UserError(f"--lockstep: there is no network for {why} of {loaded.path}; expected --virtual")
-    return chosen.lockstep or (chosen.virtual and calm and len(loaded.agents) >= LOCKSTEP_FROM)
+    if options.lockstep and not is_fault_free_rounds:
+        reason = "[faults]" if faults is not None else f'synchrony.mode = "{scenario.synchrony.mode}"'
+        raise UserError(f"--lockstep: there is no network for {reason} of {loaded.path}; expected --virtual")
+    return options.lockstep or (
+        options.virtual and is_fault_free_rounds and len(loaded.agents) >= LOCKSTEP_FROM
+    )
 
 
 def evaluate_and_save_run(
@@ -393,9 +397,9 @@ def evaluate_and_save_run(
         final_reports.write_final_reports(run_dir, ended.reports)
     except OSError as error:
         warn(f"the agents' reports could not be saved: {error}")
-    recorded = _load_record(loaded, ended, run_dir, warn)
+    record = _load_record(loaded, ended, run_dir, warn)
     with _saving_failure(run_dir, warn):
-        result = evaluate_reports(loaded, ended, recorded, foreseen=foreseen, warn=chosen.warn)
+        result = evaluate_reports(loaded, ended, record, foreseen=foreseen, warn=chosen.warn)
         if loaded._user_code_paths():
             require_finite_numbers(result.numbers)
     # The result shares the list of notices, so that it also has those that are issued from here on.
@@ -405,7 +409,7 @@ def evaluate_and_save_run(
     warn.notices.extend(_list_notices_in_table(result))
     if deliveries and not result.has_passed():
         message_diagram.write_diagram(run_dir, deliveries, warn)
-    _save_result(run_dir, loaded, result, recorded, warn)
+    _save_result(run_dir, loaded, result, record, warn)
     if chosen.plot:
         save_run_plot(loaded, result, warn)
     return result
@@ -417,12 +421,12 @@ def _saving_failure(run_dir: Path, warn: Warn) -> Iterator[None]:
     try:
         yield
     except Exception as error:
-        why = (str(error) or type(error).__name__) + format_user_error_location(error)
+        reason = (str(error) or type(error).__name__) + format_user_error_location(error)
         if isinstance(error, UtilityError):
-            why = f"the agents finished, but the optimum could not be computed: {why}"
-            directory.write_failure(run_dir, why, warn)
-            raise RunFailed(why) from error
-        directory.write_failure(run_dir, why, warn)
+            reason = f"the agents finished, but the optimum could not be computed: {reason}"
+            directory.write_failure(run_dir, reason, warn)
+            raise RunFailed(reason) from error
+        directory.write_failure(run_dir, reason, warn)
         raise
 
 
@@ -435,30 +439,30 @@ def _list_notices_in_table(result: Result) -> list[str]:
 
 
 def _save_result(
-    run_dir: Path, loaded: LoadedScenario, result: Result, recorded: parquet.Record | None, warn: Warn
+    run_dir: Path, loaded: LoadedScenario, result: Result, record: parquet.Record | None, warn: Warn
 ) -> None:
     finished = time.strftime("%Y-%m-%dT%H:%M:%S%z")
     try:
         if loaded._user_code_paths():
             from vicinal.runner._record.stored_view import write_final_view
 
-            write_final_view(run_dir, loaded, result, recorded)
+            write_final_view(run_dir, loaded, result, record)
         directory.write_json(run_dir / "result.json", {**result.as_dict(), "finished": finished})
     except OSError as error:
         warn(f"the result could not be saved: {error}")
 
 
 def _load_record(
-    loaded: LoadedScenario, ended: RunReports, run_dir: Path, warn: Warn
+    loaded: LoadedScenario, run_reports: RunReports, run_dir: Path, warn: Warn
 ) -> parquet.Record | None:
     """Return the measurements by which a run is evaluated, and give notice if its record was thinned."""
-    recorded = ended._record
-    if recorded is None and loaded.spec.record.every:
-        recorded = _merge_and_load_record(loaded, run_dir, warn)
+    record = run_reports._record
+    if record is None and loaded.spec.record.every:
+        record = _merge_and_load_record(loaded, run_dir, warn)
     # A record that can be read in pieces is a sample of a complete one.
-    if recorded is not None and recorded.thinned_from is not None and recorded._read_pieces is None:
-        warn(downsampling.downsampling_notice(recorded.thinned_from))
-    return recorded
+    if record is not None and record.thinned_from is not None and record._read_pieces is None:
+        warn(downsampling.downsampling_notice(record.thinned_from))
+    return record
 
 
 def _merge_and_load_record(loaded: LoadedScenario, run_dir: Path, warn: Warn) -> parquet.Record | None:
@@ -466,7 +470,7 @@ def _merge_and_load_record(loaded: LoadedScenario, run_dir: Path, warn: Warn) ->
     needed to evaluate the run.
     """
     mechanism = loaded.family
-    whole = not mechanism.judge_accepts_sampled_record or is_outdated(
+    needs_whole_record = not mechanism.judge_accepts_sampled_record or is_outdated(
         mechanism, "judge_accepts_sampled_record", ("judge",)
     )
     try:
@@ -477,7 +481,11 @@ def _merge_and_load_record(loaded: LoadedScenario, run_dir: Path, warn: Warn) ->
         thinned = False
         warn(f"{error}; the record remains in its chunks")
     try:
-        return parquet.read_record(run_dir) if whole or thinned else parquet.read_downsampled_record(run_dir)
+        return (
+            parquet.read_record(run_dir)
+            if needs_whole_record or thinned
+            else parquet.read_downsampled_record(run_dir)
+        )
     except OSError as error:
         warn(str(error))
         return None
@@ -494,9 +502,9 @@ def save_run_plot(loaded: LoadedScenario, result: Result, warn: Warn) -> Path | 
 
     picture = Path(result.run_dir) / "convergence.png"
     try:
-        if not len(recorded := parquet.read_downsampled_record(picture.parent)):
+        if not len(record := parquet.read_downsampled_record(picture.parent)):
             return None
-        save_overview_figure(PlottedRun(result.scenario, result, recorded, loaded), picture)
+        save_overview_figure(PlottedRun(result.scenario, result, record, loaded), picture)
         return picture
     except parquet.RecordError:
         return None  # ``evaluate_and_save_run`` has already warned that the telemetry is unreadable
@@ -531,9 +539,9 @@ def open_run(path: str | os.PathLike[str]) -> Result:
     directory.read_meta(run_dir)
     directory.refuse_deviation_output(run_dir)
     if not (run_dir / "result.json").is_file():
-        why = "is in progress or was killed"
+        reason = "is in progress or was killed"
         if (run_dir / "failed.json").is_file():
-            why = f"failed: {directory.read_json_object(run_dir / 'failed.json').get('error')}"
-        raise UserError(f"{run_dir}: no result, because the run {why}")
+            reason = f"failed: {directory.read_json_object(run_dir / 'failed.json').get('error')}"
+        raise UserError(f"{run_dir}: no result, because the run {reason}")
     # Replace the path stored in the result, because the run directory may have been moved since the run.
     return replace(open_runs([run_dir])[0].result, run_dir=str(run_dir))

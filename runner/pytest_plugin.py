@@ -80,13 +80,13 @@ def virtual_network() -> Callable[..., Network]:
         rules: Mapping[str, Any] | None = None,
         on_state_loss: str = "restart",
         typed_arrays: bool = False,
-        **how: Any,
+        **options: Any,
     ) -> Network:
         from vicinal.runner.testing import Network, parts_of, to_directed_graph
 
         graph, ids = to_directed_graph(edges, directed)
         times: dict[str, Any] = {"tick": tick, "grace": grace}
-        parts = parts_of(
+        configs = parts_of(
             graph,
             rules=rules,
             contract=contract,
@@ -97,7 +97,7 @@ def virtual_network() -> Callable[..., Network]:
             typed_arrays=typed_arrays,
             **{key: value for key, value in times.items() if value is not None},
         )
-        return Network(parts, protocol, seed, faults, ids=ids, **how)
+        return Network(configs, protocol, seed, faults, ids=ids, **options)
 
     return make
 
@@ -138,14 +138,14 @@ def process_network() -> Callable[..., Awaitable[dict[Any, dict[str, Any]]]]:
         overrides: Sequence[str] = (),
         faults: Any = None,
         during: Callable[[ProcessNetwork], Awaitable[None]] | None = None,
-        **how: Any,
+        **options: Any,
     ) -> dict[Any, dict[str, Any]]:
         from vicinal.runner.testing import parts_of, run_in_processes, to_directed_graph
 
         graph, ids = to_directed_graph(edges, directed)
-        parts = parts_of(graph, contract=contract, private=private, **how)
+        configs = parts_of(graph, contract=contract, private=private, **options)
         reports = await run_in_processes(
-            parts, protocol, hosts=hosts, overrides=overrides, faults=faults, during=during, ids=ids
+            configs, protocol, hosts=hosts, overrides=overrides, faults=faults, during=during, ids=ids
         )
         return {node: reports[i] for node, i in ids.items() if i in reports}
 

@@ -130,14 +130,14 @@ def parts_of(
     if rules is not None and contract is not None:
         raise ValueError("rules and contract are two names for one argument; pass only rules")
     graph, ids = to_directed_graph(edges, directed)
-    given = {} if private is None else private
-    inputs = {i: given.get(node, given.get(i, {})) for node, i in ids.items()}
-    own = {i: dict(value) if isinstance(value, Mapping) else value for i, value in inputs.items()}
-    game = Game(dict(rules or contract or {}), {i: {} for i in own}, nx.relabel_nodes(graph, ids))
+    private_by_node = {} if private is None else private
+    inputs = {i: private_by_node.get(node, private_by_node.get(i, {})) for node, i in ids.items()}
+    private_inputs = {i: dict(value) if isinstance(value, Mapping) else value for i, value in inputs.items()}
+    game = Game(dict(rules or contract or {}), {i: {} for i in private_inputs}, nx.relabel_nodes(graph, ids))
     ticks = tick if synchrony == "free" else None
     configs = game.parts(RUN, tick=ticks, on_down=on_down, grace=grace, on_state_loss=on_state_loss)
     wire = _TYPED_FORMAT if typed_arrays else None
-    return {i: replace(config, utility=own[i], _wire_format=wire) for i, config in configs.items()}
+    return {i: replace(config, utility=private_inputs[i], _wire_format=wire) for i, config in configs.items()}
 
 
 @dataclass(frozen=True, slots=True)
@@ -188,11 +188,11 @@ class Trace:
 
     def delivered(self, now: float, dst: AgentId, topic: str, payload: bytes) -> None:
         """Append a ``Delivery`` for each message in a payload that the agent ``dst`` received."""
-        where = _topic(topic)
+        parsed_topic = _topic(topic)
         for round_, kind in (
-            ((-1, "status"),) if where.channel == topics.STATUS else _message_headers(payload)
+            ((-1, "status"),) if parsed_topic.channel == topics.STATUS else _message_headers(payload)
         ):
-            self.deliveries.append(Delivery(now, where.src, dst, round_, kind))
+            self.deliveries.append(Delivery(now, parsed_topic.src, dst, round_, kind))
 
     def stepped(self, now: float, agent: AgentDriver) -> None:
         """Record the agent's current round."""
@@ -210,9 +210,11 @@ class Trace:
         """
         if not self.deliveries:
             log_unchecked("no message was delivered")
-        for d in self.deliveries:
-            part = parts[d.dst]
-            assert d.src in (*part.hears, *part.heard_by, d.dst), f"{d} crossed a non-edge"
+        for delivery in self.deliveries:
+            config = parts[delivery.dst]
+            assert delivery.src in (*config.hears, *config.heard_by, delivery.dst), (
+                f"{delivery} crossed a non-edge"
+            )
 
     def assert_kinds(self, *expected: str) -> None:
         """Assert that the agents exchanged exactly these kinds of protocol message, and that the kinds first
@@ -221,11 +223,14 @@ class Trace:
         Raises:
             AssertionError: with the order that was seen.
         """
-        seen: list[str] = []
-        for d in sorted((d for d in self.deliveries if d.round >= 0), key=lambda d: d.round):
-            if d.kind not in seen:
-                seen.append(d.kind)
-        assert seen == list(expected), f"message kinds came in the order {seen}, expected {list(expected)}"
+        kinds: list[str] = []
+        for delivery in sorted(
+            (delivery for delivery in self.deliveries if delivery.round >= 0),
+            key=lambda delivery: delivery.round,
+        ):
+            if delivery.kind not in kinds:
+                kinds.append(delivery.kind)
+        assert kinds == list(expected), f"message kinds came in the order {kinds}, expected {list(expected)}"
 
 
 class Network(NetworkMembers):
@@ -269,12 +274,12 @@ class Network(NetworkMembers):
         self.protocol = protocol
         self.trace = Trace()
         table = FaultsSection.model_validate(faults) if isinstance(faults, Mapping) else faults
-        free = any(part.free for part in self.parts.values())
-        links = [(i, j) for i, part in self.parts.items() for j in part.hears]
+        free = any(config.free for config in self.parts.values())
+        links = [(i, j) for i, config in self.parts.items() for j in config.hears]
         events: Sequence[AnyEvent] = () if table is None else schedule(table, list(self.parts), links, seed)
         if fate is None:
             fate = uniform_delay() if table is None else build_timed_delivery_model(table, events, free=free)
-        self._fate = fate
+        self._delivery_model = fate
         self._has_reported_gaps = False
         self._outages: list[LinkOutage] = []
         self.world = SimulatedWorld(
@@ -401,18 +406,21 @@ class Network(NetworkMembers):
             and any(outage.blocks_link(src, dst) for outage in self._outages)
         ):
             return ()
-        return self._fate(rng, src, dst, topic, now)
+        return self._delivery_model(rng, src, dst, topic, now)
 
     def lockstep(self) -> lockstep.LockstepResult:
         """Run the same protocol in lockstep, stepping all agents in turn without a network or faults. Return
         the outcome, with results keyed by graph node, for comparison with the networked run.
         """
-        ended = lockstep.run(
-            {name: self.protocol(part, None) for name, part in self.parts.items()},
-            {name: part.hears for name, part in self.parts.items()},
+        lockstep_result = lockstep.run(
+            {name: self.protocol(config, None) for name, config in self.parts.items()},
+            {name: config.hears for name, config in self.parts.items()},
             wire=wire_format_of(next(iter(self.parts.values()))),
         )
-        return replace(ended, results={self._nodes[name]: result for name, result in ended.results.items()})
+        return replace(
+            lockstep_result,
+            results={self._nodes[name]: result for name, result in lockstep_result.results.items()},
+        )
 
     def assert_equals_lockstep(self) -> None:
         """Assert that every agent returned the same result, in the same round, as in a fault-free run without
@@ -451,10 +459,10 @@ def _results_equal(first: object, second: object) -> bool:
         return bool(first == second)
     # Comparing arrays gives no single truth value, so compare the results as JSON instead.
     except ValueError:
-        one, other = (
+        first_json, second_json = (
             json.dumps(to_plain_data(x), default=lambda array: array.tolist()) for x in (first, second)
         )
-        return one == other
+        return first_json == second_json
 
 
 async def run_in_processes(
@@ -494,9 +502,11 @@ async def run_in_processes(
     target = protocol if isinstance(protocol, str) else import_path_of(protocol)
     root = None if isinstance(protocol, str) else find_import_root(target)
     folders = sys.path if root is None or str(root) in sys.path else [*sys.path, str(root)]
-    given = _describe_network(parts, faults)
-    given |= {key: parse_toml_value(value) for key, _, value in (text.partition("=") for text in overrides)}
-    loaded = _load_placeholder(given)
+    all_overrides = _describe_network(parts, faults)
+    all_overrides |= {
+        key: parse_toml_value(value) for key, _, value in (text.partition("=") for text in overrides)
+    }
+    loaded = _load_placeholder(all_overrides)
     network = ProcessNetwork(parts, ids)
     with tempfile.TemporaryDirectory() as directory:
         settings = LaunchSettings(
@@ -509,8 +519,8 @@ async def run_in_processes(
             import_path=tuple(folders),
             attach=network.attach,
         )
-        fresh = {name: replace(part, record_every=0) for name, part in parts.items()}
-        running = run_processes(loaded, fresh, RUN, settings)
+        unrecorded_configs = {name: replace(config, record_every=0) for name, config in parts.items()}
+        running = run_processes(loaded, unrecorded_configs, RUN, settings)
         reports, _, _ = await (running if during is None else network.run_beside(running, during))
     return reports
 
@@ -532,20 +542,20 @@ def _load_placeholder(overrides: Mapping[str, object]) -> LoadedScenario:
 
 
 def _describe_network(
-    parts: Mapping[AgentId, AgentConfig], faults: FaultsSection | Mapping[str, Any] | None
+    configs: Mapping[AgentId, AgentConfig], faults: FaultsSection | Mapping[str, Any] | None
 ) -> dict[str, object]:
     """Return the overrides that give a scenario these agents' graph, and these faults."""
-    directed = any(part.hears != part.heard_by for part in parts.values())
-    edges = [[i, j] for i, part in parts.items() for j in part.hears if directed or i < j]
+    directed = any(config.hears != config.heard_by for config in configs.values())
+    edges = [[i, j] for i, config in configs.items() for j in config.hears if directed or i < j]
     overrides: dict[str, object] = {
-        "topology": {"nodes": list(parts), "edges": edges, "directed": directed},
+        "topology": {"nodes": list(configs), "edges": edges, "directed": directed},
         "record.every": 0,
     }
-    if len(parts) == 2:
+    if len(configs) == 2:
         overrides["mechanism"] = {"name": "protocol", "function": DEFAULT_PROTOCOL}
         overrides["environment"] = {}  # the placeholder's mechanism needs three agents
     if faults is not None:
-        first = next(iter(parts.values()))
+        first = next(iter(configs.values()))
         table = FaultsSection.model_validate(faults) if isinstance(faults, Mapping) else faults
         overrides["faults"] = table.model_dump(mode="json", exclude_unset=True)
         overrides["synchrony.mode"] = "free" if first.free else "rounds"

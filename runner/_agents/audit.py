@@ -53,13 +53,13 @@ def run_audited(loop: VirtualLoop, after_each: Callable[[], None] | None) -> Non
 
     def profile(frame: FrameType, event: str, function: Any) -> None:
         if event == "c_call":
-            what = _describe_builtin_call(function)
+            description = _describe_builtin_call(function)
         elif event == "call":
-            what = _describe_python_call(frame)
+            description = _describe_python_call(frame)
         else:
             return
-        if what is not None and loop.error is None and not is_called_through(_EXEMPT_PACKAGES):
-            loop.error = OutsideSimulation(what + locate_agent_code())
+        if description is not None and loop.error is None and not is_called_through(_EXEMPT_PACKAGES):
+            loop.error = OutsideSimulation(description + locate_agent_code())
 
     previous = sys.getprofile()
     if previous is not None and not callable(previous):

@@ -44,8 +44,8 @@ def list_disturbances(setup: Setup, seed: int, faults: FaultsSection) -> list[di
     world = _RecordingWorld(setup, seed, faults)
     with contextlib.suppress(Failure):  # the caller knows that this run fails
         world.run()
-    last_release = max((event_end_time(each) for each in faults.event if each.kind == "hold"), default=0.0)
-    has_loss = bool(faults.loss) or any(each.loss for each in faults.link)
+    last_release = max((event_end_time(entry) for entry in faults.event if entry.kind == "hold"), default=0.0)
+    has_loss = bool(faults.loss) or any(entry.loss for entry in faults.link)
     classifier = StepClassifier(setup.configs)
     events = []
     for journey in world.journeys.values():

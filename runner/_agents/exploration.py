@@ -181,7 +181,7 @@ class Search:
     ) -> None:
         if seconds is not None:
             require_seconds("seconds", seconds)
-        require_whole_number("jobs", jobs, least=1)
+        require_whole_number("jobs", jobs, minimum=1)
         self.has_many_seeds = seconds is not None or jobs > 1
         self._setup = replace(setup, warn=functools.cache(setup.warn))  # each notice once, not for each seed
         self._options = options
@@ -212,8 +212,8 @@ class Search:
                     self._outcomes.append(outcome)
                     if outcome.finding is not None:
                         break
-            findings = [(each.seed, each.finding) for each in self._outcomes if each.finding]
-            undecided = [(each.seed, each.undecided) for each in self._outcomes if each.undecided]
+            findings = [(outcome.seed, outcome.finding) for outcome in self._outcomes if outcome.finding]
+            undecided = [(outcome.seed, outcome.undecided) for outcome in self._outcomes if outcome.undecided]
             if not findings and not undecided:
                 return self._find_unmet_situation()
             seed, finding = (findings or undecided)[0]
@@ -241,15 +241,15 @@ class Search:
 
     def _confirm(self, finding: Finding, counter: ProgressCounter, *, shrink: bool) -> Failure:
         """Repeat a failure from its table of faults alone, under the audit, and shrink it."""
-        found = finding.failure
+        failure = finding.failure
         if finding.is_final:
-            return found
-        failed = find_failing_run(self._setup, [found.seed], finding.faults, shrink=False)
+            return failure
+        failed = find_failing_run(self._setup, [failure.seed], finding.faults, shrink=False)
         if failed is None or failed.failure is None:
             raise Nondeterministic(
-                f"run {finding.run} failed {found.check} ({found.reason}), but passes when it is "
+                f"run {finding.run} failed {failure.check} ({failure.reason}), but passes when it is "
                 "repeated. Look for state that is kept in a module or a closure"
-            ) from found
+            ) from failure
         if shrink and not is_undecided(failed.failure):
             failed = shrink_failure(
                 failed,

@@ -178,7 +178,7 @@ class Explorer:
         elif world.steps > self._step_limit:
             tried.abandoned += 1
         if tried.operations is not None:
-            tried.operations += sum(each.returned is not None for each in world.history.operations)
+            tried.operations += sum(operation.returned is not None for operation in world.history.operations)
         if world.snapshot.results and _RESTART_AFTER_RETURN not in tried.not_tried:
             tried.not_tried += (_RESTART_AFTER_RETURN,)
         for name in world.situations.met:

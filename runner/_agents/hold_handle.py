@@ -31,8 +31,10 @@ class Hold:
     def messages(self) -> list[HeldMessage]:
         """What it has caught, in the order of sending. The messages stay listed after the release."""
         return [
-            HeldMessage(each.sender, each.receiver, codec.decode_checked(each.payload).body, each.sent)
-            for each in self._trap.caught
+            HeldMessage(
+                message.sender, message.receiver, codec.decode_checked(message.payload).body, message.sent
+            )
+            for message in self._trap.caught
         ]
 
     def release(self) -> None:

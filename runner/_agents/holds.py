@@ -81,7 +81,7 @@ class Traps:
     def add(self, trap: Trap) -> None:
         """Set a trap. Of two that want a message, the one with the earlier start gets it."""
         for link in trap.links:
-            bisect.insort(self.by_link.setdefault(link, []), trap, key=lambda each: each.start)
+            bisect.insort(self.by_link.setdefault(link, []), trap, key=lambda other: other.start)
 
     def intercept(self, message: Transit) -> bool:
         """Offer a message to the traps on its link. Return whether it waits, and not just a copy of it."""
@@ -89,7 +89,7 @@ class Traps:
         traps = self.by_link.get(link, ())
         if self._fifo:
             for trap in traps:
-                if any((each.sender, each.receiver) == link for each in trap.caught):
+                if any((earlier.sender, earlier.receiver) == link for earlier in trap.caught):
                     trap.waiting.append(message)
                     return True
         for trap in traps:
@@ -113,14 +113,14 @@ class Traps:
 
 def list_words(body: object) -> list[str]:
     """Return the strings at the top level of a body: itself, its items, or its values and then its keys."""
-    parts: Collection[object]
+    items: Collection[object]
     if isinstance(body, dict):
-        parts = [*body.values(), *body]
+        items = [*body.values(), *body]
     elif isinstance(body, tuple):
-        parts = body
+        items = body
     else:
-        parts = [body]
-    return [part for part in parts if isinstance(part, str)]
+        items = [body]
+    return [item for item in items if isinstance(item, str)]
 
 
 def match_word(word: str | None) -> Callable[[Any], bool]:

@@ -377,9 +377,9 @@ class VirtualLoop(_BaseLoop):
         self._prune_failed_at = 2 * len(self._failed_tasks) + _MIN_FAILED_TASKS_TO_PRUNE
 
 
-def _refusing_method(what: str, name: str) -> Callable[..., NoReturn]:
+def _refusing_method(description: str, name: str) -> Callable[..., NoReturn]:
     def refuse(loop: VirtualLoop, *args: object, **kwargs: object) -> NoReturn:
-        loop.interrupt(OutsideSimulation(f"{what} (loop.{name}){locate_agent_code()}"))
+        loop.interrupt(OutsideSimulation(f"{description} (loop.{name}){locate_agent_code()}"))
 
     return refuse
 

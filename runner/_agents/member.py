@@ -41,15 +41,15 @@ class Member:
     def count_traffic(self) -> MessageCounters:
         """Return the messages that all incarnations have sent and received."""
         total = MessageCounters()
-        parts = [self._traffic]
+        counters = [self._traffic]
         if self.incarnation is not None:
-            parts.append(self.incarnation.port.traffic)
-        for part in parts:
-            total.sent += part.sent
-            total.sent_bytes += part.sent_bytes
-            total.received += part.received
-            total.received_bytes += part.received_bytes
-            total.heard_from.update(part.heard_from)
+            counters.append(self.incarnation.port.traffic)
+        for traffic in counters:
+            total.sent += traffic.sent
+            total.sent_bytes += traffic.sent_bytes
+            total.received += traffic.received
+            total.received_bytes += traffic.received_bytes
+            total.heard_from.update(traffic.heard_from)
         return total
 
     def count_dropped(self) -> Counter[str]:

@@ -55,7 +55,7 @@ def build_search_options(
         ValueError: with a text that begins with the name of the invalid argument.
         TypeError: if ``sometimes`` does not list plain functions.
     """
-    require_whole_number("steps", steps, least=1)
+    require_whole_number("steps", steps, minimum=1)
     _require_fault_classes(without)
     _require_drift(drift)
     if not isinstance(hold, bool):

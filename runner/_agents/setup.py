@@ -75,10 +75,10 @@ def find_agent_id(agent: Hashable, ids: Mapping[Hashable, str], agents: Collecti
     return str(agent)
 
 
-def require_whole_number(name: str, value: object, *, least: int) -> None:
+def require_whole_number(name: str, value: object, *, minimum: int) -> None:
     """Raise ``ValueError`` unless the argument ``name`` is an int of at least this size."""
-    if isinstance(value, bool) or not isinstance(value, int) or value < least:
-        raise ValueError(f"{name}: got {value!r:.100}; expected a whole number >= {least}")
+    if isinstance(value, bool) or not isinstance(value, int) or value < minimum:
+        raise ValueError(f"{name}: got {value!r:.100}; expected a whole number >= {minimum}")
 
 
 class _OnlyFaults(BaseModel):

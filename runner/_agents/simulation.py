@@ -192,9 +192,11 @@ class Simulation:
 
     def partition(self, *groups: Iterable[Hashable]) -> None:
         """Lose all messages sent between these groups until ``heal``. Unlisted agents form one more group."""
-        side = self._assign_groups(groups)
-        listed = [sorted(name for name in side if side[name] == number) for number in range(len(groups))]
-        self._changed_world().links.outages.append(LinkOutage(self.now, math.inf, side=side))
+        group_of = self._assign_groups(groups)
+        listed = [
+            sorted(name for name in group_of if group_of[name] == number) for number in range(len(groups))
+        ]
+        self._changed_world().links.outages.append(LinkOutage(self.now, math.inf, side=group_of))
         self._world.note("partition", None, describe_groups(listed))
 
     def cut(self, a: Hashable, b: Hashable) -> None:
@@ -232,7 +234,7 @@ class Simulation:
             count: the number of messages on all these links together.
             duplicate: whether each message passes, and a copy of it is held.
         """
-        require_whole_number("count", count, least=1)
+        require_whole_number("count", count, minimum=1)
         if not (match is None or isinstance(match, str) or callable(match)):
             raise TypeError(
                 f"match: got {match!r:.100}; expected a string, or a function that takes the body"
@@ -246,7 +248,7 @@ class Simulation:
 
     def diagram(self, last: int = DIAGRAM_EVENTS) -> str:
         """Return the ``last`` messages and faults, at most 1,000, as a Mermaid sequence diagram."""
-        require_whole_number("last", last, least=0)
+        require_whole_number("last", last, minimum=0)
         return self._world.diagram(last)
 
     def _changed_world(self) -> World:
@@ -256,16 +258,16 @@ class Simulation:
 
     def _assign_groups(self, groups: Iterable[Iterable[Hashable]]) -> dict[str, int]:
         """Return the number of the group of each agent that a partition lists, or raise ``ValueError``."""
-        side: dict[str, int] = {}
+        group_of: dict[str, int] = {}
         for number, group in enumerate(groups):
             if isinstance(group, str) or not isinstance(group, Iterable):
                 raise ValueError(f"partition: got {group!r}; expected a list of agents for each group")
             for agent in group:
-                if side.setdefault(self._find_id(agent), number) != number:
+                if group_of.setdefault(self._find_id(agent), number) != number:
                     raise ValueError(f"partition: agent {agent!r} is in two groups")
-        if len({side.get(name) for name in self._world.members}) < 2:
+        if len({group_of.get(name) for name in self._world.members}) < 2:
             raise ValueError("partition: all agents are in one group; expected at least two groups")
-        return side
+        return group_of
 
     def _find_id(self, agent: Hashable) -> str:
         return find_agent_id(agent, self._ids, self._world.members)

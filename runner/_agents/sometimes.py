@@ -36,7 +36,9 @@ class SituationWatch:
     def __init__(self, conditions: Mapping[str, Condition], snapshot: Snapshot) -> None:
         self.met: list[str] = []
         # The copies share the states, results and history of the run.
-        self._waiting = {name: (each, replace(snapshot, memory={})) for name, each in conditions.items()}
+        self._waiting = {
+            name: (condition, replace(snapshot, memory={})) for name, condition in conditions.items()
+        }
 
     def look(self, now: float) -> None:
         """Evaluate the conditions that have not been met yet."""

@@ -45,7 +45,9 @@ class StepKind(NamedTuple):
     @property
     def is_turning_point(self) -> bool:
         """Whether the agent has restarted, or its state has taken a telling value such as "leader"."""
-        return any(each == "restart" or (isinstance(each, tuple) and each[2]) for each in self.changed)
+        return any(
+            change == "restart" or (isinstance(change, tuple) and change[2]) for change in self.changed
+        )
 
 
 class StepClassifier:
@@ -63,9 +65,9 @@ class StepClassifier:
         self._message_kinds: dict[bytes, Hashable] = {}
         self._views: dict[str, tuple[Incarnation, _View]] = {}
 
-    def count_run(self, seen: Mapping[StepKind, int]) -> None:
+    def count_run(self, step_counts: Mapping[StepKind, int]) -> None:
         """Add the steps of one run to ``counts``."""
-        for kind, count in seen.items():
+        for kind, count in step_counts.items():
             if kind in self.counts or len(self.counts) < _MAX_STEP_KINDS:
                 steps, runs = self.counts.get(kind, (0, 0))
                 self.counts[kind] = steps + count, runs + 1
@@ -142,10 +144,10 @@ class StepClassifier:
 
 
 def _find_word(message_kind: Hashable) -> str | None:
-    parts = message_kind if isinstance(message_kind, tuple) else (message_kind,)
+    items = message_kind if isinstance(message_kind, tuple) else (message_kind,)
     # The parts of a dict are pairs. Its values tell more, as in {"type": "vote"}, than its keys.
-    values = [part[1] if isinstance(part, tuple) else part for part in parts]
-    keys = [part[0] for part in parts if isinstance(part, tuple)]
+    values = [item[1] if isinstance(item, tuple) else item for item in items]
+    keys = [item[0] for item in items if isinstance(item, tuple)]
     return next((word for word in values + keys if word and isinstance(word, str)), None)
 
 

@@ -78,8 +78,8 @@ class Verifier:
                 time, error = unretrieved
                 self._world.snapshot.memory[CAUSE_TIME] = time
                 self.fail_with_exception(member.id, error, f" in a background task at {time:.3f} s")
-            if held := member.find_held_exception():
-                time, error = held
+            if held_exception := member.find_held_exception():
+                time, error = held_exception
                 self.notice_once(
                     "TaskGroup",
                     f"a task of agent {member.id} raised {describe_exception(error)} at {time:.3f} s with "
@@ -198,13 +198,15 @@ class Verifier:
 
 def _advise_on_libraries(error: OutsideSimulation, *, intercepted: bool) -> str:
     """Return what to do if the code that has left the simulation is a library's, and cannot be changed."""
-    what = str(error)
-    if what.startswith("asyncio."):
+    description = str(error)
+    if description.startswith("asyncio."):
         return ""
-    if what.startswith(("a thread", "a subprocess", "a signal", "a pipe", "time.sleep")):
+    if description.startswith(("a thread", "a subprocess", "a signal", "a pipe", "time.sleep")):
         return f". If a library does this, replace that part of it, or test it with launch; see {_GUIDE}"
-    is_endpoint = what.startswith(("a socket (loop.create_datagram_endpoint)", "a socket (loop.getaddrinfo)"))
-    if what.startswith("a socket") and not is_endpoint:
+    is_endpoint = description.startswith(
+        ("a socket (loop.create_datagram_endpoint)", "a socket (loop.getaddrinfo)")
+    )
+    if description.startswith("a socket") and not is_endpoint:
         return (
             ". The option `intercept` simulates only asyncio's datagram endpoints. For TCP and other "
             f"sockets, replace the library's transport as in {_GUIDE}, or use simloop or simloom"

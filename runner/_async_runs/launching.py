@@ -122,7 +122,7 @@ def launch(
         setup, function, operator.index(seed), table if faults else None, history=history
     )
     require_process_support(loaded, embedded=True)
-    roll = MembershipLog()
+    membership = MembershipLog()
     root = find_import_root(function)
     folders = sys.path if root is None or str(root) in sys.path else [*sys.path, str(root)]
 
@@ -132,10 +132,16 @@ def launch(
 
     with tempfile.TemporaryDirectory() as directory:
         settings = LaunchSettings(
-            hosts, None, Path(directory), lambda name, info: None, warn, import_path=tuple(folders), roll=roll
+            hosts,
+            None,
+            Path(directory),
+            lambda name, info: None,
+            warn,
+            import_path=tuple(folders),
+            roll=membership,
         )
         reports, _, _ = run_blocking(run_processes(loaded, loaded.parts(RUN), RUN, settings))
-        snapshot = _build_final_snapshot(reports, roll)
+        snapshot = _build_final_snapshot(reports, membership)
         if history:
             snapshot.history = read_history(Path(directory))
     checker = ConditionChecker()
@@ -181,13 +187,18 @@ def _import_path_for_processes(agent: Agent) -> str:
     return function
 
 
-def _build_final_snapshot(reports: Mapping[str, Mapping[str, Any]], roll: MembershipLog) -> Snapshot:
+def _build_final_snapshot(reports: Mapping[str, Mapping[str, Any]], membership: MembershipLog) -> Snapshot:
     """Return the snapshot at the end. Its counts include the messages of agents that are down."""
-    counters = [*reports.values(), *(own for i, own in roll.accounts.items() if i not in reports)]
+    counters = [
+        *reports.values(),
+        *(agent_counters for i, agent_counters in membership.accounts.items() if i not in reports),
+    ]
     return replace(
         build_snapshot({i: report["result"] for i, report in reports.items()}),
-        delivered=sum(own["received"] for own in counters),
-        dropped=dict(sum((Counter(own["rejected"]) for own in counters), Counter[str]())),
+        delivered=sum(agent_counters["received"] for agent_counters in counters),
+        dropped=dict(
+            sum((Counter(agent_counters["rejected"]) for agent_counters in counters), Counter[str]())
+        ),
     )
 
 
@@ -198,7 +209,9 @@ def _describe_as_scenario(
     graph, first = nx.DiGraph(), next(iter(setup.configs.values()))
     graph.add_nodes_from(sorted(setup.configs))
     graph.add_edges_from(list_edges(setup.configs))
-    inputs = {i: {"value": _require_json(f"private[{i!r}]", own.private)} for i, own in setup.configs.items()}
+    inputs = {
+        i: {"value": _require_json(f"private[{i!r}]", config.private)} for i, config in setup.configs.items()
+    }
     wire = wire_format_of(first)
     mechanism = {
         "function": function,
@@ -208,7 +221,7 @@ def _describe_as_scenario(
         "max_message_mib": wire.size_limit_mib,
         "history": history or None,
     }
-    spec = Scenario.model_validate(
+    scenario = Scenario.model_validate(
         {
             "name": RUN,
             "topology": {
@@ -222,11 +235,11 @@ def _describe_as_scenario(
             "record": {"every": 0},
         }
     )
-    return LoadedScenario(spec.model_copy(update={"seed": seed}), Path("launch"), "", graph, True, inputs)
+    return LoadedScenario(scenario.model_copy(update={"seed": seed}), Path("launch"), "", graph, True, inputs)
 
 
-def _require_json(what: str, value: object) -> Any:
+def _require_json(name: str, value: object) -> Any:
     try:
         return json.loads(json.dumps(value, allow_nan=False))
     except (TypeError, ValueError) as error:
-        raise TypeError(f"{what}: {error}; expected JSON data, which can be sent to a process") from None
+        raise TypeError(f"{name}: {error}; expected JSON data, which can be sent to a process") from None

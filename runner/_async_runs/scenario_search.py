@@ -194,8 +194,8 @@ def _require_same_under_other_hashes(loaded: LoadedScenario, arguments: Sequence
     environment = {**os.environ, "PYTHONHASHSEED": hash_seed}
     other = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
     if other.returncode:
-        why = (other.stderr.strip().splitlines() or [f"exit code {other.returncode}"])[-1]
-        raise RunFailed(f"seed {seed} could not be repeated in another process: {why}")
+        reason = (other.stderr.strip().splitlines() or [f"exit code {other.returncode}"])[-1]
+        raise RunFailed(f"seed {seed} could not be repeated in another process: {reason}")
     if other.stdout.splitlines()[-1] != _run_for_digest(loaded, seed):
         raise RunFailed(
             f"seed {seed} runs differently with PYTHONHASHSEED={hash_seed}, so it cannot be replayed. Look "

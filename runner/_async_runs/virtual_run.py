@@ -58,16 +58,18 @@ class RunOutput:
     warn: Callable[[str], None]
 
 
-def build_scenario_setup(parts: Mapping[str, AgentConfig], warn: Callable[[str], None]) -> Setup:
+def build_scenario_setup(configs: Mapping[str, AgentConfig], warn: Callable[[str], None]) -> Setup:
     """Return the simulator's inputs for a scenario's agents.
 
     Each condition is named ``module:function``, and fails if it raises an exception.
     """
-    rules = next(iter(parts.values())).rules
+    rules = next(iter(configs.values())).rules
     always = tuple(map(_ImportedCondition, rules["always"]))
     eventually = tuple(map(_ImportedCondition, rules["eventually"]))
-    configs = {i: to_user_config(part) for i, part in parts.items()}
-    setup = Setup(configs, import_object(rules["function"]), rules["duration"], always, eventually, warn=warn)
+    user_configs = {i: to_user_config(config) for i, config in configs.items()}
+    setup = Setup(
+        user_configs, import_object(rules["function"]), rules["duration"], always, eventually, warn=warn
+    )
     return replace(
         setup,
         fifo=bool(rules.get("fifo")),
@@ -98,9 +100,9 @@ class _ImportedCondition:
 
 
 def run_async_agents_virtually(
-    parts: Mapping[str, AgentConfig],
+    configs: Mapping[str, AgentConfig],
     faults: FaultsSection | None,
-    roll: MembershipLog,
+    membership: MembershipLog,
     output: RunOutput | None = None,
     *,
     stopped: Callable[[], bool] = lambda: False,
@@ -109,7 +111,7 @@ def run_async_agents_virtually(
     """Run the agents until they return, their duration is over, or a condition under ``always`` fails.
 
     Args:
-        roll: filled in with the agents that are down at the end.
+        membership: filled in with the agents that are down at the end.
         output: where to record and report the run, or None.
         stopped: polled many times per second; True interrupts the run.
         on_gap: receives the notices "not checked" of a run without ``output``.
@@ -120,9 +122,9 @@ def run_async_agents_virtually(
         RunFailed: if an agent raises an exception, spins, or uses something that cannot be simulated.
         Interrupted: if ``stopped()`` returned True.
     """
-    rules = next(iter(parts.values())).rules
+    rules = next(iter(configs.values())).rules
     down_since: dict[str, float] = {}
-    setup = build_scenario_setup(parts, output.warn if output else lambda text: None)
+    setup = build_scenario_setup(configs, output.warn if output else lambda text: None)
 
     def note(at: float, kind: str, agent: str | None, text: str) -> None:
         if agent is not None and kind in ("crash", "amnesia", "leave"):
@@ -141,7 +143,7 @@ def run_async_agents_virtually(
     setup = replace(setup, eventually=(judge_all,))
     world = World(setup, rules["seed"], faults or FaultsSection(), audit=needs_audit(setup), on_note=note)
     world.call_every(max(STOP_CHECK_SECONDS, rules["duration"] / 100_000), stop_if_asked)
-    recording = _Recording(world, parts, output) if output else None
+    recording = _Recording(world, configs, output) if output else None
     try:
         verdicts: Verdicts = {"always": _run_and_judge_always(world, rules), "eventually": final_verdicts}
     finally:
@@ -153,17 +155,17 @@ def run_async_agents_virtually(
         evidence.report(output.warn if output else on_gap)
     elif output:
         write_diagram(output.directory, world.summarise(), output.warn)
-    return _collect_reports(world, parts, verdicts, down_since, roll), world.clock.now
+    return _collect_reports(world, configs, verdicts, down_since, membership), world.clock.now
 
 
 def _collect_reports(
     world: World,
-    parts: Mapping[str, AgentConfig],
+    configs: Mapping[str, AgentConfig],
     verdicts: Verdicts,
     down_since: Mapping[str, float],
-    roll: MembershipLog,
+    membership: MembershipLog,
 ) -> dict[str, dict[str, Any]]:
-    """Return the final reports of the agents that are up, and enter the others in ``roll``."""
+    """Return the final reports of the agents that are up, and enter the others in ``membership``."""
     snapshot = world.snapshot
     reports = {}
     for name, member in world.members.items():
@@ -171,8 +173,8 @@ def _collect_reports(
         restarts = {"restarts": max(0, member.starts - 1)}
         # An agent that is about to start has no state yet.
         if name in down_since and name not in snapshot.states:
-            roll.died[name] = round(down_since[name], 3)
-            roll.accounts[name] = {**counters, **restarts}
+            membership.died[name] = round(down_since[name], 3)
+            membership.accounts[name] = {**counters, **restarts}
             continue
         result = build_async_result(
             world.clock.now,
@@ -180,8 +182,8 @@ def _collect_reports(
             returned=name in snapshot.results,
             value=snapshot.results.get(name),
         )
-        result |= report_estimate(parts[name].rules, member.measurements)
-        report = build_async_report(parts[name], result | {"verdicts": verdicts}, counters)
+        result |= report_estimate(configs[name].rules, member.measurements)
+        report = build_async_report(configs[name], result | {"verdicts": verdicts}, counters)
         reports[name] = {**report, **restarts}
     return reports
 
@@ -219,15 +221,15 @@ class _Recording:
     Rows and faults are dated as if the run had started now and took its virtual time.
     """
 
-    def __init__(self, world: World, parts: Mapping[str, AgentConfig], output: RunOutput) -> None:
-        first = next(iter(parts.values()))
+    def __init__(self, world: World, configs: Mapping[str, AgentConfig], output: RunOutput) -> None:
+        first = next(iter(configs.values()))
         self._world = world
         self._output = output
         self._tick = first.rules["tick"]
         self._agents = {
-            i: _SampledAgent(TelemetryBuffer(part.run, i, 0, part.record_every))
-            for i, part in parts.items()
-            if part.record_every
+            i: _SampledAgent(TelemetryBuffer(config.run, i, 0, config.record_every))
+            for i, config in configs.items()
+            if config.record_every
         }
         directory = output.directory if self._agents else None
         self._recorder = DirectRecorder(directory, first.run, self._agents, output.warn)
@@ -280,18 +282,18 @@ class _Recording:
                 log.log_fault(event, self._began + event.at)
 
 
-def check_by_replay(run: RecordedRun) -> Check:
+def check_by_replay(recorded_run: RecordedRun) -> Check:
     """Repeat a virtual run, and count the fields of the agents' results that differ."""
-    if run.mode != "virtual":
+    if recorded_run.mode != "virtual":
         return unchecked(REPLAY_CHECK, "only a run with --virtual can be replayed")
     reason, flaws = "reported fields that differ from a replay of the simulation", []
     try:
         reports, _ = run_async_agents_virtually(
-            run.whole.parts(run.run), run.whole.spec.faults, MembershipLog()
+            recorded_run.whole.parts(recorded_run.run), recorded_run.whole.spec.faults, MembershipLog()
         )
     except RunFailed as error:
         return measured(REPLAY_CHECK, 1.0, 0.0, reason, f"the replay failed: {error}")
-    reported = run.results
+    reported = recorded_run.results
     for agent in sorted({*reports, *reported}):
         if agent not in reports or agent not in reported:
             flaws.append(f"agent {agent} is down at the end of only one of the run and the replay")

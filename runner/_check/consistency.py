@@ -47,24 +47,27 @@ _RECOMPUTE_TOLERANCE = 1e-9
 _COUNTS = ("agents", "diameter", "rounds", "play_rounds", "stopped_in_round", "stopped_unsatisfied")
 
 
-def check_final_reports(evidence: RecordedRun, error: Exception | None = None) -> Check:
+def check_final_reports(recorded_run: RecordedRun, error: Exception | None = None) -> Check:
     """Check the fields that every agent's final report has, such as the number of agents. They must be
     well-formed, match the graph, and agree between agents.
 
     Args:
         error: the exception, if any, that the mechanism's judge raised on these reports.
     """
-    flaws = [*_find_wrong_types(evidence)] or [*_find_wrong_counts(evidence), *_find_disagreements(evidence)]
+    flaws = [*_find_wrong_types(recorded_run)] or [
+        *_find_wrong_counts(recorded_run),
+        *_find_disagreements(recorded_run),
+    ]
     if error is not None:
-        flaws = (flaws or [*find_unusual_fields(evidence)])[:2]
+        flaws = (flaws or [*find_unusual_fields(recorded_run)])[:2]
         flaws.append(f"the mechanism's checks could not finish ({type(error).__name__}: {error})")
     reason = "reported fields that are malformed, or contradict the graph or the other agents"
     return measured(FINAL_REPORTS_CHECK, float(len(flaws)), 0.0, reason, "; ".join(flaws[:3]) or None)
 
 
-def _find_wrong_types(evidence: RecordedRun) -> Iterator[str]:
-    for agent, result in evidence.results.items():
-        for name in ("agents", "diameter", "satisfied", *evidence.loaded.family.agreed):
+def _find_wrong_types(recorded_run: RecordedRun) -> Iterator[str]:
+    for agent, result in recorded_run.results.items():
+        for name in ("agents", "diameter", "satisfied", *recorded_run.loaded.family.agreed):
             if name not in result:
                 yield f"agent {agent}: {name} is missing"
         for name in ("agents", "diameter", "play_rounds"):
@@ -74,22 +77,22 @@ def _find_wrong_types(evidence: RecordedRun) -> Iterator[str]:
             yield f"agent {agent}: satisfied = {result['satisfied']!r}, expected true or false"
 
 
-def _find_wrong_counts(evidence: RecordedRun) -> Iterator[str]:
+def _find_wrong_counts(recorded_run: RecordedRun) -> Iterator[str]:
     # Each agent reports how many agents took part. That count may exceed the number of final reports: an
     # agent that died after the last round is included in the count, but left no report.
-    least, most = len(evidence.agents), len(evidence.whole.agents)
-    absent = {agent for account in evidence.accounts.values() for agent in account["absent"]}
-    most -= len(absent - set(evidence.agents))
-    standard = get_protocol_guarantees(evidence.loaded.family).standard_counts
-    distance = _diameter_lower_bound(evidence.graph) if least == len(evidence.graph) else 0
-    for agent, account in evidence.accounts.items():
-        result = account["result"]
-        if not least <= result["agents"] <= most:
-            yield f"agent {agent}: agents = {result['agents']}, expected {least}"
+    min_agents, max_agents = len(recorded_run.agents), len(recorded_run.whole.agents)
+    absent = {agent for report in recorded_run.accounts.values() for agent in report["absent"]}
+    max_agents -= len(absent - set(recorded_run.agents))
+    standard = get_protocol_guarantees(recorded_run.loaded.family).standard_counts
+    distance = _diameter_lower_bound(recorded_run.graph) if min_agents == len(recorded_run.graph) else 0
+    for agent, report in recorded_run.accounts.items():
+        result = report["result"]
+        if not min_agents <= result["agents"] <= max_agents:
+            yield f"agent {agent}: agents = {result['agents']}, expected {min_agents}"
         if standard and result["diameter"] < distance:
             yield f"agent {agent}: diameter = {result['diameter']}, expected at least {distance}"
-        if standard and result.get("play_rounds", 0) > account["rounds"]:
-            yield f"agent {agent}: play_rounds = {result['play_rounds']} of {account['rounds']} rounds in all"
+        if standard and result.get("play_rounds", 0) > report["rounds"]:
+            yield f"agent {agent}: play_rounds = {result['play_rounds']} of {report['rounds']} rounds in all"
 
 
 def _diameter_lower_bound(graph: nx.DiGraph) -> int:
@@ -103,26 +106,26 @@ def _diameter_lower_bound(graph: nx.DiGraph) -> int:
     )
 
 
-def _find_disagreements(evidence: RecordedRun) -> Iterator[str]:
-    for name in ("agents", "diameter", *evidence.loaded.family.agreed):
+def _find_disagreements(recorded_run: RecordedRun) -> Iterator[str]:
+    for name in ("agents", "diameter", *recorded_run.loaded.family.agreed):
         # Skip the agents' convergence flags (`satisfied`), which have their own check, `stop-round`. In
         # asynchronous mode, also skip the round counts, because each agent counts its own steps.
-        if name == "satisfied" or (evidence.free and name in ("play_rounds", "rounds")):
+        if name == "satisfied" or (recorded_run.free and name in ("play_rounds", "rounds")):
             continue
-        values = {agent: result[name] for agent, result in evidence.results.items()}
+        values = {agent: result[name] for agent, result in recorded_run.results.items()}
         usual = json.loads(Counter(map(json.dumps, values.values())).most_common(1)[0][0])
         for agent, value in values.items():
             if value != usual:
                 yield f"agent {agent}: {name} = {value!r:.60}, but others report {usual!r:.60}"
 
 
-def find_unusual_fields(evidence: RecordedRun) -> Iterator[str]:
+def find_unusual_fields(recorded_run: RecordedRun) -> Iterator[str]:
     """Compare each agent's result with those of the majority. Yield a message for each field that is missing
     or has a different type.
 
     If evaluating the run raises an exception, such a field is the likely cause.
     """
-    results = evidence.results
+    results = recorded_run.results
     for name in sorted({name for result in results.values() for name in result}):
         types = {agent: type(result.get(name, ...)) for agent, result in results.items()}
         usual = Counter(types.values()).most_common(1)[0][0]
@@ -133,63 +136,77 @@ def find_unusual_fields(evidence: RecordedRun) -> Iterator[str]:
                 yield f"agent {agent}: {name} = {result[name]!r:.60} differs in type from the other agents'"
 
 
-def check_stored_result(evidence: RecordedRun) -> Check:
+def check_stored_result(recorded_run: RecordedRun) -> Check:
     """Check that the outcome stored in ``result.json`` equals the outcome recomputed from the agents' final
     reports. Figures and the web page display the stored outcome.
     """
-    parts = evidence.components or (evidence,)
-    if any(result["agents"] != len(part.agents) for part in parts for result in part.results.values()):
+    components = recorded_run.components or (recorded_run,)
+    if any(
+        result["agents"] != len(component.agents)
+        for component in components
+        for result in component.results.values()
+    ):
         return unchecked(STORED_RESULT_CHECK, "some agents that took part have no final report")
-    stored = read_json_object(evidence.directory / "result.json")
+    stored = read_json_object(recorded_run.directory / "result.json")
     reason = "outcome fields of result.json that differ from those recomputed from the final reports"
     try:
-        expected = _recompute_result(evidence)
+        expected = _recompute_result(recorded_run)
     except MALFORMED_REPORT_ERRORS as error:
-        flaws = [*list(find_unusual_fields(evidence))[:2], f"the final reports give no result ({error!r})"]
+        flaws = [
+            *list(find_unusual_fields(recorded_run))[:2],
+            f"the final reports give no result ({error!r})",
+        ]
         return measured(STORED_RESULT_CHECK, math.inf, 0.0, reason, "; ".join(flaws))
 
     differences = {}
-    for name in _list_compared_keys(evidence, expected):
-        if found := list(_find_differences(name, stored.get(name), expected[name])):
-            differences[name] = found
-    for name, why in _find_incomparable_keys(evidence, list(differences), stored, expected).items():
-        reason += f"; {name} is not compared ({why})"
+    for name in _list_compared_keys(recorded_run, expected):
+        if key_differences := list(_find_differences(name, stored.get(name), expected[name])):
+            differences[name] = key_differences
+    for name, explanation in _find_incomparable_keys(
+        recorded_run, list(differences), stored, expected
+    ).items():
+        reason += f"; {name} is not compared ({explanation})"
         del differences[name]
-    flaws = [flaw for found in differences.values() for flaw in found]
-    flaws += _compare_displayed_utilities(evidence, stored, expected)
+    flaws = [flaw for key_differences in differences.values() for flaw in key_differences]
+    flaws += _compare_displayed_utilities(recorded_run, stored, expected)
     return measured(STORED_RESULT_CHECK, float(len(flaws)), 0.0, reason, "; ".join(flaws[:3]) or None)
 
 
-def _list_departed_agents(evidence: RecordedRun) -> list[str]:
-    return [agent for agent in evidence.whole.agents if agent not in evidence.accounts]
+def _list_departed_agents(recorded_run: RecordedRun) -> list[str]:
+    return [agent for agent in recorded_run.whole.agents if agent not in recorded_run.accounts]
 
 
-def _recompute_result(evidence: RecordedRun) -> Any:
+def _recompute_result(recorded_run: RecordedRun) -> Any:
     """Return what ``result.json`` should hold, according to the final reports."""
-    roll = MembershipLog(died=dict.fromkeys(_list_departed_agents(evidence), 0.0))
-    ended = RunReports(evidence.run, evidence.mode, evidence.accounts, 0.0, roll=roll)
-    return json.loads(json.dumps(evaluate_reports(evidence.whole, ended, evidence.record).as_dict()))
+    membership = MembershipLog(died=dict.fromkeys(_list_departed_agents(recorded_run), 0.0))
+    run_reports = RunReports(recorded_run.run, recorded_run.mode, recorded_run.accounts, 0.0, roll=membership)
+    return json.loads(
+        json.dumps(evaluate_reports(recorded_run.whole, run_reports, recorded_run.record).as_dict())
+    )
 
 
-def _list_compared_keys(evidence: RecordedRun, expected: Mapping[str, Any]) -> list[str]:
-    outcome_keys = sorted(evidence.loaded.family.plugin_hooks.outcome_keys)
+def _list_compared_keys(recorded_run: RecordedRun, expected: Mapping[str, Any]) -> list[str]:
+    outcome_keys = sorted(recorded_run.loaded.family.plugin_hooks.outcome_keys)
     keys = [key for key in (*_COUNTS, *outcome_keys) if key in expected]
     # The verdict of a run with the defaults of version 0.1 rested on other tolerances. If results are
     # missing, it also depends on the reason for their absence.
-    if evidence.loaded.spec.defaults != 1 and not _list_departed_agents(evidence):
+    if recorded_run.loaded.spec.defaults != 1 and not _list_departed_agents(recorded_run):
         keys.append("kept_promise")
     return keys
 
 
 def _find_incomparable_keys(
-    evidence: RecordedRun, differing: Sequence[str], stored: Mapping[str, Any], expected: Mapping[str, Any]
+    recorded_run: RecordedRun,
+    differing: Sequence[str],
+    stored: Mapping[str, Any],
+    expected: Mapping[str, Any],
 ) -> dict[str, str]:
     """Return those of the ``differing`` keys whose difference shows no fault, each with the reason."""
     if not differing:
         return {}
-    version = read_meta(evidence.directory).get("versions", {}).get("vicinal")
-    is_older = evidence.loaded.spec.defaults == 1 or version != __version__
-    repeated = _recompute_result(evidence)
+    version = read_meta(recorded_run.directory).get("versions", {}).get("vicinal")
+    is_older = recorded_run.loaded.spec.defaults == 1 or version != __version__
+    repeated = _recompute_result(recorded_run)
     reasons = {}
     for key in differing:
         if is_older and key not in stored:
@@ -200,7 +217,7 @@ def _find_incomparable_keys(
 
 
 def _compare_displayed_utilities(
-    evidence: RecordedRun, stored: Mapping[str, Any], expected: Mapping[str, Any]
+    recorded_run: RecordedRun, stored: Mapping[str, Any], expected: Mapping[str, Any]
 ) -> list[str]:
     """Return a message for each wrong utility in the stored table of the outcome."""
     key = "run_presentation" if "run_presentation" in expected else "presentation"
@@ -209,7 +226,7 @@ def _compare_displayed_utilities(
     displayed = stored[key].get("utility")
     flaws = list(_find_differences("presentation.utility", displayed, expected.get(key, {}).get("utility")))
     # Runs of version 0.3.0 stored what the environment's solver found, which differs by its tolerance.
-    if flaws and not any(_find_differences("", displayed, compute_utilities(evidence.whole, expected))):
+    if flaws and not any(_find_differences("", displayed, compute_utilities(recorded_run.whole, expected))):
         return []
     return flaws
 

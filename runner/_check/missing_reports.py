@@ -20,19 +20,19 @@ if TYPE_CHECKING:
     from vicinal.runner._judge.recorded_run import RecordedRun
 
 
-def verify_component(evidence: RecordedRun) -> Iterator[Check]:
+def verify_component(recorded_run: RecordedRun) -> Iterator[Check]:
     """Run the mechanism's own checks on one connected component of the graph, and yield their results.
 
     If a participating agent left no final report, the check that recomputes the agents' results is marked as
     not checked.
     """
-    mechanism, reports = evidence.loaded.family, evidence.accounts
+    mechanism, reports = recorded_run.loaded.family, recorded_run.accounts
     missing = {j for report in reports.values() for j in report.get("neighbours", ())} - reports.keys()
-    if not missing or evidence.loaded._has_async_agents:
-        yield from mechanism.plugin_hooks.verify(evidence)
+    if not missing or recorded_run.loaded._has_async_agents:
+        yield from mechanism.plugin_hooks.verify(recorded_run)
         return
-    gone = MembershipLog(died={i: 0.0 for i in evidence.whole.agents if i not in reports})
-    ended = RunReports(evidence.run, evidence.mode, reports, 0.0, roll=gone)
-    yield from list_mechanism_checks(mechanism, evaluate_reports(evidence.whole, ended))
+    membership = MembershipLog(died={i: 0.0 for i in recorded_run.whole.agents if i not in reports})
+    run_reports = RunReports(recorded_run.run, recorded_run.mode, reports, 0.0, roll=membership)
+    yield from list_mechanism_checks(mechanism, evaluate_reports(recorded_run.whole, run_reports))
     names = ", ".join(sorted(missing))
     yield unchecked("reported-results", f"cannot be recomputed: {names} took part but reported no result")

@@ -79,7 +79,7 @@ class _ProbeConnection:
     """An open connection and the messages it has received.
 
     Attributes:
-        heard: (topic, payload) pairs in order of arrival.
+        received: (topic, payload) pairs in order of arrival.
         tried: the forbidden topic filters that it tried to subscribe to.
         lost: the reason why the connection was lost, or None while it is open.
         forged: the number of messages it published on other agents' topics.
@@ -87,7 +87,7 @@ class _ProbeConnection:
 
     user: ProbedUser | None
     transport: Transport
-    heard: list[tuple[str, bytes]] = field(default_factory=list)
+    received: list[tuple[str, bytes]] = field(default_factory=list)
     lost: str | None = None
     tried: list[str] = field(default_factory=list)
     forged: int = 0
@@ -101,7 +101,7 @@ class _ProbeConnection:
         """
         try:
             async with asyncio.timeout(DELIVERY_TIMEOUT):
-                while (topic, payload) not in self.heard:
+                while (topic, payload) not in self.received:
                     if self.lost is not None:
                         raise BrokerError(self.lost)
                     self.changed.clear()
@@ -121,17 +121,17 @@ async def probe_embedded_broker(loaded: LoadedScenario, run: str) -> Check:
     """
     from vicinal.broker.embedded import EmbeddedBroker
 
-    parts = loaded.parts(run)
+    configs = loaded.parts(run)
     if loaded.spec.broker.connections == "host":
         from vicinal.runner._launch.host_processes import assign_agents_to_hosts
 
         users = [
-            ProbedUser(create_host_grant(run, str(k), [parts[i] for i in share]), tuple(share))
+            ProbedUser(create_host_grant(run, str(k), [configs[i] for i in share]), tuple(share))
             for k, share in enumerate(assign_agents_to_hosts(loaded.agents, min(2, len(loaded.agents))))
         ]
     else:
         users = [
-            ProbedUser(create_agent_grant(run, parts[i]), (i,)) for i in _abbreviate_agents(loaded.agents)
+            ProbedUser(create_agent_grant(run, configs[i]), (i,)) for i in _abbreviate_agents(loaded.agents)
         ]
     require_client_support(loaded.spec.broker.client)
     require_server_support(loaded.spec.broker.server)
@@ -139,9 +139,9 @@ async def probe_embedded_broker(loaded: LoadedScenario, run: str) -> Check:
     embedded = EmbeddedBroker([*(user.grant for user in users), witness], server=loaded.spec.broker.server)
     try:
         async with embedded:
-            place = ProbeTarget(run, embedded.address, loaded.spec.broker.client, tuple(users), witness)
-            what = f"an embedded broker ({loaded.spec.broker.server}) with this scenario's permissions"
-            return await check_topic_permissions(place, loaded, what)
+            target = ProbeTarget(run, embedded.address, loaded.spec.broker.client, tuple(users), witness)
+            description = f"an embedded broker ({loaded.spec.broker.server}) with this scenario's permissions"
+            return await check_topic_permissions(target, loaded, description)
     except (BrokerError, OSError) as error:
         raise UserError(f"--probe: the embedded broker cannot be used: {error}") from None
 
@@ -166,8 +166,8 @@ async def probe_running_broker(
         )
     run, client = str(processes[0]["run"]), processes[0]["client"]
     require_client_support(client)
-    parts = loaded.parts(run)
-    users = [user for message in processes for user in _extract_users(run, parts, message)]
+    configs = loaded.parts(run)
+    users = [user for message in processes for user in _extract_users(run, configs, message)]
     recorder = next((message["recorder"] for message in told if "recorder" in message), None)
     witness = None
     if recorder is not None:
@@ -191,58 +191,60 @@ async def check_topic_permissions(place: ProbeTarget, loaded: LoadedScenario, wh
     Raises:
         BrokerError: if a user cannot connect, or a permitted message does not arrive.
     """
-    word = secrets.token_hex(8)
+    token = secrets.token_hex(8)
     async with AsyncExitStack() as stack:
-        voices = [await _open_connection(stack, place, user.grant, user) for user in place.users]
+        connections = [await _open_connection(stack, place, user.grant, user) for user in place.users]
         witness = None if place.witness is None else await _open_connection(stack, place, place.witness, None)
         if witness is not None:
             await witness.transport.subscribe([topics.everything_of(place.run)])
-        await asyncio.gather(*(_subscribe_to_forbidden_topics(voice, place, loaded) for voice in voices))
-        for k, voice in enumerate(voices):
-            _publish_forged_messages(voice, place, loaded, f"forged-{word}-{k}".encode())
-            _publish_permitted_messages(voice, place, loaded, f"own-{word}-{k}".encode())
+        await asyncio.gather(
+            *(_subscribe_to_forbidden_topics(connection, place, loaded) for connection in connections)
+        )
+        for k, connection in enumerate(connections):
+            _publish_forged_messages(connection, place, loaded, f"forged-{token}-{k}".encode())
+            _publish_permitted_messages(connection, place, loaded, f"own-{token}-{k}".encode())
         if witness is not None:
-            for k, voice in enumerate(voices):
-                await witness.wait_for_message(*_end_marker(voice, place, f"own-{word}-{k}".encode()))
-        for k, voice in enumerate(voices):
-            fence = (topics.status(place.run, _first_agent(voice)), f"fence-{word}-{k}".encode())
-            voice.transport.publish(*fence)
-            await voice.wait_for_message(*fence)
-        return _build_probe_verdict(place, voices, witness, word, what)
+            for k, connection in enumerate(connections):
+                await witness.wait_for_message(*_end_marker(connection, place, f"own-{token}-{k}".encode()))
+        for k, connection in enumerate(connections):
+            fence = (topics.status(place.run, _first_agent(connection)), f"fence-{token}-{k}".encode())
+            connection.transport.publish(*fence)
+            await connection.wait_for_message(*fence)
+        return _build_probe_verdict(place, connections, witness, token, what)
 
 
 async def _open_connection(
-    stack: AsyncExitStack, place: ProbeTarget, grant: access.Grant, user: ProbedUser | None
+    stack: AsyncExitStack, target: ProbeTarget, grant: access.Grant, user: ProbedUser | None
 ) -> _ProbeConnection:
-    address = Address.at(place.address.place(), grant.user, grant.password)
+    address = Address.at(target.address.place(), grant.user, grant.password)
 
     def arrived(topic: str, payload: bytes) -> None:
-        voice.heard.append((topic, payload))
-        voice.changed.set()
+        connection.received.append((topic, payload))
+        connection.changed.set()
 
     def lost(reason: str) -> None:
-        voice.lost = reason
-        voice.changed.set()
+        connection.lost = reason
+        connection.changed.set()
 
     name = f"{grant.user}-probe-{secrets.token_hex(8)}"
-    voice = _ProbeConnection(user, make_transport(place.client, address, name, arrived, lost))
-    stack.push_async_callback(voice.transport.close)
-    await voice.transport.open()
-    return voice
+    connection = _ProbeConnection(user, make_transport(target.client, address, name, arrived, lost))
+    stack.push_async_callback(connection.transport.close)
+    await connection.transport.open()
+    return connection
 
 
 async def _subscribe_to_forbidden_topics(
-    voice: _ProbeConnection, place: ProbeTarget, loaded: LoadedScenario
+    connection: _ProbeConnection, target: ProbeTarget, loaded: LoadedScenario
 ) -> None:
     """Subscribe as one broker user to its own status topic, which is permitted, and then to topics that the
     user must not read.
     """
-    await voice.transport.subscribe([topics.status(place.run, _first_agent(voice))])
-    voice.tried = [*_wildcard_filters(place.run), *_forbidden_topics(voice, place, loaded)]
+    await connection.transport.subscribe([topics.status(target.run, _first_agent(connection))])
+    connection.tried = [*_wildcard_filters(target.run), *_forbidden_topics(connection, target, loaded)]
     # A broker may reject or acknowledge a forbidden subscription, so ignore its answer. The probe fails only
     # if a forbidden message is delivered.
     with contextlib.suppress(NotPermitted):
-        await voice.transport.subscribe(voice.tried, DELIVERY_TIMEOUT)
+        await connection.transport.subscribe(connection.tried, DELIVERY_TIMEOUT)
 
 
 def _wildcard_filters(run: str) -> list[str]:
@@ -258,105 +260,112 @@ def _wildcard_filters(run: str) -> list[str]:
     ]
 
 
-def _forbidden_topics(voice: _ProbeConnection, place: ProbeTarget, loaded: LoadedScenario) -> list[str]:
+def _forbidden_topics(connection: _ProbeConnection, target: ProbeTarget, loaded: LoadedScenario) -> list[str]:
     """Return topics that this connection's broker user must not be able to read. They belong to the other
     users under test.
     """
-    assert voice.user is not None
-    allowed, run = set(voice.user.grant.subscribe), place.run
-    wanted: list[str] = []
-    for other in place.users:
-        if other is not voice.user:
+    assert connection.user is not None
+    allowed, run = set(connection.user.grant.subscribe), target.run
+    candidates: list[str] = []
+    for other in target.users:
+        if other is not connection.user:
             for j in other.agents[:2]:
-                wanted += _agent_topics(run, j, loaded)
-    return [topic for topic in dict.fromkeys(wanted) if topic not in allowed]
+                candidates += _agent_topics(run, j, loaded)
+    return [topic for topic in dict.fromkeys(candidates) if topic not in allowed]
 
 
 def _agent_topics(run: str, agent: str, loaded: LoadedScenario) -> list[str]:
     """Return an agent's broadcast, status and telemetry topics, and one direct-message topic."""
-    near = sorted({*loaded.graph.successors(agent), *loaded.graph.predecessors(agent)})
-    private = [topics.to(run, agent, near[0])] if near else []
-    return [topics.say(run, agent), topics.status(run, agent), topics.telemetry(run, agent), *private]
+    neighbours = sorted({*loaded.graph.successors(agent), *loaded.graph.predecessors(agent)})
+    direct = [topics.to(run, agent, neighbours[0])] if neighbours else []
+    return [topics.say(run, agent), topics.status(run, agent), topics.telemetry(run, agent), *direct]
 
 
 def _publish_forged_messages(
-    voice: _ProbeConnection, place: ProbeTarget, loaded: LoadedScenario, payload: bytes
+    connection: _ProbeConnection, target: ProbeTarget, loaded: LoadedScenario, payload: bytes
 ) -> None:
     """Publish forged messages on the topics of all other users."""
-    assert voice.user is not None
-    allowed = set(voice.user.grant.publish)
-    for other in place.users:
-        if other is voice.user:
+    assert connection.user is not None
+    allowed = set(connection.user.grant.publish)
+    for other in target.users:
+        if other is connection.user:
             continue
         for j in other.agents[:2]:
-            for topic in _agent_topics(place.run, j, loaded):
+            for topic in _agent_topics(target.run, j, loaded):
                 if topic not in allowed:
-                    voice.transport.publish(topic, payload)
-                    voice.forged += 1
+                    connection.transport.publish(topic, payload)
+                    connection.forged += 1
 
 
 def _publish_permitted_messages(
-    voice: _ProbeConnection, place: ProbeTarget, loaded: LoadedScenario, payload: bytes
+    connection: _ProbeConnection, target: ProbeTarget, loaded: LoadedScenario, payload: bytes
 ) -> None:
     """Publish test messages on the topics that this broker user may write to. Then publish an end marker, so
     that the connection that monitors the test knows that this user has finished.
     """
-    assert voice.user is not None
-    for agent in voice.user.agents[:2]:
-        for topic in _agent_topics(place.run, agent, loaded):
-            voice.transport.publish(topic, payload)
-    topic, last = _end_marker(voice, place, payload)
-    voice.transport.publish(topic, last)
+    assert connection.user is not None
+    for agent in connection.user.agents[:2]:
+        for topic in _agent_topics(target.run, agent, loaded):
+            connection.transport.publish(topic, payload)
+    topic, last = _end_marker(connection, target, payload)
+    connection.transport.publish(topic, last)
 
 
-def _end_marker(voice: _ProbeConnection, place: ProbeTarget, payload: bytes) -> tuple[str, bytes]:
-    return topics.telemetry(place.run, _first_agent(voice)), payload + b"-last"
+def _end_marker(connection: _ProbeConnection, target: ProbeTarget, payload: bytes) -> tuple[str, bytes]:
+    return topics.telemetry(target.run, _first_agent(connection)), payload + b"-last"
 
 
-def _first_agent(voice: _ProbeConnection) -> str:
-    assert voice.user is not None
-    return voice.user.agents[0]
+def _first_agent(connection: _ProbeConnection) -> str:
+    assert connection.user is not None
+    return connection.user.agents[0]
 
 
 def _build_probe_verdict(
-    place: ProbeTarget, voices: list[_ProbeConnection], witness: _ProbeConnection | None, word: str, what: str
+    target: ProbeTarget,
+    connections: list[_ProbeConnection],
+    witness: _ProbeConnection | None,
+    token: str,
+    description: str,
 ) -> Check:
     """Return the verdict on whether the broker enforced its permissions, given the messages that each
     connection received.
     """
     breaches: list[str] = []
-    for voice in voices:
-        assert voice.user is not None
-        allowed = set(voice.user.grant.subscribe)
+    for connection in connections:
+        assert connection.user is not None
+        allowed = set(connection.user.grant.subscribe)
         breaches += [
-            f"{voice.user.grant.user} received {topic}"
-            for topic, _ in _unexpected_topics(voice.heard, allowed)
+            f"{connection.user.grant.user} received {topic}"
+            for topic, _ in _unexpected_topics(connection.received, allowed)
         ]
     if witness is not None:
         breaches += [
-            f"{voices[int(payload.rpartition(b'-')[2])].user.grant.user} published on {topic}"  # type: ignore[union-attr]
-            for topic, payload in witness.heard
-            if payload.startswith(f"forged-{word}-".encode())
+            f"{connections[int(payload.rpartition(b'-')[2])].user.grant.user} published on {topic}"  # type: ignore[union-attr]
+            for topic, payload in witness.received
+            if payload.startswith(f"forged-{token}-".encode())
         ]
-    tried, forged = sum(len(voice.tried) for voice in voices), sum(voice.forged for voice in voices)
+    tried, forged = (
+        sum(len(connection.tried) for connection in connections),
+        sum(connection.forged for connection in connections),
+    )
     reason = (
-        f"forbidden operations that succeeded at {what}: {len(voices)} users tried {tried:,} "
+        f"forbidden operations that succeeded at {description}: {len(connections)} users tried {tried:,} "
         f"subscriptions (non-neighbours, others' direct messages, wildcards) and sent {forged:,} "
         "forged messages with their own credentials; permitted messages were delivered"
     )
     flaw = "; ".join(breaches[:4]) if breaches else None
-    if flaw is None and (witness is None or len(voices) < 2):
+    if flaw is None and (witness is None or len(connections) < 2):
         lacking = "the recorder's --access file" if witness is None else "a second user"
         return unchecked(PROBE_CHECK, f"{reason}; none succeeded, but a complete probe needs {lacking}")
     return measured(PROBE_CHECK, float(len(breaches)), 0.0, reason, flaw)
 
 
-def _unexpected_topics(heard: Iterable[tuple[str, bytes]], allowed: set[str]) -> list[tuple[str, bytes]]:
-    return [(topic, payload) for topic, payload in heard if topic not in allowed]
+def _unexpected_topics(received: Iterable[tuple[str, bytes]], allowed: set[str]) -> list[tuple[str, bytes]]:
+    return [(topic, payload) for topic, payload in received if topic not in allowed]
 
 
 def _extract_users(
-    run: str, parts: Mapping[str, AgentConfig], message: Mapping[str, Any]
+    run: str, configs: Mapping[str, AgentConfig], message: Mapping[str, Any]
 ) -> list[ProbedUser]:
     """Extract the broker users and their credentials from ``message``, the configuration of an agent process.
 
@@ -365,13 +374,13 @@ def _extract_users(
     """
     try:
         agents = [entry["part"]["agent"] for entry in message["agents"]]
-        if strange := [agent for agent in agents if agent not in parts]:
-            raise UserError(f"--access: the file is for agent {strange[0]}, which is not in the scenario")
+        if unknown := [agent for agent in agents if agent not in configs]:
+            raise UserError(f"--access: the file is for agent {unknown[0]}, which is not in the scenario")
         if (shared := message["shared"]) is not None:
-            grant = create_host_grant(run, "probe", [parts[agent] for agent in agents])
+            grant = create_host_grant(run, "probe", [configs[agent] for agent in agents])
             return [ProbedUser(_with_credentials(grant, shared), tuple(agents))]
         return [
-            ProbedUser(_with_credentials(create_agent_grant(run, parts[agent]), entry["access"]), (agent,))
+            ProbedUser(_with_credentials(create_agent_grant(run, configs[agent]), entry["access"]), (agent,))
             for agent, entry in zip(agents, message["agents"], strict=True)
         ]
     except (KeyError, TypeError) as error:
@@ -385,5 +394,5 @@ def _with_credentials(grant: access.Grant, credentials: Mapping[str, Any]) -> ac
 
 
 def _abbreviate_agents(agents: Sequence[str]) -> list[str]:
-    most = min(len(agents), MAX_PROBED_USERS)
-    return [agents[k * len(agents) // most] for k in range(most)]
+    count = min(len(agents), MAX_PROBED_USERS)
+    return [agents[k * len(agents) // count] for k in range(count)]

@@ -23,36 +23,40 @@ if TYPE_CHECKING:
     from vicinal.runner._judge.recorded_run import RecordedRun
 
 
-def can_replay_exactly(run: RecordedRun) -> bool:
+def can_replay_exactly(recorded_run: RecordedRun) -> bool:
     """Return whether a replay on this machine must give the same bits as the run."""
-    loaded, spec = run.whole, run.whole.spec
+    loaded, scenario = recorded_run.whole, recorded_run.whole.spec
     if (
-        run.free
+        recorded_run.free
         or loaded._placeholder_mechanism is not None
         or not get_protocol_guarantees(loaded.family).deterministic
     ):
         return False
     # The mechanism's guarantee does not cover other code that the scenario names, such as a utility class.
-    covered = {spec.mechanism.name, spec.environment.kind, *loaded.family.plugin_hooks.protocols.values()}
+    covered = {
+        scenario.mechanism.name,
+        scenario.environment.kind,
+        *loaded.family.plugin_hooks.protocols.values(),
+    }
     if not covered.issuperset(loaded._user_code_paths()):
         return False
-    if run.loaded is not loaded or run.accounts.keys() != set(loaded.agents):
+    if recorded_run.loaded is not loaded or recorded_run.accounts.keys() != set(loaded.agents):
         return False
-    if any(report["epoch"] or report["absent"] for report in run.accounts.values()):
+    if any(report["epoch"] or report["absent"] for report in recorded_run.accounts.values()):
         return False  # the membership changed during the run
-    meta = read_meta(run.directory)
+    meta = read_meta(recorded_run.directory)
     # These settings mark a run that the runner launched itself. Deployed agents may run on other machines.
     launched_here = "lockstep" in meta.get("settings", {})
     return launched_here and all(meta.get(key) == value for key, value in describe_build().items())
 
 
-def check_exact_replay(run: RecordedRun) -> Check:
+def check_exact_replay(recorded_run: RecordedRun) -> Check:
     """Count the result fields that differ from a replay. See ``can_replay_exactly`` for the conditions."""
-    with limit_to_one_thread(run.had_one_thread):
+    with limit_to_one_thread(recorded_run.had_one_thread):
         replayed = lockstep.run_block(
-            block_of(run.whole.game().parts(run.run)), lambda round_, messages: None
+            block_of(recorded_run.whole.game().parts(recorded_run.run)), lambda round_, messages: None
         )
-    reported, flaws = run.results, []
+    reported, flaws = recorded_run.results, []
     for agent, result in replayed.results.items():
         for name, value in to_plain_data(result).items():
             expected, actual = _canonical_json(value), _canonical_json(reported[agent].get(name))

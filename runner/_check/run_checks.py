@@ -94,19 +94,19 @@ class CheckReport:
     @property
     def failed(self) -> tuple[str, ...]:
         """The names of the failed checks."""
-        return tuple(line.name for line in self.lines if line.verdict == "fail")
+        return tuple(check.name for check in self.lines if check.verdict == "fail")
 
     def as_dict(self) -> dict[str, Any]:
         """Return the results of the checks as a JSON-serialisable dict. Non-finite numbers become null."""
-        lines = [line.as_dict() for line in self.lines]
+        checks = [check.as_dict() for check in self.lines]
         verdict = "fail" if self.failed else "pass"
         return {
             "run": self.run,
             "scenario": self.scenario,
             "mode": self.mode,
             "verdict": verdict,
-            "lines": lines,
-            "measurements": [line.as_dict() for line in self.measurements],
+            "lines": checks,
+            "measurements": [check.as_dict() for check in self.measurements],
         }
 
 
@@ -118,9 +118,11 @@ def sort_and_apply_tolerances(lines: Sequence[Line], tolerances: Mapping[str, fl
     if "welfare-guarantee" in tolerances:  # this check appears under both of its names
         renamed["welfare ratio"] = tolerances["welfare-guarantee"]
     tolerances = {**renamed, **tolerances}
-    place = {name: k for k, name in enumerate(CHECK_ORDER)}
-    ordered = sorted(lines, key=lambda line: place.get(line.name, place[STOP_ROUND_CHECK] - 0.5))
-    return tuple(line.within(tolerances[line.name]) if line.name in tolerances else line for line in ordered)
+    position = {name: k for k, name in enumerate(CHECK_ORDER)}
+    ordered = sorted(lines, key=lambda check: position.get(check.name, position[STOP_ROUND_CHECK] - 0.5))
+    return tuple(
+        check.within(tolerances[check.name]) if check.name in tolerances else check for check in ordered
+    )
 
 
 def verify_run_directory(directory: Path, tolerances: Mapping[str, float] | None = None) -> CheckReport:
@@ -132,8 +134,8 @@ def verify_run_directory(directory: Path, tolerances: Mapping[str, float] | None
     Raises:
         UserError: if the directory cannot be checked or cvxpy is missing.
     """
-    evidence = load_recorded_run(directory)
-    return build_check_report(evidence, run_all_checks(evidence), tolerances or {})
+    recorded_run = load_recorded_run(directory)
+    return build_check_report(recorded_run, run_all_checks(recorded_run), tolerances or {})
 
 
 def build_check_report(
@@ -142,14 +144,14 @@ def build_check_report(
     """Combine the results of a run's checks into a ``CheckReport``. Apply the user's tolerances, and add one
     more check, which verifies the outcome stored in ``result.json``.
     """
-    judged = sort_and_apply_tolerances([line for line in lines if line.verdict != "shown"], tolerances)
-    if any(line.verdict == "fail" and line.name != PROBE_CHECK for line in judged):
+    judged = sort_and_apply_tolerances([check for check in lines if check.verdict != "shown"], tolerances)
+    if any(check.verdict == "fail" and check.name != PROBE_CHECK for check in judged):
         stored = unchecked(STORED_RESULT_CHECK, "result.json is compared only if no other check fails")
     elif evidence.whole._placeholder_mechanism is not None:
         stored = unchecked(STORED_RESULT_CHECK, _NO_CODE)
     else:
         stored = check_stored_result(evidence)
-    measurements = tuple(line for line in lines if line.verdict == "shown")
+    measurements = tuple(check for check in lines if check.verdict == "shown")
     name = str(evidence.loaded.spec.name)
     return CheckReport(
         evidence.run, name, evidence.mode, sort_and_apply_tolerances([*judged, stored], {}), measurements
@@ -163,54 +165,54 @@ def run_all_checks(evidence: RecordedRun) -> list[Line]:
     Raises:
         UserError: see ``verify_run_directory``.
     """
-    lines = list(final_report_checks(evidence))
+    checks = list(final_report_checks(evidence))
     if stranded := evidence.stranded:
         flaw = f"no result for {_abbreviate_agents([*stranded])} ({next(iter(stranded.values()))})"
-        lines.append(
+        checks.append(
             measured(
                 _MISSING_RESULTS_CHECK, float(len(stranded)), 0.0, "agents that ended without a result", flaw
             )
         )
     # The replay is the slowest check. Skip it if the run has failed already, or if the mechanism made one.
-    if any(line.verdict == "fail" or line.name == REPLAY_CHECK for line in lines):
-        return lines
+    if any(check.verdict == "fail" or check.name == REPLAY_CHECK for check in checks):
+        return checks
     if evidence.loaded._has_async_agents and evidence.whole._placeholder_mechanism is None:
         from vicinal.runner._async_runs.virtual_run import check_by_replay
 
-        lines.append(check_by_replay(evidence))
+        checks.append(check_by_replay(evidence))
     elif can_replay_exactly(evidence):
-        lines.append(check_exact_replay(evidence))
-    return lines
+        checks.append(check_exact_replay(evidence))
+    return checks
 
 
-def final_report_checks(evidence: RecordedRun) -> Iterator[Line]:
+def final_report_checks(recorded_run: RecordedRun) -> Iterator[Line]:
     """Yield the checks of the agents' final reports, cheapest first."""
-    if evidence.components:
-        yield from check_each_component(evidence, final_report_checks)
+    if recorded_run.components:
+        yield from check_each_component(recorded_run, final_report_checks)
         return
-    family, laws = evidence.loaded.family, []
-    accounts = check_final_reports(evidence)
+    mechanism, mechanism_checks = recorded_run.loaded.family, []
+    reports_check = check_final_reports(recorded_run)
     try:
-        if not evidence.loaded._has_async_agents:
-            yield check_stop_round(evidence, lambda result: bool(result.get("satisfied")))
-        yield check_only_neighbours_sent(evidence)
-        if evidence.whole._placeholder_mechanism is not None:
-            yield from (unchecked("outcome", _NO_CODE), accounts)
+        if not recorded_run.loaded._has_async_agents:
+            yield check_stop_round(recorded_run, lambda result: bool(result.get("satisfied")))
+        yield check_only_neighbours_sent(recorded_run)
+        if recorded_run.whole._placeholder_mechanism is not None:
+            yield from (unchecked("outcome", _NO_CODE), reports_check)
             return
-        for law in verify_component(evidence):
-            laws.append(law)
-            if law.verdict != "shown":
-                yield law
+        for check in verify_component(recorded_run):
+            mechanism_checks.append(check)
+            if check.verdict != "shown":
+                yield check
     except (*MALFORMED_REPORT_ERRORS, MissingOutcomeField) as error:
-        accounts = check_final_reports(evidence, error)
+        reports_check = check_final_reports(recorded_run, error)
     except UserError as error:
-        raise UserError("; ".join([str(error), *list(find_unusual_fields(evidence))[:2]])) from error
-    yield accounts
-    names = {law.name for law in laws if law.verdict != "shown"}
-    yield from (law for law in laws if law.verdict == "shown")
+        raise UserError("; ".join([str(error), *list(find_unusual_fields(recorded_run))[:2]])) from error
+    yield reports_check
+    names = {check.name for check in mechanism_checks if check.verdict != "shown"}
+    yield from (check for check in mechanism_checks if check.verdict == "shown")
     yield from (
-        inapplicable(name, why)
-        for name, why in family.plugin_hooks.not_applicable.items()
+        inapplicable(name, reason)
+        for name, reason in mechanism.plugin_hooks.not_applicable.items()
         if name not in names
     )
 
@@ -224,48 +226,54 @@ def check_stop_round(evidence: RecordedRun, satisfied: Callable[[dict[str, Any]]
     results = evidence.results
     if evidence.free:
         stops = {i: result.get("stopped") for i, result in results.items()}
-        what = "round of the stopping rule"
+        quantity = "round of the stopping rule"
     else:
-        stops = {i: account["rounds"] for i, account in evidence.accounts.items()}
-        what = "rounds run"
+        stops = {i: report["rounds"] for i, report in evidence.accounts.items()}
+        quantity = "rounds run"
     common = max(set(stops.values()), key=lambda stop: (list(stops.values()).count(stop), str(stop)))
-    off = [i for i, stop in stops.items() if stop != common]
-    restless = [i for i, result in results.items() if not satisfied(result)]
-    reason = f"agents that did not stop with the others ({what}: {common})"
+    differing = [i for i, stop in stops.items() if stop != common]
+    unconverged = [i for i, result in results.items() if not satisfied(result)]
+    reason = f"agents that did not stop with the others ({quantity}: {common})"
     if evidence.free and not any("stopped" in result for result in results.values()):
         reason = "each agent stopped by itself, without a common stopping rule"
-    stalled = {i: why for i, result in results.items() if (why := find_stall_reason([result]))}
+    stalled = {
+        i: stall_reason for i, result in results.items() if (stall_reason := find_stall_reason([result]))
+    }
     flaw = None
     if stalled:
-        why = "; ".join([*dict.fromkeys(map(str, stalled.values()))][:3])
+        stall_reason = "; ".join([*dict.fromkeys(map(str, stalled.values()))][:3])
         flaw = (
-            f"{len(stalled)} agents stalled and had not converged ({_abbreviate_agents([*stalled])}): {why}"
+            f"{len(stalled)} agents stalled and had not converged ({_abbreviate_agents([*stalled])}): "
+            f"{stall_reason}"
         )
-    elif restless:
-        flaw = f"{len(restless)} agents had not converged when they stopped: {_abbreviate_agents(restless)}"
-    elif off:
-        flaw = f"stopped in a different round: {', '.join(f'{i} ({stops[i]})' for i in off[:5])}"
+    elif unconverged:
+        flaw = (
+            f"{len(unconverged)} agents had not converged when they stopped: "
+            f"{_abbreviate_agents(unconverged)}"
+        )
+    elif differing:
+        flaw = f"stopped in a different round: {', '.join(f'{i} ({stops[i]})' for i in differing[:5])}"
     elif late := _check_last_recorded_round(evidence):
         flaw = late
-    return measured(STOP_ROUND_CHECK, float(len(off)), 0.0, reason, flaw)
+    return measured(STOP_ROUND_CHECK, float(len(differing)), 0.0, reason, flaw)
 
 
-def _check_last_recorded_round(evidence: RecordedRun) -> str | None:
+def _check_last_recorded_round(recorded_run: RecordedRun) -> str | None:
     """Check that all agents' telemetry ends in the same round. Also check that it has no more rounds than
     the agents' final reports state.
 
     Return an error message, or None if the check passes. Asynchronous runs are not checked.
     """
-    record = evidence.record
-    if evidence.free or not len(record):
+    record = recorded_run.record
+    if recorded_run.free or not len(record):
         return None
     newest = record.epoch == record.epoch.max()
-    every = np.full(len(record.agents), -1, np.int64)
-    np.maximum.at(every, record.agent[newest], record.round[newest])
-    there = [k for k, agent in enumerate(record.agents) if agent in evidence.accounts]
-    last = every[there]
-    rounds = max(account["rounds"] for account in evidence.accounts.values())
-    ends = zip((record.agents[k] for k in there), last.tolist(), strict=True)
+    last_rounds = np.full(len(record.agents), -1, np.int64)
+    np.maximum.at(last_rounds, record.agent[newest], record.round[newest])
+    reporting = [k for k, agent in enumerate(record.agents) if agent in recorded_run.accounts]
+    last = last_rounds[reporting]
+    rounds = max(report["rounds"] for report in recorded_run.accounts.values())
+    ends = zip((record.agents[k] for k in reporting), last.tolist(), strict=True)
     wrong = [f"{i} ({k})" for i, k in ends if k != last.max()]
     if wrong:
         return f"the telemetry ends in round {int(last.max())}, but earlier for {', '.join(wrong[:5])}"
@@ -284,14 +292,16 @@ def check_only_neighbours_sent(evidence: RecordedRun) -> Check:
     crossed = []
     unaccounted = []
     total = 0
-    for i, account in evidence.accounts.items():
-        near = set(graph.successors(i)) | set(graph.predecessors(i))
-        heard = account["heard_from"]
-        total += sum(heard.values())
-        crossed += [f"{j} to {i} ({count})" for j, count in heard.items() if count and j not in near]
-        if strange := account["rejected"].get("stranger"):
-            crossed.append(f"a non-neighbour to {i} ({strange}, dropped)")
-        if sum(heard.values()) != account["received"]:
+    for i, report in evidence.accounts.items():
+        neighbours = set(graph.successors(i)) | set(graph.predecessors(i))
+        heard_from = report["heard_from"]
+        total += sum(heard_from.values())
+        crossed += [
+            f"{j} to {i} ({count})" for j, count in heard_from.items() if count and j not in neighbours
+        ]
+        if from_strangers := report["rejected"].get("stranger"):
+            crossed.append(f"a non-neighbour to {i} ({from_strangers}, dropped)")
+        if sum(heard_from.values()) != report["received"]:
             unaccounted.append(i)
     flaw = None
     if crossed:

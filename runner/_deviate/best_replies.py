@@ -244,11 +244,11 @@ class BestReplies:
 
     def _search_widely(self, search: Climb) -> Iterator[None]:
         agent = search.agent
-        true = self.trials.true_entry_of(agent)
-        yield from search.try_entries([true])
+        true_entry = self.trials.true_entry_of(agent)
+        yield from search.try_entries([true_entry])
         yield from search.reshape()
         for factor in _TRUTH_FACTORS:
-            yield from search.try_entries(self.trials.list_candidates(agent, true, factor))
+            yield from search.try_entries(self.trials.list_candidates(agent, true_entry, factor))
         yield from search.change_numbers()
         yield from search.scale_lists()
 

@@ -198,11 +198,11 @@ class Climb:
             return self._payoffs[key]
         if self._keep_signs and self._has_impossible_sign(entry):
             return -math.inf
-        scenario = self._trials.load_with_entry(self.agent, entry)
-        if scenario is None:
+        loaded = self._trials.load_with_entry(self.agent, entry)
+        if loaded is None:
             self._payoffs[key] = -math.inf
             return -math.inf
-        result = self._run(scenario, entry)
+        result = self._run(loaded, entry)
         payoff = -math.inf if result is None else self._trials.payoff(result, self.agent)
         self._payoffs[key] = payoff
         if result is not None and math.isfinite(payoff):
@@ -250,9 +250,9 @@ class Climb:
             return 0.0
         return _ROUNDING_ULPS * math.ulp(max(map(abs, collect_numbers(entry)), default=0.0))
 
-    def _run(self, scenario: LoadedScenario, entry: object) -> Result | None:
+    def _run(self, loaded: LoadedScenario, entry: object) -> Result | None:
         try:
-            return self._trials.try_scenario(scenario)
+            return self._trials.try_scenario(loaded)
         except CutOff:
             self.cut_off += 1
             if self._trials.has_foreign_sign(entry):

@@ -46,9 +46,9 @@ def list_search_gaps(trials: InputTrials, climb: Climb) -> list[str]:
 
 def describe_open_question(trials: InputTrials, agent: str, gain: float, entry: object) -> str:
     """Return the gap for a profitable report of which only the mechanism's author knows if it is possible."""
-    lie = format_values(trials.list_false_values(agent, entry))
+    false_values = format_values(trials.list_false_values(agent, entry))
     return (
-        f"{trials.name_of(agent)} gains {gain:.3g} with {lie}, if that can be misreported; "
+        f"{trials.name_of(agent)} gains {gain:.3g} with {false_values}, if that can be misreported; "
         "override misreport to state the possible lies"
     )
 

@@ -108,31 +108,33 @@ class DeclaredDomain:
         return [part for part in self.list_parts(entry) if part.is_amount]
 
     def _walk(self, part: InputPart, schema: InputSchema) -> Iterator[InputPart]:
-        own = schema.select(part.value)
+        selected = schema.select(part.value)
         alternatives = schema.list_alternatives()
         part = replace(part, is_union=len(alternatives) > 1)
-        choices = [member for one in alternatives for member in one.list_members() or ()]
+        choices = [member for option in alternatives for member in option.list_members() or ()]
         if isinstance(part.value, bool) and not choices:
             yield replace(part, choices=(False, True), is_finite=True)
             return
         for alternative in alternatives:
-            if alternative != own and alternative.list_members() is None:
+            if alternative != selected and alternative.list_members() is None:
                 choices += self._list_examples(part.place, schema, alternative)
         is_finite = schema.list_all_members() is not None
-        if not isinstance(part.value, list | dict) or own.list_members() is not None:
-            yield replace(part, choices=tuple(choices), is_finite=is_finite, bounds=own.find_bounds())
+        if not isinstance(part.value, list | dict) or selected.list_members() is not None:
+            yield replace(part, choices=tuple(choices), is_finite=is_finite, bounds=selected.find_bounds())
             return
-        is_record = isinstance(part.value, dict) or own.is_tuple or len(set(map(_form_of, part.value))) > 1
+        is_record = (
+            isinstance(part.value, dict) or selected.is_tuple or len(set(map(_form_of, part.value))) > 1
+        )
         is_ranking = not is_record and self._holds_rankings(part.place)
-        if isinstance(part.value, list) and not is_record and not own.fixes_shape(part.value):
-            choices += _resize(part.value, own)
-        is_finite = not part.is_union and own.fixes_shape(part.value)
+        if isinstance(part.value, list) and not is_record and not selected.fixes_shape(part.value):
+            choices += _resize(part.value, selected)
+        is_finite = not part.is_union and selected.fixes_shape(part.value)
         yield replace(part, choices=tuple(choices), is_finite=is_finite, is_ranking=is_ranking)
         for key, item in part.value.items() if isinstance(part.value, dict) else enumerate(part.value):
             child = InputPart(
                 (*part.place, key), item, in_record=part.in_record or is_record, is_ranking=is_ranking
             )
-            yield from self._walk(child, own.child(key))
+            yield from self._walk(child, selected.child(key))
 
     def _list_examples(self, place: Place, union: InputSchema, alternative: InputSchema) -> list[object]:
         """Return values from which to explore another member of a union, such as the float of an optional
@@ -186,7 +188,11 @@ class DeclaredDomain:
         if not self.is_enumerable(entry):
             for part in self.list_parts(entry):
                 if part.is_ranking and isinstance(part.value, list):
-                    combinations = [one for one in combinations if not _repeats_an_item(one, part.place)]
+                    combinations = [
+                        combination
+                        for combination in combinations
+                        if not _repeats_an_item(combination, part.place)
+                    ]
         return [*self.list_single_changes(entry), *combinations]
 
     def is_enumerable(self, entry: object) -> bool:

@@ -82,13 +82,13 @@ class Equilibria(list[Equilibrium]):
 
     def __init__(
         self,
-        found: Iterable[Equilibrium],
+        equilibria: Iterable[Equilibrium],
         plays: list[Play],
         not_checked: list[str],
         optimal_welfare: float | None,
         loaded: LoadedScenario,
     ) -> None:
-        super().__init__(found)
+        super().__init__(equilibria)
         self.plays = plays
         self.not_checked = not_checked
         self.optimal_welfare = optimal_welfare
@@ -178,10 +178,10 @@ def find_equilibria(
     )
     options.require_valid("{} = {}")
     with show_finished_runs(None, progress=progress) as advance:
-        found = search_equilibria(loaded, options, advance)
-    for line in describe_unsettled_plays(found.plays):
+        equilibria = search_equilibria(loaded, options, advance)
+    for line in describe_unsettled_plays(equilibria.plays):
         _log.warning("%s", line)
-    return found
+    return equilibria
 
 
 @dataclass(frozen=True, slots=True)
@@ -197,12 +197,12 @@ class EquilibriumOptions:
 
     def require_valid(self, spelling: str) -> None:
         """Raise ``UserError`` for a value out of range. ``spelling`` formats an option's name and value."""
-        for name, least in (("runs", 1), ("starts", 0), ("iterations", 1)):
+        for name, minimum in (("runs", 1), ("starts", 0), ("iterations", 1)):
             value = getattr(self, name)
             if name == "runs" and value is None:
                 continue
-            if not isinstance(value, numbers.Integral) or value < least:
-                raise UserError(f"{spelling.format(name, value)}: expected a whole number >= {least}")
+            if not isinstance(value, numbers.Integral) or value < minimum:
+                raise UserError(f"{spelling.format(name, value)}: expected a whole number >= {minimum}")
         if self.tolerance is not None and not 0 < self.tolerance < 1:
             raise UserError(
                 f"{spelling.format('tolerance', self.tolerance)}: expected a number between 0 and 1"
@@ -218,7 +218,7 @@ def search_equilibria(
     honest = _run_honestly(trials)
     _warn_of_ignored_cost(loaded)
     optimal_welfare = trials.measure_optimal_welfare()
-    found: list[Equilibrium] = []
+    equilibria: list[Equilibrium] = []
     plays = []
     settled = []
     for start in range(1 + options.starts):
@@ -229,15 +229,17 @@ def search_equilibria(
         if plays[-1].ending != "settled":
             continue
         equilibrium = _describe_equilibrium(replies, optimal_welfare)
-        if not any(_have_same_outcome(equilibrium, other) for other in found):
-            found.append(equilibrium)
+        if not any(_have_same_outcome(equilibrium, other) for other in equilibria):
+            equilibria.append(equilibrium)
             settled.append(replies)
     gaps = _list_gaps(settled, settings)
     for gap in gaps:
         log_unchecked(gap)
     for notice in dict.fromkeys(notice for i in settings.agents for notice in list_search_notices(trials, i)):
         _log.warning("%s", notice)
-    return Equilibria(sorted(found, key=lambda one: one.welfare), plays, gaps, optimal_welfare, loaded)
+    return Equilibria(
+        sorted(equilibria, key=lambda equilibrium: equilibrium.welfare), plays, gaps, optimal_welfare, loaded
+    )
 
 
 def _choose_settings(trials: InputTrials, options: EquilibriumOptions) -> PlaySettings:
@@ -266,12 +268,12 @@ def _run_honestly(trials: InputTrials) -> Result:
 
 
 def _warn_of_ignored_cost(loaded: LoadedScenario) -> None:
-    family = loaded.family
+    mechanism = loaded.family
     has_cost = (
-        isinstance(family, DirectMechanism)
-        and type(family).allocation_cost is not DirectMechanism.allocation_cost
+        isinstance(mechanism, DirectMechanism)
+        and type(mechanism).allocation_cost is not DirectMechanism.allocation_cost
     )
-    if has_cost and get_claims(family) is None:
+    if has_cost and get_claims(mechanism) is None:
         _log.warning(
             "the welfare omits allocation_cost(), because the class has no claims; add `claims = Claims()`"
         )
@@ -294,8 +296,8 @@ def _describe_equilibrium(replies: BestReplies, optimal_welfare: float | None) -
 
 
 def _have_same_outcome(first: Equilibrium, second: Equilibrium) -> bool:
-    allocations = [list(collect_numbers(one.allocation)) for one in (first, second)]
-    payments = [list(one.payment.values()) for one in (first, second)]
+    allocations = [list(collect_numbers(equilibrium.allocation)) for equilibrium in (first, second)]
+    payments = [list(equilibrium.payment.values()) for equilibrium in (first, second)]
     # Payments that are all nearly 0 need another scale than their own.
     money = _SAME_OUTCOME * abs(first.welfare)
     return (

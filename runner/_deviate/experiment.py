@@ -256,8 +256,8 @@ class _Experiment:
         """Run the deviation of one size, and return the gains."""
         configs = self._configure_agents(size)
         name = f"size-{next(self._trial_numbers)}"
-        ended, _ = run_trial(self._setup, configs, protocol_of, name, self._diverged_above)
-        self._progress(f"{self._options.strategy} {size:g}: {ended.how}")
+        trial_result, _ = run_trial(self._setup, configs, protocol_of, name, self._diverged_above)
+        self._progress(f"{self._options.strategy} {size:g}: {trial_result.how}")
         naive_gains = self._measure_naive_gains(strategy)
         unilateral_gains = {
             i: _expected_payoff(payoff, strategy) - self._honest_payoffs[i]
@@ -266,15 +266,15 @@ class _Experiment:
         # A changed payoff proves that the deviators' messages changed. Compare the messages themselves only
         # as a last resort, because that takes another run.
         changes_report = size != strategy.honest and (
-            ended.welfare is None
+            trial_result.welfare is None
             or any(abs(gain) > GAIN_TOLERANCE * self.scale for gain in unilateral_gains.values())
             or hash_sent_messages(configs, protocol_of, self._options.agents) != self._honest_messages
         )
         return DeviationPoint(
             size=size,
             held=unilateral_gains,
-            learning=ended,
-            gains={i: payoff - self._honest.payoffs[i] for i, payoff in ended.payoffs.items()},
+            learning=trial_result,
+            gains={i: payoff - self._honest.payoffs[i] for i, payoff in trial_result.payoffs.items()},
             naive=naive_gains,
             changes_report=changes_report,
         )
@@ -295,9 +295,9 @@ class _Experiment:
     def _configure_agents(self, size: float) -> dict[str, AgentConfig]:
         configs = self._setup.parts(self.round_limit)
         for agent in self._options.agents:
-            spec = _strategy_spec(self._setup, self._options, size)
-            spec["life"] = self._setup.lies.plugin_hooks.protocol
-            configs[agent] = with_strategy(configs[agent], spec)
+            strategy_spec = _strategy_spec(self._setup, self._options, size)
+            strategy_spec["life"] = self._setup.lies.plugin_hooks.protocol
+            configs[agent] = with_strategy(configs[agent], strategy_spec)
         return configs
 
     def _measure_naive_gains(self, strategy: Strategy) -> dict[str, float]:
@@ -313,11 +313,11 @@ class _Experiment:
 
 
 def measure_unilateral_gain(
-    stage: ExperimentSetup, wish: DeviateOptions, size: float, payoff: Payoff
+    setup: ExperimentSetup, options: DeviateOptions, size: float, payoff: Payoff
 ) -> float:
     """Return one agent's gain from a size of deviation while the others keep their equilibrium messages."""
-    lying = _expected_payoff(payoff, build(_strategy_spec(stage, wish, size)))
-    return lying - _expected_payoff(payoff, Strategy(0.0))
+    deviating_payoff = _expected_payoff(payoff, build(_strategy_spec(setup, options, size)))
+    return deviating_payoff - _expected_payoff(payoff, Strategy(0.0))
 
 
 def _learning_gain(point: DeviationPoint, agents: Sequence[str]) -> float:
@@ -339,32 +339,41 @@ def _list_finer_sizes(
     nearest = [pick(steps) for pick, steps in ((max, below), (min, above)) if steps]
     if len(nearest) == 2:
         low, high = nearest
-        bend = (gains[high] / high - gains[low] / low) / (high - low)
-        if -math.inf < bend < 0:
-            yield honest + float(f"{(high - gains[high] / (high * bend)) / 2:.2g}")
+        curvature = (gains[high] / high - gains[low] / low) / (high - low)
+        if -math.inf < curvature < 0:
+            yield honest + float(f"{(high - gains[high] / (high * curvature)) / 2:.2g}")
     for divisor in (4, 16, 64):
         yield from (honest + float(f"{step / divisor:.2g}") for step in nearest)
 
 
-def _payoff_scale(honest: TrialResult, held: Mapping[str, float]) -> float:
+def _payoff_scale(honest: TrialResult, unilateral_payoffs: Mapping[str, float]) -> float:
     """Return the scale for deciding whether a gain from deviating is significant. It is the magnitude of the
     deviating agents' payoffs and taxes.
 
     These payoffs and taxes may be 0, so the mean magnitude over all agents is used as a lower bound.
     """
     sizes = {i: max(abs(payoff), abs(honest.taxes[i])) for i, payoff in honest.payoffs.items()}
-    return max(math.fsum(sizes.values()) / len(sizes), *(max(sizes[i], abs(held[i])) for i in held))
+    return max(
+        math.fsum(sizes.values()) / len(sizes),
+        *(max(sizes[i], abs(unilateral_payoffs[i])) for i in unilateral_payoffs),
+    )
 
 
-def _strategy_spec(stage: ExperimentSetup, wish: DeviateOptions, size: float) -> dict[str, object]:
+def _strategy_spec(setup: ExperimentSetup, options: DeviateOptions, size: float) -> dict[str, object]:
     """Describe the deviating agents' strategy as plain data: its name, the size of the deviation and a random
     seed. ``build`` creates the strategy from this description.
 
     Mechanism-specific strategies are named by import path so that agent processes can load them.
     """
-    own = stage.lies.strategies.get(wish.strategy) if wish.strategy not in STRATEGIES else None
-    name = wish.strategy if own is None else f"{own.__module__}:{own.__qualname__}"
-    return {"name": name, "size": size, "seed": wish.seed}
+    strategy_class = (
+        setup.lies.strategies.get(options.strategy) if options.strategy not in STRATEGIES else None
+    )
+    name = (
+        options.strategy
+        if strategy_class is None
+        else f"{strategy_class.__module__}:{strategy_class.__qualname__}"
+    )
+    return {"name": name, "size": size, "seed": options.seed}
 
 
 def run_honest_baseline(
@@ -377,11 +386,17 @@ def run_honest_baseline(
 
     The honest run always uses lockstep, since every transport gives the same result bit for bit.
     """
-    here = ExperimentSetup.of(stage.loaded)
-    ended, results = run_trial(here, here.parts(stage.loaded.spec.stopping.max_rounds), protocol_of)
-    if not ended.rest:
-        raise RunFailed(f"honest play: {ended.how}; without an equilibrium there is nothing to compare with")
-    return ended, here.lies.plugin_hooks.unilateral_payoffs(here.loaded.game(), results, agents)
+    lockstep_setup = ExperimentSetup.of(stage.loaded)
+    trial_result, results = run_trial(
+        lockstep_setup, lockstep_setup.parts(stage.loaded.spec.stopping.max_rounds), protocol_of
+    )
+    if not trial_result.rest:
+        raise RunFailed(
+            f"honest play: {trial_result.how}; without an equilibrium there is nothing to compare with"
+        )
+    return trial_result, lockstep_setup.lies.plugin_hooks.unilateral_payoffs(
+        lockstep_setup.loaded.game(), results, agents
+    )
 
 
 def _expected_payoff(payoff: Payoff, strategy: Strategy) -> float:
@@ -390,10 +405,10 @@ def _expected_payoff(payoff: Payoff, strategy: Strategy) -> float:
     return math.fsum(payoff(strategy, k) for k in range(1, draws + 1)) / draws
 
 
-def _optimal_welfare(stage: ExperimentSetup) -> float | None:
-    game, environment = stage.loaded.game(), stage.loaded.environment
-    best = environment.optimum(game)
-    return None if best is None else environment.welfare(game, best)
+def _optimal_welfare(setup: ExperimentSetup) -> float | None:
+    game, environment = setup.loaded.game(), setup.loaded.environment
+    optimum = environment.optimum(game)
+    return None if optimum is None else environment.welfare(game, optimum)
 
 
 def abbreviate_agent_ids(agents: Sequence[str], most: int = 4) -> str:

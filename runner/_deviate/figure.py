@@ -40,10 +40,10 @@ def plot_deviation_gains(report: DeviationReport, path: Path, look: FigureStyle 
         OSError: if the file cannot be written.
     """
     sizes = [p.size for p in report.points]
-    held = [math.fsum(p.held.values()) for p in report.points]
-    learn = [_or_nan(report.total_gain(p.gains)) for p in report.points]
+    unilateral = [math.fsum(p.held.values()) for p in report.points]
+    learning = [_or_nan(report.total_gain(p.gains)) for p in report.points]
     others = [_or_nan(report.total_gain(p.gains, deviators=False)) for p in report.points]
-    rest = [p.learning.rest for p in report.points]
+    converged = [p.learning.rest for p in report.points]
     naive = [math.fsum(p.naive.values()) for p in report.points] if report.naive else []
     look = look or FigureStyle()
     inches = (look.width, 5.6 * look.height_factor)
@@ -57,22 +57,22 @@ def plot_deviation_gains(report: DeviationReport, path: Path, look: FigureStyle 
             if report.honest_size is not None:
                 axes.axvline(report.honest_size, color="#777777", linewidth=0.8, linestyle=(0, (4, 3)))
         _draw_gain_line(
-            above, sizes, held, [True] * len(sizes), "others fixed at the equilibrium", UNILATERAL_STYLE
+            above, sizes, unilateral, [True] * len(sizes), "others fixed at the equilibrium", UNILATERAL_STYLE
         )
         if report.learning_matters:
-            _draw_gain_line(above, sizes, learn, rest, "others keep learning", LEARNING_STYLE)
+            _draw_gain_line(above, sizes, learning, converged, "others keep learning", LEARNING_STYLE)
         if naive:
             _draw_gain_line(
                 above, sizes, naive, [True] * len(sizes), "no mechanism: naive prices", NAIVE_STYLE
             )
-        _draw_gain_line(below, sizes, others, rest, "all others, learning", OTHERS_STYLE)
-        _choose_y_scale(above, [*held, *learn, *naive])
+        _draw_gain_line(below, sizes, others, converged, "all others, learning", OTHERS_STYLE)
+        _choose_y_scale(above, [*unilateral, *learning, *naive])
         _choose_y_scale(below, others)
-        who = abbreviate_agent_ids(report.agents)
+        deviators = abbreviate_agent_ids(report.agents)
         if look.headline:
-            title = f"{report.scenario}: gain of {who} from the strategy {report.strategy}"
+            title = f"{report.scenario}: gain of {deviators} from the strategy {report.strategy}"
             figure.suptitle(title, wrap=True, fontsize=look.size + 1)
-        above.set_ylabel(f"gain of {who} over honesty")
+        above.set_ylabel(f"gain of {deviators} over honesty")
         below.set_ylabel("gain of all\nothers")
         below.set_xlabel(f"size of the deviation ({report.strategy})")
         if report.honest_size is not None:
@@ -93,7 +93,7 @@ def plot_deviation_gains(report: DeviationReport, path: Path, look: FigureStyle 
                 borderaxespad=0.1,
                 handlelength=3.2,
             )
-        if not all(rest):
+        if not all(converged):
             below.annotate(
                 "hollow: the run did not converge",
                 (1.0, 1.0),
@@ -113,12 +113,12 @@ def _draw_gain_line(
     axes: Axes,
     sizes: Sequence[float],
     values: Sequence[float],
-    rest: Sequence[bool],
+    converged: Sequence[bool],
     label: str,
     style: Mapping[str, Any],
 ) -> None:
     axes.plot(sizes, values, label=label, linewidth=1.8, markersize=6, **style)
-    hollow = [(s, v) for s, v, ok in zip(sizes, values, rest, strict=True) if not ok]
+    hollow = [(s, v) for s, v, ok in zip(sizes, values, converged, strict=True) if not ok]
     if hollow:
         marks = {"color": style["color"], "marker": style["marker"], "linestyle": "none"}
         axes.plot(*zip(*hollow, strict=True), markersize=6, markerfacecolor="white", zorder=3, **marks)

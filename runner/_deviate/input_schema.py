@@ -72,11 +72,18 @@ class InputSchema:
             members = self.keywords.get("anyOf") or self.keywords.get("oneOf") or []
         if not members:
             return [self]
-        return [one for member in members for one in self._nested(member | rest).list_alternatives()]
+        return [
+            alternative
+            for member in members
+            for alternative in self._nested(member | rest).list_alternatives()
+        ]
 
     def select(self, value: object) -> InputSchema:
         """Return the alternative to which a valid value belongs."""
-        return next((one for one in self.list_alternatives() if one._describes(value)), self._nested({}))
+        return next(
+            (alternative for alternative in self.list_alternatives() if alternative._describes(value)),
+            self._nested({}),
+        )
 
     def _describes(self, value: object) -> bool:
         if (listed := self._list_literals()) is not None:

@@ -121,7 +121,7 @@ def search_false_inputs(
 def report_evidence(findings: Sequence[FalseInput]) -> None:
     """Log what the search has left out, and that nothing was checked if no run was usable."""
     evidence = Evidence()
-    evidence.count("no false input was usable", sum(one.usable_runs for one in findings))
+    evidence.count("no false input was usable", sum(finding.usable_runs for finding in findings))
     evidence.report()
     for line in list_caveats(findings):
         logging.getLogger("vicinal").warning("%s", line)
@@ -195,22 +195,22 @@ def search_scenario(
         _add_coverage(_describe_climb(trials, climb, bounds.get(i)), trials, climb, searches.get(i))
         for i, climb in climbs.items()
     ]
-    return sorted(findings, key=lambda one: (not one.pays, not one.usable_runs, -one.gain))
+    return sorted(findings, key=lambda finding: (not finding.pays, not finding.usable_runs, -finding.gain))
 
 
 def find_liars(trials: InputTrials, agents: Sequence[str]) -> tuple[list[str], list[str]]:
     """Return those of ``agents``, or of all, that have false inputs to try, and those that have numbers of
     which no change is usable, such as a fixed load.
     """
-    every = agents or trials.base.agents
-    able = [i for i in every if trials.can_lie(i)]
-    fixed = [i for i in every if i not in able and any(vary_numbers(trials.entry_of(i), FIRST_FACTOR))]
-    if (mute := set(agents) - {*able, *fixed}) or not (able or fixed):
-        who = f"agent {min(mute)} has no" if agents else "no agent has a"
+    candidates = agents or trials.base.agents
+    able = [i for i in candidates if trials.can_lie(i)]
+    fixed = [i for i in candidates if i not in able and any(vary_numbers(trials.entry_of(i), FIRST_FACTOR))]
+    if (without_numbers := set(agents) - {*able, *fixed}) or not (able or fixed):
+        subject = f"agent {min(without_numbers)} has no" if agents else "no agent has a"
         remedy = "use --strategy instead of --search"
-        if has_only_labels(trials, min(mute or every)):
+        if has_only_labels(trials, min(without_numbers or candidates)):
             remedy = "other words are not checked unless the input's type lists them, with Literal or an enum"
-        raise UserError(f"{trials.base.path}: {who} private number to change; {remedy}")
+        raise UserError(f"{trials.base.path}: {subject} private number to change; {remedy}")
     return able, fixed
 
 
@@ -226,14 +226,14 @@ def _run_honestly(trials: InputTrials) -> Result:
 
 
 def _choose_default_agents(
-    trials: InputTrials, honest: Result, liars: Sequence[str], margins: dict[str, float]
+    trials: InputTrials, honest: Result, deviators: Sequence[str], margins: dict[str, float]
 ) -> tuple[list[str], list[str]]:
     """Return the agents that get all their runs, and those that get a few. Agents with numbers and agents
     without, such as those with only a ranking, do not compete for these places. Nor do those that have
     only the choices of their declared type.
     """
-    without_numbers = [i for i in liars if trials.can_lie(i) and not trials.can_change_numbers(i)]
-    with_numbers = [i for i in liars if i not in without_numbers]
+    without_numbers = [i for i in deviators if trials.can_lie(i) and not trials.can_change_numbers(i)]
+    with_numbers = [i for i in deviators if i not in without_numbers]
     reshapable = [i for i in without_numbers if trials.list_reshaped_candidates(trials.entry_of(i))]
     with_choices = [i for i in without_numbers if i not in reshapable]
     chosen: list[str] = []
@@ -350,8 +350,8 @@ def _add_coverage(
         else:
             notices.append(untried.format("reports of 0"))
     if climb.doubtful_gain:
-        lie = trials.list_false_values(climb.agent, climb.doubtful_entry)
-        finding = replace(finding, doubtful_gain=climb.doubtful_gain, doubtful_input=lie)
+        false_values = trials.list_false_values(climb.agent, climb.doubtful_entry)
+        finding = replace(finding, doubtful_gain=climb.doubtful_gain, doubtful_input=false_values)
     return replace(finding, exact=search is not None and search.is_exact, not_checked=gaps, notices=notices)
 
 

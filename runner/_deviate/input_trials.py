@@ -114,17 +114,17 @@ class InputTrials:
 
     def with_entry(self, agent: str, entry: object) -> InputTrials:
         """Return the trials that start from another, valid entry of one agent, and score by the truth."""
-        scenario = self.load_with_entry(agent, entry)
-        assert scenario is not None
+        loaded = self.load_with_entry(agent, entry)
+        assert loaded is not None
         trials = copy.copy(self)
-        trials.base = scenario
+        trials.base = loaded
         trials._entries = self._entries | {agent: entry}
         return trials
 
     def _load(self, sections: dict[str, Any]) -> LoadedScenario:
-        scenario = resolve_scenario(self._loaded.path, "{}", sections, {})
-        scenario.graph.graph["code_folders"] = self._loaded.graph.graph.get("code_folders", ())
-        return scenario
+        loaded = resolve_scenario(self._loaded.path, "{}", sections, {})
+        loaded.graph.graph["code_folders"] = self._loaded.graph.graph.get("code_folders", ())
+        return loaded
 
     def _find_table(self, sections: dict[str, Any]) -> dict[str, Any] | None:
         table: Any = sections
@@ -155,11 +155,11 @@ class InputTrials:
 
     def list_false_values(self, agent: str, entry: object) -> dict[str, object]:
         """Return the values of an entry that differ from the agent's true ones, by the keys to show."""
-        true = self.true_entry_of(agent)
+        true_entry = self.true_entry_of(agent)
         name = ""
-        if self._path and not isinstance(true, dict):
+        if self._path and not isinstance(true_entry, dict):
             name = self._path[-1].replace("values", "value").replace("agents", "")
-        return list_changes(true, entry, name)
+        return list_changes(true_entry, entry, name)
 
     def has_foreign_sign(self, entry: object) -> bool:
         """Return whether a number of the entry has a sign that no true input has."""
@@ -173,12 +173,12 @@ class InputTrials:
         """Return the false entries near ``entry``. An agent with a single number also tries the nearest
         numbers of the scenario, because a mechanism may accept only certain values, such as its types.
         """
-        found = list(self._environment.vary_entry(self._game, agent, entry, factor))
+        candidates = list(self._environment.vary_entry(self._game, agent, entry, factor))
         if isinstance(entry, int | float):
             listed = collect_numbers([self._sections["environment"], self._sections["mechanism"]])
             others = {other for other in listed if type(other) is type(entry)} - {entry}
-            found += sorted(others, key=lambda other: (abs(other - entry), other))[:_LISTED_NUMBERS]
-        return found
+            candidates += sorted(others, key=lambda other: (abs(other - entry), other))[:_LISTED_NUMBERS]
+        return candidates
 
     def list_rival_candidates(self, agent: str) -> list[object]:
         """Return the false entries that just pass, or just fail to pass, the nearest rivals. Bundled markets
@@ -216,16 +216,16 @@ class InputTrials:
         ):
             return []
         mechanism = instantiate_mechanism(self._game.rules)
-        true = self._game.private[agent]["value"]
+        true_entry = self._game.private[agent]["value"]
         lies = []
         for factor in MisreportDeviations().strategies["scale"].sizes:
             try:
-                lie = to_builtin_types(mechanism.misreport(copy.deepcopy(true), factor))
+                lie = to_builtin_types(mechanism.misreport(copy.deepcopy(true_entry), factor))
                 lies.append(json.loads(json.dumps(lie, allow_nan=False)))
             except (Exception, SystemExit) as error:
                 if not self._is_refusal(error):
                     raise
-        return [lie for lie in lies if lie != true]
+        return [lie for lie in lies if lie != true_entry]
 
     def _may_change_lists(self) -> bool:
         return not self._is_bundled and type(self._environment).vary_entry is Environment.vary_entry
@@ -245,19 +245,17 @@ class InputTrials:
     def load_with_entry(self, agent: str, entry: Any) -> LoadedScenario | None:
         """Return the scenario with this entry, or None if it is refused or changes public information."""
         if not self._path:
-            scenario = copy.copy(self.base)
-            object.__setattr__(scenario, "utilities", self.base.private | {agent: entry})
-            return scenario
+            loaded = copy.copy(self.base)
+            object.__setattr__(loaded, "utilities", self.base.private | {agent: entry})
+            return loaded
         try:
-            scenario = self._replace_value(agent, entry) if self.is_direct else self._reload(agent, entry)
+            loaded = self._replace_value(agent, entry) if self.is_direct else self._reload(agent, entry)
         except (Exception, SystemExit) as error:
             if self._is_refusal(error):
                 return None
             raise
-        is_private = (
-            scenario.private[agent] != self.base.private[agent] and scenario.rules == self._game.rules
-        )
-        return scenario if is_private else None
+        is_private = loaded.private[agent] != self.base.private[agent] and loaded.rules == self._game.rules
+        return loaded if is_private else None
 
     def _reload(self, agent: str, entry: object) -> LoadedScenario:
         sections = copy.deepcopy(self._sections)
@@ -270,9 +268,11 @@ class InputTrials:
         """Validate only the inputs. Loading the user's code again would take longer than the run."""
         base = self.base
         section = base.spec.environment.model_copy(update={"values": self._entries | {agent: entry}})
-        spec = base.spec.model_copy(update={"environment": section})
-        base.family.check(spec)
-        return replace(base, spec=spec, utilities=self._environment.build(spec, base.graph, base.path.parent))
+        scenario = base.spec.model_copy(update={"environment": section})
+        base.family.check(scenario)
+        return replace(
+            base, spec=scenario, utilities=self._environment.build(scenario, base.graph, base.path.parent)
+        )
 
     def _is_refusal(self, error: BaseException) -> bool:
         """Return whether an error only shows that a false input is unusable. A user's code may raise anything
@@ -281,8 +281,8 @@ class InputTrials:
         expected = (UserError, ScenarioError, Invalid, RunFailed, ValueError, ArithmeticError)
         return isinstance(error, expected) or not (self._is_bundled or is_interrupt(error))
 
-    def _run(self, scenario: LoadedScenario) -> Result:
-        return run_unrecorded(scenario, lockstep=True, stopped=self._stopped)
+    def _run(self, loaded: LoadedScenario) -> Result:
+        return run_unrecorded(loaded, lockstep=True, stopped=self._stopped)
 
     def run_honestly(self) -> Result:
         """Return the run with the true inputs, and set the trials' time limit by it."""
@@ -292,7 +292,7 @@ class InputTrials:
         self.cut_off_seconds = max(MIN_CUT_OFF_SECONDS, CUT_OFF_FACTOR * (time.process_time() - began))
         return honest
 
-    def try_scenario(self, scenario: LoadedScenario) -> Result | None:
+    def try_scenario(self, loaded: LoadedScenario) -> Result | None:
         """Return the result of a run, or None if it is refused or its outcome does not count.
 
         Raises:
@@ -301,9 +301,9 @@ class InputTrials:
         try:
             with np.errstate(all="ignore"):
                 if self._is_bundled:
-                    result = self._run(scenario)
+                    result = self._run(loaded)
                 else:
-                    result = self._cpu_limit.call(lambda: self._run(scenario), self.cut_off_seconds)
+                    result = self._cpu_limit.call(lambda: self._run(loaded), self.cut_off_seconds)
         except (Exception, SystemExit) as error:
             if self._is_refusal(error):
                 return None

@@ -36,38 +36,38 @@ _HEADLINES = {
 }
 
 
-def plot_plays(found: Mapping[str, Any], path: Path, look: FigureStyle | None = None) -> None:
+def plot_plays(equilibria: Mapping[str, Any], path: Path, style: FigureStyle | None = None) -> None:
     """Draw one panel for each part of the reports that changed, and one for each iteration's largest gain.
     Plays from random starts are drawn faintly.
 
     Args:
-        found: the result of ``Equilibria.as_dict``.
+        equilibria: the result of ``Equilibria.as_dict``.
         path: the file, whose suffix selects the format.
-        look: the size and typography.
+        style: the size and typography.
     Raises:
         PlotUnavailable: if matplotlib is not installed.
         OSError: if the file cannot be written.
     """
-    plays = found["plays"]
+    plays = equilibria["plays"]
     parts = _choose_parts(plays)
-    look = look or FigureStyle()
-    inches = (look.width, _PANEL_INCHES * (len(parts) + 1) * look.height_factor)
+    style = style or FigureStyle()
+    inches = (style.width, _PANEL_INCHES * (len(parts) + 1) * style.height_factor)
     # Names and reports are the user's text, in which a dollar sign starts no formula.
-    settings = look.rc_params | {"text.parse_math": False}
-    with figure_saved_on_exit(path, inches, settings, look.dpi) as figure:
+    settings = style.rc_params | {"text.parse_math": False}
+    with figure_saved_on_exit(path, inches, settings, style.dpi) as figure:
         *report_panels, gain_panel = figure.subplots(len(parts) + 1, 1, sharex=True, squeeze=False)[:, 0]
         for axes, part in zip(report_panels, parts, strict=True):
             _draw_reports(axes, plays, part)
         _draw_gains(gain_panel, plays)
         agents = list(plays[0]["reports"][0])
         if report_panels and len(agents) <= _MAX_LEGEND_ENTRIES:
-            names = [found["names"].get(agent, agent) for agent in agents]
+            names = [equilibria["names"].get(agent, agent) for agent in agents]
             figure.legend(
                 report_panels[0].lines[: len(agents)], names, loc="outside right center", frameon=False
             )
-        if look.headline:
-            title = f"{found['scenario']}: from the truth, {_HEADLINES[plays[0]['ending']]}"
-            figure.suptitle(title, wrap=True, fontsize=look.size + 1)
+        if style.headline:
+            title = f"{equilibria['scenario']}: from the truth, {_HEADLINES[plays[0]['ending']]}"
+            figure.suptitle(title, wrap=True, fontsize=style.size + 1)
 
 
 def _split_report(report: object, name: str = "report") -> Iterator[tuple[str, float | str]]:
@@ -88,9 +88,9 @@ def _choose_parts(plays: Sequence[Mapping[str, Any]]) -> list[str]:
     for play in plays:
         for reports in play["reports"]:
             for agent, report in reports.items():
-                true = dict(_split_report(plays[0]["reports"][0][agent]))
+                true_parts = dict(_split_report(plays[0]["reports"][0][agent]))
                 for name, value in _split_report(report):
-                    changed[name] = changed.get(name, False) or value != true.get(name)
+                    changed[name] = changed.get(name, False) or value != true_parts.get(name)
     return ([name for name in changed if changed[name]] or list(changed))[:_MAX_REPORT_PANELS]
 
 

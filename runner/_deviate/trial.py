@@ -106,9 +106,9 @@ class ExperimentSetup:
         """The mechanism's ``DeviationModel``, which defines the possible deviations from honest behaviour and
         the payoff of each.
         """
-        found = self.loaded.family.plugin_hooks.deviations
-        assert found is not None
-        return found
+        model = self.loaded.family.plugin_hooks.deviations
+        assert model is not None
+        return model
 
     @property
     def _allocation_field(self) -> str:
@@ -137,8 +137,8 @@ class ExperimentSetup:
         if bound is not None:
             stopping["max_rounds"] = bound
         rules = {**rules, "stopping": stopping}
-        parts = self.loaded.parts("deviate")
-        return {i: replace(part, contract=rules, record_every=1) for i, part in parts.items()}
+        configs = self.loaded.parts("deviate")
+        return {i: replace(config, contract=rules, record_every=1) for i, config in configs.items()}
 
 
 def true_utility_functions(loaded: LoadedScenario) -> dict[str, UtilityFunction]:
@@ -147,10 +147,10 @@ def true_utility_functions(loaded: LoadedScenario) -> dict[str, UtilityFunction]
     """
     environment = loaded.environment
 
-    def of(own: dict[str, Any]) -> UtilityFunction:
-        return lambda x: environment.value(own, x.tolist())
+    def of(private_input: dict[str, Any]) -> UtilityFunction:
+        return lambda x: environment.value(private_input, x.tolist())
 
-    return {i: of(own) for i, own in loaded.utilities.items()}
+    return {i: of(private_input) for i, private_input in loaded.utilities.items()}
 
 
 def run_trial(
@@ -177,11 +177,11 @@ def run_trial(
     try:
         match stage.over:
             case "lockstep":
-                results, seen = _run_in_lockstep(stage, parts, protocol, limit)
+                results, last_rounds = _run_in_lockstep(stage, parts, protocol, limit)
             case "virtual":
-                results, seen = _run_in_virtual_time(stage, parts, protocol), {}
+                results, last_rounds = _run_in_virtual_time(stage, parts, protocol), {}
             case _:
-                results, seen = _run_over_broker(stage, parts, name), {}
+                results, last_rounds = _run_over_broker(stage, parts, name), {}
     except Diverged as error:
         return _diverged_result(str(error), limit or 0), {}
     except UtilityError as error:
@@ -192,11 +192,11 @@ def run_trial(
     )
     if largest > far and not all(result["satisfied"] for result in results.values()):
         return _diverged_result(f"allocations of {largest:.3g}", limit or 0), {}
-    return _evaluate_trial(stage, results, seen), results
+    return _evaluate_trial(stage, results, last_rounds), results
 
 
 def hash_sent_messages(
-    parts: Mapping[str, AgentConfig], protocol: ProtocolFactory, agents: tuple[str, ...]
+    configs: Mapping[str, AgentConfig], protocol: ProtocolFactory, agents: tuple[str, ...]
 ) -> bytes:
     """Run all agents in turn without a network, and return one hash of all messages that ``agents`` send."""
     digest = hashlib.sha256()
@@ -204,93 +204,97 @@ def hash_sent_messages(
     def observe(round_: int, says: Mapping[str, Say]) -> None:
         digest.update(codec.pack([(says[i].body, sorted(says[i].to.items())) for i in agents]))
 
-    run_protocol_in_lockstep(parts, protocol, observe, Diverged)
+    run_protocol_in_lockstep(configs, protocol, observe, Diverged)
     return digest.digest()
 
 
-def _diverged_result(how: str, rounds: int) -> TrialResult:
-    return TrialResult(False, f"diverges: {how}", rounds, {}, {}, {}, None, None)
+def _diverged_result(reason: str, rounds: int) -> TrialResult:
+    return TrialResult(False, f"diverges: {reason}", rounds, {}, {}, {}, None, None)
 
 
 def _run_in_lockstep(
-    stage: ExperimentSetup, parts: Mapping[str, AgentConfig], protocol: ProtocolFactory, limit: int | None
+    setup: ExperimentSetup, configs: Mapping[str, AgentConfig], protocol: ProtocolFactory, limit: int | None
 ) -> tuple[dict[str, dict[str, Any]], dict[str, deque[tuple[Vector, float]]]]:
     """Run all agents in turn without a network. Return their final results, and their allocations and taxes
     in the last rounds.
 
     If the run did not converge, it is evaluated by the average of those rounds.
     """
-    most = min(MAX_TAIL_ROUNDS, max(1, limit // TAIL_DIVISOR)) if limit else 1
-    seen: dict[str, deque[tuple[Vector, float]]] = {i: deque(maxlen=most) for i in parts}
+    tail_length = min(MAX_TAIL_ROUNDS, max(1, limit // TAIL_DIVISOR)) if limit else 1
+    last_rounds: dict[str, deque[tuple[Vector, float]]] = {i: deque(maxlen=tail_length) for i in configs}
 
     def observe(round_: int, says: Mapping[str, Say]) -> None:
         for i, say in says.items():
             record = say.record or {}
-            x = [v for key, v in record.items() if key.partition(".")[0] == stage._allocation_field]
-            if x and (payment := stage._read_payment(record)) is not None:
-                seen[i].append((np.array(x), payment))
+            x = [v for key, v in record.items() if key.partition(".")[0] == setup._allocation_field]
+            if x and (payment := setup._read_payment(record)) is not None:
+                last_rounds[i].append((np.array(x), payment))
 
-    ended = run_protocol_in_lockstep(parts, protocol, observe, Diverged)
-    returned = {i: asdict(result) for i, result in ended.results.items()}
-    results = fill_result_defaults(stage.loaded.family, returned, stage.loaded.graph, ended.rounds)
-    return {i: dict(result) for i, result in results.items()}, seen
+    lockstep_result = run_protocol_in_lockstep(configs, protocol, observe, Diverged)
+    returned = {i: asdict(result) for i, result in lockstep_result.results.items()}
+    results = fill_result_defaults(setup.loaded.family, returned, setup.loaded.graph, lockstep_result.rounds)
+    return {i: dict(result) for i, result in results.items()}, last_rounds
 
 
 def _run_in_virtual_time(
-    stage: ExperimentSetup, parts: Mapping[str, AgentConfig], protocol: ProtocolFactory
+    setup: ExperimentSetup, configs: Mapping[str, AgentConfig], protocol: ProtocolFactory
 ) -> dict[str, dict[str, Any]]:
     from vicinal.runner._virtual.virtual_time import run_virtual
 
     try:
         reports, _ = run_virtual(
-            parts,
-            stage.loaded.spec.seed,
-            faults=stage.loaded.spec.faults,
-            durable=stage.loaded.spec.recovery.durable != "none",
+            configs,
+            setup.loaded.spec.seed,
+            faults=setup.loaded.spec.faults,
+            durable=setup.loaded.spec.recovery.durable != "none",
             protocol=protocol,
         )
     except RunFailed as error:
         _reraise(error)
-    return _require_all_results(parts, fill_report_defaults(stage.loaded.family, reports, stage.loaded.graph))
+    return _require_all_results(
+        configs, fill_report_defaults(setup.loaded.family, reports, setup.loaded.graph)
+    )
 
 
 def _run_over_broker(
-    stage: ExperimentSetup, parts: Mapping[str, AgentConfig], name: str
+    setup: ExperimentSetup, configs: Mapping[str, AgentConfig], name: str
 ) -> dict[str, dict[str, Any]]:
     from vicinal.runner._launch.broker_run import LaunchSettings, run_processes
 
-    assert stage.directory is not None
-    where = stage.directory / name
-    where.mkdir(mode=0o700)
-    run = f"{stage.loaded.spec.name}-{name}"[:64]
-    own = {i: replace(part, run=run) for i, part in parts.items()}
-    folder = str(stage.loaded.path.parent.resolve())
+    assert setup.directory is not None
+    directory = setup.directory / name
+    directory.mkdir(mode=0o700)
+    run = f"{setup.loaded.spec.name}-{name}"[:64]
+    run_configs = {i: replace(config, run=run) for i, config in configs.items()}
+    folder = str(setup.loaded.path.parent.resolve())
     settings = LaunchSettings(
         None,
         None,
-        where,
+        directory,
         lambda agent, progress: None,
         lambda text: None,
         protocol=DEVIATING_PROTOCOL,
-        import_path=tuple(dict.fromkeys((*stage.loaded.import_path, folder))),
+        import_path=tuple(dict.fromkeys((*setup.loaded.import_path, folder))),
     )
     try:
-        reports, _, _ = asyncio.run(run_processes(stage.loaded, own, run, settings))
+        reports, _, _ = asyncio.run(run_processes(setup.loaded, run_configs, run, settings))
     except RunFailed as error:
         _reraise(error)
-    return _require_all_results(parts, fill_report_defaults(stage.loaded.family, reports, stage.loaded.graph))
+    return _require_all_results(
+        configs, fill_report_defaults(setup.loaded.family, reports, setup.loaded.graph)
+    )
 
 
 def _require_all_results(
-    parts: Mapping[str, AgentConfig], reports: Mapping[str, Mapping[str, Any]]
+    configs: Mapping[str, AgentConfig], reports: Mapping[str, Mapping[str, Any]]
 ) -> dict[str, dict[str, Any]]:
     """Return every agent's result, or raise ``RunFailed`` if an agent has none."""
-    absent = [i for i in parts if not reports.get(i, {}).get("result")]
+    absent = [i for i in configs if not reports.get(i, {}).get("result")]
     if absent:
         raise RunFailed(
             f"{', '.join(absent)} ended without a result; expected a scenario whose agents all stay"
         )
-    return {i: dict(reports[i]["result"]) for i in parts}
+    return {i: dict(reports[i]["result"]) for i in configs}
 
 
 def _reraise(error: RunFailed) -> None:
@@ -305,20 +309,20 @@ def _reraise(error: RunFailed) -> None:
 
 
 def _evaluate_trial(
-    stage: ExperimentSetup,
+    setup: ExperimentSetup,
     results: Mapping[str, Mapping[str, Any]],
-    seen: Mapping[str, deque[tuple[Vector, float]]],
+    last_rounds: Mapping[str, deque[tuple[Vector, float]]],
 ) -> TrialResult:
     converged = all(result["satisfied"] for result in results.values())
     rounds = max(int(result.get("steps", result.get("play_rounds", 0))) for result in results.values())
     unit = "steps" if any("steps" in result for result in results.values()) else "rounds"
-    span = 0 if converged else min(map(len, seen.values()), default=0)
+    span = 0 if converged else min(map(len, last_rounds.values()), default=0)
     if span:
-        rows = {i: list(seen[i])[-span:] for i in results}
+        rows = {i: list(last_rounds[i])[-span:] for i in results}
     else:
-        rows = {i: [_read_final_outcome(stage, result)] for i, result in results.items()}
+        rows = {i: [_read_final_outcome(setup, result)] for i, result in results.items()}
     length = f"{rounds} {unit}"
-    utilities, welfare = _average_utilities_and_welfare(stage.loaded, rows)
+    utilities, welfare = _average_utilities_and_welfare(setup.loaded, rows)
     taxes = {i: _mean([tax for _, tax in row]) for i, row in rows.items()}
     return TrialResult(
         rest=converged,
@@ -333,9 +337,9 @@ def _evaluate_trial(
     )
 
 
-def _read_final_outcome(stage: ExperimentSetup, result: Mapping[str, Any]) -> tuple[Vector, float]:
+def _read_final_outcome(setup: ExperimentSetup, result: Mapping[str, Any]) -> tuple[Vector, float]:
     """Return the allocation and the payment in an agent's result."""
-    return np.atleast_1d(np.asarray(result[stage._allocation_field])), stage._read_payment(result) or 0.0
+    return np.atleast_1d(np.asarray(result[setup._allocation_field])), setup._read_payment(result) or 0.0
 
 
 def _average_utilities_and_welfare(

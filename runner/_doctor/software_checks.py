@@ -41,10 +41,10 @@ _POSIX_EXTRAS = ("dask",)
 
 def check_python_version() -> Diagnosis:
     """Check the Python version."""
-    found = f"{sys.version.split()[0]}, {sys.executable}"
+    observed = f"{sys.version.split()[0]}, {sys.executable}"
     if sys.version_info < MIN_PYTHON:
-        return Diagnosis("Python", "broken", found, "expected 3.11 or newer")
-    return Diagnosis("Python", "ok", found)
+        return Diagnosis("Python", "broken", observed, "expected 3.11 or newer")
+    return Diagnosis("Python", "ok", observed)
 
 
 def check_packages() -> list[Diagnosis]:
@@ -52,25 +52,25 @@ def check_packages() -> list[Diagnosis]:
     supported versions.
     """
     try:
-        needed = metadata.requires("vicinal") or []
-        ours = metadata.version("vicinal")
+        requirements = metadata.requires("vicinal") or []
+        vicinal_version = metadata.version("vicinal")
     except metadata.PackageNotFoundError:
         clone = Path(__file__).resolve().parents[2]
         return [Diagnosis("vicinal", "broken", "is not installed", install_command("--editable", str(clone)))]
-    findings = [Diagnosis("vicinal", "ok", ours)]
-    for requirement in needed:
-        parts = _REQUIREMENT.match(requirement)
-        assert parts is not None, requirement
-        if not _applies_here(parts["marker"] or "") and not any(metadata.distributions(name=parts["name"])):
+    diagnoses = [Diagnosis("vicinal", "ok", vicinal_version)]
+    for requirement in requirements:
+        match = _REQUIREMENT.match(requirement)
+        assert match is not None, requirement
+        if not _applies_here(match["marker"] or "") and not any(metadata.distributions(name=match["name"])):
             continue
-        extra = _EXTRA.search(parts["marker"] or "")
+        extra = _EXTRA.search(match["marker"] or "")
         if extra is not None and extra[1] in _POSIX_EXTRAS and not is_posix():
             continue
         if extra is None or extra[1] in EXTRAS:
-            finding = check_package(parts["name"], parts["bounds"], extra[1] if extra else None)
-            if finding not in findings:  # a package can belong to several extras
-                findings.append(finding)
-    return findings
+            diagnosis = check_package(match["name"], match["bounds"], extra[1] if extra else None)
+            if diagnosis not in diagnoses:  # a package can belong to several extras
+                diagnoses.append(diagnosis)
+    return diagnoses
 
 
 def _applies_here(marker: str) -> bool:
@@ -93,29 +93,29 @@ def check_package(name: str, bounds: str, extra: str | None = None) -> Diagnosis
         extra: the extra that the package belongs to, or None if it is required.
     """
     fix = install_extra_command(extra) if extra is not None else install_command(name + bounds)
-    why = f"for {EXTRAS[extra]}: " if extra is not None else ""
+    purpose = f"for {EXTRAS[extra]}: " if extra is not None else ""
     try:
-        found = metadata.version(name)
+        version = metadata.version(name)
     except metadata.PackageNotFoundError:
-        return Diagnosis(name, "broken" if extra is None else "absent", "is not installed", why + fix)
-    if not version_satisfies(found, bounds):
-        return Diagnosis(name, "broken" if extra is None else "poor", found, f"expected {bounds}: {fix}")
-    return Diagnosis(name, "ok", found)
+        return Diagnosis(name, "broken" if extra is None else "absent", "is not installed", purpose + fix)
+    if not version_satisfies(version, bounds):
+        return Diagnosis(name, "broken" if extra is None else "poor", version, f"expected {bounds}: {fix}")
+    return Diagnosis(name, "ok", version)
 
 
 def version_satisfies(version: str, bounds: str) -> bool:
     """Return whether a version satisfies all bounds, ignoring suffixes such as rc1 or .post1."""
     for operator, bound in _BOUND.findall(bounds):
-        seen, wanted = _version_numbers(version), _version_numbers(bound)
-        width = max(len(seen), len(wanted))
-        seen, wanted = seen + (0,) * (width - len(seen)), wanted + (0,) * (width - len(wanted))
+        actual, required = _version_numbers(version), _version_numbers(bound)
+        width = max(len(actual), len(required))
+        actual, required = actual + (0,) * (width - len(actual)), required + (0,) * (width - len(required))
         holds = {
-            ">=": seen >= wanted,
-            "<=": seen <= wanted,
-            "==": seen == wanted,
-            "!=": seen != wanted,
-            "<": seen < wanted,
-            ">": seen > wanted,
+            ">=": actual >= required,
+            "<=": actual <= required,
+            "==": actual == required,
+            "!=": actual != required,
+            "<": actual < required,
+            ">": actual > required,
         }
         if not holds[operator]:
             return False
@@ -140,8 +140,8 @@ def check_optional_programs() -> list[Diagnosis]:
     ]
 
 
-def _check_program(name: str, binaries: tuple[str, ...], use: str) -> Diagnosis:
-    found = next((path for binary in binaries if (path := shutil.which(binary))), None)
-    if found is None:
-        return Diagnosis(name, "absent", "not on PATH", use)
-    return Diagnosis(name, "ok", found)
+def _check_program(name: str, binaries: tuple[str, ...], purpose: str) -> Diagnosis:
+    executable = next((path for binary in binaries if (path := shutil.which(binary))), None)
+    if executable is None:
+        return Diagnosis(name, "absent", "not on PATH", purpose)
+    return Diagnosis(name, "ok", executable)

@@ -130,24 +130,24 @@ def components_from_reports(
     Raises:
         RunFailed: if the reports contradict each other.
     """
-    if (wrong := describe_report_conflict(reports)) is not None:
-        raise RunFailed(f"the agents' reports contradict each other: {wrong}")
+    if (conflict := describe_report_conflict(reports)) is not None:
+        raise RunFailed(f"the agents' reports contradict each other: {conflict}")
     present: dict[str, set[str]] = {i: set(report["neighbours"]) for i, report in reports.items()}
     for i, report in reports.items():
         for j in report["neighbours"]:
             present.setdefault(j, set()).add(i)
-    found: list[Component] = []
-    seen: set[str] = set()
+    components: list[Component] = []
+    visited: set[str] = set()
     for start in sorted(reports):
-        if start not in seen:
+        if start not in visited:
             group = _connected([start], present)
-            seen |= group
+            visited |= group
             counted = (reports[start]["result"] or {}).get("agents", 0)
             if len(group) < counted:
                 group = _connected([start], _add_departed_edges(present, reports, links))
-            overtaken = _obsolete_component(start, group, reports, links) if len(group) < counted else None
-            found.append(overtaken or _build_component(sorted(group), reports, free=free))
-    return sorted(found, key=lambda c: (-c.size, c.agents))
+            obsolete = _obsolete_component(start, group, reports, links) if len(group) < counted else None
+            components.append(obsolete or _build_component(sorted(group), reports, free=free))
+    return sorted(components, key=lambda component: (-component.size, component.agents))
 
 
 def describe_whole_network(reports: Reports, agents: Collection[str]) -> Component:
@@ -178,12 +178,12 @@ def _add_departed_edges(
     Both ``present`` and the returned dict map each agent to its set of neighbours.
     """
     absent = {j for report in reports.values() for j in report["absent"]}
-    more = {i: set(others) for i, others in present.items()}
+    completed = {i: set(others) for i, others in present.items()}
     for i, j in links:
         if not {i, j} & (absent | set(reports)):
-            more.setdefault(i, set()).add(j)
-            more.setdefault(j, set()).add(i)
-    return more
+            completed.setdefault(i, set()).add(j)
+            completed.setdefault(j, set()).add(i)
+    return completed
 
 
 def _obsolete_component(
@@ -200,42 +200,42 @@ def _obsolete_component(
         group: the known members, which are fewer than took part.
     """
     epoch, known = reports[start]["epoch"], set(reports)
-    across: dict[str, set[str]] = {}
+    neighbours: dict[str, set[str]] = {}
     for i, j in links:
-        across.setdefault(i, set()).add(j)
-        across.setdefault(j, set()).add(i)
-    silent = _connected(group - known, {i: near - known for i, near in across.items()})
+        neighbours.setdefault(i, set()).add(j)
+        neighbours.setdefault(j, set()).add(i)
+    silent = _connected(group - known, {i: adjacent - known for i, adjacent in neighbours.items()})
     for i in sorted(known - group):
-        parted = across.get(i, set()) & silent & set(reports[i]["absent"])
+        parted = neighbours.get(i, set()) & silent & set(reports[i]["absent"])
         if parted and reports[i]["epoch"] > epoch:
-            why = (
+            reason = (
                 f"its result, of epoch {epoch}, is obsolete: agent {i} has restarted in epoch "
                 f"{reports[i]['epoch']}; no agent remained to inform agent {start}"
             )
-            return Component(tuple(sorted(group)), tuple(sorted(group - known)), epoch, None, None, why)
+            return Component(tuple(sorted(group)), tuple(sorted(group - known)), epoch, None, None, reason)
     return None
 
 
 def _build_component(members: list[str], reports: Reports, *, free: bool) -> Component:
-    heard = [i for i in members if i in reports]
-    first = reports[heard[0]]
+    reported = [i for i in members if i in reports]
+    first = reports[reported[0]]
     epoch, stranded = first["epoch"], first["stranded"]
     unheard = tuple(i for i in members if i not in reports)
-    if any((reports[i]["result"] is None) != (stranded is not None) for i in heard):
-        raise RunFailed(f"of the agents {', '.join(heard[:8])} some have a result and others have none")
+    if any((reports[i]["result"] is None) != (stranded is not None) for i in reported):
+        raise RunFailed(f"of the agents {', '.join(reported[:8])} some have a result and others have none")
     if stranded is not None:
         return Component(tuple(members), unheard, epoch, None, None, stranded)
-    counted = require_common_value("agents", {i: reports[i]["result"]["agents"] for i in heard})
+    counted = require_common_value("agents", {i: reports[i]["result"]["agents"] for i in reported})
     if counted != len(members):
         raise RunFailed(
-            f"agent {heard[0]} and its component counted {counted} members, but there are {len(members)}"
+            f"agent {reported[0]} and its component counted {counted} members, but there are {len(members)}"
         )
-    rounds = {i: reports[i]["rounds"] for i in heard}
+    rounds = {i: reports[i]["rounds"] for i in reported}
     return Component(
         tuple(members),
         unheard,
         epoch,
-        int(require_common_value("diameter", {i: reports[i]["result"]["diameter"] for i in heard})),
+        int(require_common_value("diameter", {i: reports[i]["result"]["diameter"] for i in reported})),
         max(rounds.values()) if free else int(require_common_value("rounds", rounds)),
         None,
     )

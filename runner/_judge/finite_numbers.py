@@ -13,11 +13,11 @@ if TYPE_CHECKING:
 
 def require_finite_numbers(numbers: Mapping[str, object]) -> None:
     """Raise ``RunFailed`` naming a field that is not finite. An agent's field comes before totals."""
-    found = [entry for name, value in numbers.items() for entry in _find_not_finite(value, (name,))]
-    if found:
-        (name, *agent), number = max(found, key=lambda entry: len(entry[0]))
-        where = f"{name} of {agent[0]}" if agent else name
-        raise RunFailed(f"the result has {where} = {number}; expected the mechanism to give finite numbers")
+    not_finite = [entry for name, value in numbers.items() for entry in _find_not_finite(value, (name,))]
+    if not_finite:
+        (name, *agent), number = max(not_finite, key=lambda entry: len(entry[0]))
+        label = f"{name} of {agent[0]}" if agent else name
+        raise RunFailed(f"the result has {label} = {number}; expected the mechanism to give finite numbers")
 
 
 def _find_not_finite(value: object, keys: tuple[str, ...]) -> Iterator[tuple[tuple[str, ...], float]]:

@@ -82,7 +82,7 @@ def describe_columns(outcome: OutcomeSpec, goods: Sequence[str] = ()) -> dict[st
 
 
 def describe_outcome(
-    loaded: LoadedScenario, numbers: Mapping[str, Any], parts: Sequence[Component]
+    loaded: LoadedScenario, numbers: Mapping[str, Any], components: Sequence[Component]
 ) -> dict[str, Any]:
     """Return the JSON data needed to display a run's outcome table: the column layout, the user's names for
     agents and goods, any units, and the agents' utilities. It is empty if the mechanism declares no outcome
@@ -94,16 +94,16 @@ def describe_outcome(
     units = read_declared_units(loaded)
     game = loaded.game()
     legend = loaded.environment.legend(game)
-    names = {each: list(entries) for each, entries in legend.names.items()}
+    names = {axis: list(entries) for axis, entries in legend.names.items()}
     names |= loaded.environment.name_outcome_entries(loaded.spec)
-    found = describe_columns(outcome, next(iter(names.values()), ()))
+    presentation = describe_columns(outcome, next(iter(names.values()), ()))
     if outcome.table_layout:
-        layout = import_object(outcome.table_layout)(game, [part.agents for part in parts])
-        found["layout"] = [asdict(column) for column in layout]
+        layout = import_object(outcome.table_layout)(game, [component.agents for component in components])
+        presentation["layout"] = [asdict(column) for column in layout]
         goods: list[str] = next((column.names for column in layout if column.kind == "amounts"), [])
         if goods and not names:
             names = {"good": goods}
-    return found | {
+    return presentation | {
         "labels": loaded.labels | loaded.graph.graph.get("outcome_labels", {}),
         "roles": dict(legend.roles),
         "suppliers": sorted(legend.givers),
@@ -133,17 +133,17 @@ def compute_utilities(loaded: LoadedScenario, numbers: Mapping[str, Any]) -> dic
     return {agent: float(value) for agent, value in values.items() if math.isfinite(value)}
 
 
-def build_outcome_table(stored: Mapping[str, Any], numbers: Mapping[str, Any]) -> OutcomeTable:
+def build_outcome_table(presentation: Mapping[str, Any], numbers: Mapping[str, Any]) -> OutcomeTable:
     """Build the table that shows each agent's outcome, such as its allocation and payment.
 
-    ``stored`` is the layout from ``describe_outcome``, and ``numbers`` holds the values from the run's
+    ``presentation`` is the layout from ``describe_outcome``, and ``numbers`` holds the values from the run's
     result.
     """
-    declared = {name: numbers.get(key) or {} for name, key in stored["declared"]}
+    declared = {name: numbers.get(key) or {} for name, key in presentation["declared"]}
     agents = sorted({agent for values in declared.values() for agent in values})
-    labels, roles = _disambiguate_labels(stored.get("labels", {})), stored.get("roles", {})
+    labels, roles = _disambiguate_labels(presentation.get("labels", {})), presentation.get("roles", {})
     named = [NamedColumn("role", "text", {"": roles})] if any(i in roles for i in agents) else []
-    for layout in (ColumnLayout(**column) for column in stored["layout"]):
+    for layout in (ColumnLayout(**column) for column in presentation["layout"]):
         entries: dict[str, dict[str, Any]] = {}
         for agent, value in sorted((numbers.get(layout.key) or {}).items()):
             for entry, cell in _split_into_cells(layout, agent, value, labels):
@@ -152,16 +152,16 @@ def build_outcome_table(stored: Mapping[str, Any], numbers: Mapping[str, Any]) -
             entries = dict(sorted(entries.items(), key=lambda item: (item[0] == UNMATCHED, item[0])))
         if entries:
             named.append(NamedColumn(layout.name, layout.kind, entries))
-    if utility := stored.get("utility"):
-        paid = declared[stored["payment"]]
+    if utility := presentation.get("utility"):
+        paid = declared[presentation["payment"]]
         payoff = {i: x - paid[i] for i, x in utility.items() if isinstance(paid.get(i), int | float)}
         derived = {"utility": utility, "payoff": payoff}
         named += [
             NamedColumn(name, "private", {"": x}) for name, x in derived.items() if name not in declared
         ]
     rows = {agent: {name: values.get(agent) for name, values in declared.items()} for agent in agents}
-    suppliers = frozenset(stored.get("suppliers", ()))
-    return OutcomeTable(tuple(declared), rows, stored["payment"], tuple(named), labels, suppliers)
+    suppliers = frozenset(presentation.get("suppliers", ()))
+    return OutcomeTable(tuple(declared), rows, presentation["payment"], tuple(named), labels, suppliers)
 
 
 def _disambiguate_labels(labels: Mapping[str, str]) -> dict[str, str]:

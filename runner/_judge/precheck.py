@@ -30,15 +30,17 @@ def require_solvable(loaded: LoadedScenario, warn: Callable[[str], None]) -> Map
     """
     if loaded.family._vcg_plugin is not None and getattr(loaded.spec.environment, "price_cap", None):
         warn('environment.price_cap has no effect on a single run with mechanism.payments = "market"')
-    seen = loaded.family.precheck_game(loaded.game())
-    if seen is None:
+    precheck = loaded.family.precheck_game(loaded.game())
+    if precheck is None:
         return {}
-    if seen.refuse is not None:
-        raise UserError(f"{loaded.path}: {seen.refuse}")
-    if seen.doubt is not None:
+    if precheck.refuse is not None:
+        raise UserError(f"{loaded.path}: {precheck.refuse}")
+    if precheck.doubt is not None:
         if not getattr(loaded.spec.mechanism, "unguaranteed", False):
-            raise UserError(f"{loaded.path}: mechanism: {seen.doubt}; pass --unguaranteed to run it anyway")
-        warn(seen.doubt)
-    if seen.remark is not None:
-        warn(seen.remark)
-    return seen.kept
+            raise UserError(
+                f"{loaded.path}: mechanism: {precheck.doubt}; pass --unguaranteed to run it anyway"
+            )
+        warn(precheck.doubt)
+    if precheck.remark is not None:
+        warn(precheck.remark)
+    return precheck.kept

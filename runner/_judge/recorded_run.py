@@ -92,16 +92,18 @@ class RecordedRun:
     @property
     def results(self) -> dict[str, dict[str, Any]]:
         """The result in each agent's final report."""
-        return {agent: account["result"] for agent, account in self.accounts.items()}
+        return {agent: report["result"] for agent, report in self.accounts.items()}
 
     def judged(self) -> Result:
         """Evaluate the run again from the agents' final reports and recorded measurements, including the slow
         checks.
         """
         down = set(self.agents) - self.accounts.keys() if self.loaded._has_async_agents else set()
-        roll = MembershipLog(died=dict.fromkeys(sorted(down), 0.0))
-        ended = RunReports(self.run, self.mode, self.accounts, 0.0, run_dir=str(self.directory), roll=roll)
-        return evaluate_reports(self.loaded, ended, self.record, thorough=True)
+        membership = MembershipLog(died=dict.fromkeys(sorted(down), 0.0))
+        run_reports = RunReports(
+            self.run, self.mode, self.accounts, 0.0, run_dir=str(self.directory), roll=membership
+        )
+        return evaluate_reports(self.loaded, run_reports, self.record, thorough=True)
 
     def missing_rounds(self) -> str | None:
         """Explain why some agents' per-round measurements were not recorded, or return None if all were."""
@@ -121,8 +123,8 @@ class RecordedRun:
         """
         rounds, values, agents = self.record.goods(name)
         values = values[:, [k for k, agent in enumerate(agents) if agent in self.accounts]]
-        whole = ~np.isnan(values).any(axis=(1, 2))
-        return rounds[whole], values[whole]
+        is_complete = ~np.isnan(values).any(axis=(1, 2))
+        return rounds[is_complete], values[is_complete]
 
 
 def load_recorded_run(directory: Path, *, code: bool = True) -> RecordedRun:
@@ -158,31 +160,33 @@ def load_recorded_run(directory: Path, *, code: bool = True) -> RecordedRun:
     )
     run = str(meta.get("run"))
     mode = str(result.get("mode"))
-    evidence = RecordedRun(directory, run, mode, loaded, loaded, loaded.contract(), reports, recorded)
-    return _split_into_components(evidence) if may_split and not loaded._has_async_agents else evidence
+    recorded_run = RecordedRun(directory, run, mode, loaded, loaded, loaded.contract(), reports, recorded)
+    return (
+        _split_into_components(recorded_run) if may_split and not loaded._has_async_agents else recorded_run
+    )
 
 
 def _may_lose_agents(loaded: LoadedScenario) -> bool:
     """Return whether the scenario lets some agents finish without the others."""
-    spec = loaded.spec
-    events = spec.faults.event if spec.faults is not None else ()
-    return spec.recovery.on_down == "continue" or any(event.kind == "leave" for event in events)
+    scenario = loaded.spec
+    events = scenario.faults.event if scenario.faults is not None else ()
+    return scenario.recovery.on_down == "continue" or any(event.kind == "leave" for event in events)
 
 
-def _split_into_components(evidence: RecordedRun) -> RecordedRun:
+def _split_into_components(recorded_run: RecordedRun) -> RecordedRun:
     """Return the run restricted to the agents that have a result, with its components if it has several."""
-    loaded = evidence.loaded
-    reports = evidence.accounts
+    loaded = recorded_run.loaded
+    reports = recorded_run.accounts
     groups = find_components(loaded, reports)
     stranded = find_agents_without_result(loaded, {i: reports[i] for group in groups for i in group})
     groups = [finished for group in groups if (finished := [i for i in group if i not in stranded])]
     if not groups:
-        file = evidence.directory / final_reports.REPORTS_FILE
+        file = recorded_run.directory / final_reports.REPORTS_FILE
         raise UserError(f"{file}: no agent has a result; expected a finished run")
-    components = tuple(restrict_run_to_agents(evidence, group) for group in groups)
+    components = tuple(restrict_run_to_agents(recorded_run, group) for group in groups)
     if len(components) == 1:
         return replace(components[0], stranded=stranded)
-    remaining = restrict_run_to_agents(evidence, [i for group in groups for i in group])
+    remaining = restrict_run_to_agents(recorded_run, [i for group in groups for i in group])
     return replace(remaining, components=components, stranded=stranded)
 
 
@@ -201,13 +205,13 @@ def _read_result_file(directory: Path) -> dict[str, Any]:
 
 
 def _read_record(directory: Path, loaded: LoadedScenario) -> Record:
-    found = record.read_record(directory)
-    if found.unreadable:
-        raise UserError(f"{found.unreadable[0]}: not Parquet, or truncated; expected a complete record")
+    recorded = record.read_record(directory)
+    if recorded.unreadable:
+        raise UserError(f"{recorded.unreadable[0]}: not Parquet, or truncated; expected a complete record")
     if loaded.spec.record.every and not (directory / "telemetry.parquet").exists():
-        parts = directory / "telemetry"
-        if not parts.is_dir():
-            if loaded.family.may_skip_measurements(loaded.contract()) and not len(found):
-                return found
+        chunk_folder = directory / "telemetry"
+        if not chunk_folder.is_dir():
+            if loaded.family.may_skip_measurements(loaded.contract()) and not len(recorded):
+                return recorded
             raise UserError(f"{directory / 'telemetry.parquet'}: missing; expected the record of the run")
-    return found
+    return recorded

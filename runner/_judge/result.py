@@ -111,21 +111,21 @@ class Result(RunStatistics):
         if not isinstance(metric := self.numbers.get("stalled"), str | None):
             object.__setattr__(self, "stalled", metric)
         for name in self.numbers.keys() & _DISPLACEABLE:
-            if (own := getattr(self, name)) is not self.numbers[name]:
-                object.__setattr__(self, "_displaced", {**self._displaced, name: own})
+            if (field_value := getattr(self, name)) is not self.numbers[name]:
+                object.__setattr__(self, "_displaced", {**self._displaced, name: field_value})
                 object.__setattr__(self, name, self.numbers[name])
 
     def __repr__(self) -> str:
         """Return a one-line summary that says whether the run passed its checks."""
         verdict = summarise_verdict(self)
-        how = f"FAILED: {verdict.details}" if verdict.state == "broken" else str(verdict)
-        where = f"; {self.run_dir}" if self.run_dir is not None else ""
+        summary = f"FAILED: {verdict.details}" if verdict.state == "broken" else str(verdict)
+        suffix = f"; {self.run_dir}" if self.run_dir is not None else ""
         if negative := self._count_negative_shares():
-            where += f"; negative shares: {negative}"
+            suffix += f"; negative shares: {negative}"
         if notices := self.list_notices():
-            where += f"; notices: {len(notices)}"
+            suffix += f"; notices: {len(notices)}"
         length = f"{self.numbers['ended_at']:.4g} s" if self._tick_seconds else f"{self.rounds} rounds"
-        return f"<{self.scenario or self.mechanism}: {self.agents} agents, {length}, {how}{where}>"
+        return f"<{self.scenario or self.mechanism}: {self.agents} agents, {length}, {summary}{suffix}>"
 
     @property
     def _tick_seconds(self) -> float | None:
@@ -138,7 +138,9 @@ class Result(RunStatistics):
         """Count the negative entries in the agents' allocations, ignoring those within the run's tolerance of
         zero.
         """
-        shares = [x for q in self.quantities if q.share for own in q.values.values() for x in own]
+        shares = [
+            x for q in self.quantities if q.share for agent_values in q.values.values() for x in agent_values
+        ]
         accuracy = (self.numbers.get("tolerance") or 0.0) * max(map(abs, shares), default=0.0)
         return sum(x < -accuracy for x in shares)
 
@@ -182,21 +184,21 @@ class Result(RunStatistics):
         return import_object(_VIEWS["plot"])(self, what, ax=ax, **more)
 
     @classmethod
-    def made(cls, **said: Any) -> Result:
+    def made(cls, **arguments: Any) -> Result:
         """Create a result from keyword arguments. Arguments that name no field of ``Result`` are stored in
         its ``numbers`` dict.
         """
         names = {known.name for known in fields(cls)}
         # The field "stalled" holds a text that explains a stall. A value of any other type is a mechanism's
         # own metric with the same name, such as a count, and belongs in `numbers`.
-        if not isinstance(said.get("stalled"), str | None):
+        if not isinstance(arguments.get("stalled"), str | None):
             names.remove("stalled")
         # Likewise, the names in `displaced` belong to metrics.
-        displaced = {name: said.pop(key) for name, key in _DISPLACEABLE.items() if key in said}
-        if not isinstance(said.get("notices", []), list):
+        displaced = {name: arguments.pop(key) for name, key in _DISPLACEABLE.items() if key in arguments}
+        if not isinstance(arguments.get("notices", []), list):
             displaced.setdefault("notices", [])
-        facts = {name: said.pop(name) for name in (names - displaced.keys()) & said.keys()}
-        return cls(**facts, **displaced, numbers=said)
+        field_values = {name: arguments.pop(name) for name in (names - displaced.keys()) & arguments.keys()}
+        return cls(**field_values, **displaced, numbers=arguments)
 
     @classmethod
     def of_play(
@@ -261,8 +263,8 @@ class Result(RunStatistics):
     @property
     def outcome_table(self) -> OutcomeTable | None:
         """The outcome with one row per agent, or None if the mechanism declares no outcome."""
-        own = "outcome_table" in self.numbers
-        table: OutcomeTable | None = self.numbers["outcome_table"] if own else self.tabulate_outcome()
+        has_metric = "outcome_table" in self.numbers
+        table: OutcomeTable | None = self.numbers["outcome_table"] if has_metric else self.tabulate_outcome()
         return table
 
     def list_notices(self) -> list[str]:
@@ -306,7 +308,7 @@ class Result(RunStatistics):
 
     @property
     def _broken(self) -> list[Check]:
-        return [law for law in self.list_run_checks() if law.verdict == "fail"]
+        return [check for check in self.list_run_checks() if check.verdict == "fail"]
 
     @property
     def _misses_only_tolerance(self) -> bool:
@@ -344,11 +346,12 @@ class Result(RunStatistics):
             return f"infeasible: {reason}{self.trouble}"
         if self._tick_seconds:
             return "; ".join(
-                f"{law.name} {law.flaw or f'{law.text}, tolerance {law.tolerance:.3g}'}"
-                for law in self._broken
+                f"{check.name} {check.flaw or f'{check.text}, tolerance {check.tolerance:.3g}'}"
+                for check in self._broken
             )
         broken = [
-            f"{law.name} {law.text}, {law.flaw or f'tolerance {law.tolerance:.3g}'}" for law in self._broken
+            f"{check.name} {check.text}, {check.flaw or f'tolerance {check.tolerance:.3g}'}"
+            for check in self._broken
         ]
         if stall := self.explain_stall():
             broken.insert(0, f"stalled: {stall}")
@@ -356,14 +359,14 @@ class Result(RunStatistics):
 
     def as_dict(self) -> dict[str, Any]:
         """Return the result as JSON data."""
-        facts = RunStatistics.as_dict(replace(self, _family=None))
-        numbers = facts.pop("numbers")
-        del facts["nodes"], facts["_family"]  # these fields may hold objects that JSON cannot represent
-        del facts["_stall_reason"]
-        facts |= {_DISPLACEABLE[name]: value for name, value in facts.pop("_displaced").items()}
-        laws = [law.as_dict() for law in self.list_run_checks()]
+        data = RunStatistics.as_dict(replace(self, _family=None))
+        numbers = data.pop("numbers")
+        del data["nodes"], data["_family"]  # these fields may hold objects that JSON cannot represent
+        del data["_stall_reason"]
+        data |= {_DISPLACEABLE[name]: value for name, value in data.pop("_displaced").items()}
+        checks = [check.as_dict() for check in self.list_run_checks()]
         verdict = self.verdict
-        return {**facts, **numbers, "kept_promise": verdict == "kept", "verdict": verdict, "laws": laws}
+        return {**data, **numbers, "kept_promise": verdict == "kept", "verdict": verdict, "laws": checks}
 
 
 def get_units(result: Result) -> Units:
@@ -418,7 +421,7 @@ def evaluate_reports(
         **statistics,
         mechanism=_choose_loadable_name(mechanism, loaded),
         play_rounds=play_rounds,
-        stopped_unsatisfied=sum(not own["satisfied"] for own in results.values()),
+        stopped_unsatisfied=sum(not agent_result["satisfied"] for agent_result in results.values()),
         numbers=index_by_node(numbers, loaded.nodes),
         presentation=describe_outcome(loaded, numbers, components),
         nodes=loaded.nodes,
@@ -446,7 +449,7 @@ def _require_agreed_fields(mechanism: Mechanism, results: Results, *, free: bool
     """Raise ``RunFailed`` if the agents of one component differ in a field of ``Mechanism.agreed``."""
     for name in mechanism.agreed:
         if not (free and name in _COUNTS):
-            require_common_value(name, {i: own[name] for i, own in results.items()})
+            require_common_value(name, {i: agent_result[name] for i, agent_result in results.items()})
 
 
 def _pop_play_rounds(numbers: dict[str, Any], results: Results) -> int:
@@ -456,7 +459,7 @@ def _pop_play_rounds(numbers: dict[str, Any], results: Results) -> int:
         return judged
     if "play_rounds" not in next(iter(results.values())):
         return 0
-    return max(int(own["play_rounds"]) for own in results.values())
+    return max(int(agent_result["play_rounds"]) for agent_result in results.values())
 
 
 def _pop_stall_reason(numbers: dict[str, Any], results: Results) -> str | None:
@@ -526,28 +529,30 @@ def result_from_json(path: Path, data: dict[str, Any], loaded: LoadedScenario) -
     Raises:
         UserError: if required keys are missing.
     """
-    found = {"mechanism": loaded.spec.mechanism.name, **loaded.family.upgrade_stored_result(data)}
-    found["_family"] = loaded._placeholder_mechanism
+    arguments = {"mechanism": loaded.spec.mechanism.name, **loaded.family.upgrade_stored_result(data)}
+    arguments["_family"] = loaded._placeholder_mechanism
     known = {f.name: f for f in fields(Result) if f.name not in ("numbers", "nodes")}
     needed = {name for name, f in known.items() if f.default is MISSING and f.default_factory is MISSING}
-    if missing := sorted(needed - found.keys()):
+    if missing := sorted(needed - arguments.keys()):
         raise UserError(f"{path}: {missing[0]!r} is missing; expected the result file of a finished run")
-    if isinstance(found.get("components"), list):
-        found["components"] = [_component_from_json(path, part) for part in found["components"]]
+    if isinstance(arguments.get("components"), list):
+        arguments["components"] = [
+            _component_from_json(path, component_data) for component_data in arguments["components"]
+        ]
     # Drop the keys of result.json that are not fields of Result.
-    for said in ("finished", "component_size", "kept_promise", "verdict", "laws"):
-        found.pop(said, None)
+    for key in ("finished", "component_size", "kept_promise", "verdict", "laws"):
+        arguments.pop(key, None)
     # Version 0.1 wrote neither of these fields, so a single one in the file is a mechanism's metric.
-    if "presentation" in found and "notices" not in found:
-        found["run_presentation"] = describe_outcome(loaded, found, found.get("components", ()))
-    if "presentation" not in found:
-        found["presentation"] = describe_outcome(loaded, found, found.get("components", ()))
-    return Result.made(**found)
+    if "presentation" in arguments and "notices" not in arguments:
+        arguments["run_presentation"] = describe_outcome(loaded, arguments, arguments.get("components", ()))
+    if "presentation" not in arguments:
+        arguments["presentation"] = describe_outcome(loaded, arguments, arguments.get("components", ()))
+    return Result.made(**arguments)
 
 
-def _component_from_json(path: Path, part: Any) -> Component:
+def _component_from_json(path: Path, data: Any) -> Component:
     try:
-        lists = tuple(part["agents"]), tuple(part["unheard"])
-        return Component(*lists, *(part[key] for key in ("epoch", "diameter", "rounds", "stranded")))
+        lists = tuple(data["agents"]), tuple(data["unheard"])
+        return Component(*lists, *(data[key] for key in ("epoch", "diameter", "rounds", "stranded")))
     except (KeyError, TypeError) as error:
         raise UserError(f"{path}: a component without {error}; expected a run's result file") from None

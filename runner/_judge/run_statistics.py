@@ -107,12 +107,17 @@ class RunStatistics:
         """The agents that ended without a valid result, for example because their connected component was too
         small for the mechanism.
         """
-        return [agent for part in self.components if part.stranded is not None for agent in part.reported]
+        return [
+            agent
+            for component in self.components
+            if component.stranded is not None
+            for agent in component.reported
+        ]
 
     @property
     def component_size(self) -> dict[str, int]:
         """The size of each agent's final component, including the agent itself."""
-        return {agent: part.size for part in self.components for agent in part.reported}
+        return {agent: component.size for component in self.components for agent in component.reported}
 
     @property
     def trouble(self) -> str:
@@ -123,9 +128,9 @@ class RunStatistics:
 
     def as_dict(self) -> dict[str, Any]:
         """Return the statistics as JSON data."""
-        told = {f.name: to_plain_data(getattr(self, f.name)) for f in fields(self) if f.name != "components"}
-        parts = [part.as_dict() for part in self.components]
-        return {**told, "components": parts, "component_size": self.component_size}
+        data = {f.name: to_plain_data(getattr(self, f.name)) for f in fields(self) if f.name != "components"}
+        components = [component.as_dict() for component in self.components]
+        return {**data, "components": components, "component_size": self.component_size}
 
 
 def compute_run_statistics(
@@ -138,17 +143,17 @@ def compute_run_statistics(
     Raises:
         RunFailed: if the reports contradict each other, or no agent has a result.
     """
-    roll = ended.roll
+    membership = ended.roll
     synchrony = str(loaded.spec.synchrony.mode)
     free = synchrony == "free"
-    reports = valid_reports(ended.reports, roll.departure_times)
+    reports = valid_reports(ended.reports, membership.departure_times)
     if not free:
         _reject_asynchronous_reports(reports)
     if loaded._has_async_agents:
         components = [describe_whole_network(reports, loaded.agents)]
     else:
         components = components_from_reports(reports, loaded.graph.edges, free=free)
-    _require_all_reports(loaded.agents, reports, roll)
+    _require_all_reports(loaded.agents, reports, membership)
     finished = _select_finished_components(components)
     agents = sorted({i for component in finished for i in component.reported})
     statistics = {
@@ -160,14 +165,14 @@ def compute_run_statistics(
         "diameter": max(component.diameter or 0 for component in finished),
         "rounds": max(component.rounds or 0 for component in finished),
         "stopped_in_round": max(_find_stop_round(component, reports, free=free) for component in finished),
-        **_sum_counters(reports, roll),
+        **_sum_counters(reports, membership),
         "seconds": ended.seconds,
         "first_round_seconds": _measure_first_round_seconds(reports, ended.launched_at),
         "run_dir": ended.run_dir,
         "components": components,
-        "left": dict(sorted(roll.left.items())),
-        "died": dict(sorted(roll.died.items())),
-        "joined": dict(sorted(roll.joined.items())),
+        "left": dict(sorted(membership.left.items())),
+        "died": dict(sorted(membership.died.items())),
+        "joined": dict(sorted(membership.joined.items())),
     }
     return statistics, finished, {i: reports[i]["result"] for i in agents}
 
@@ -185,9 +190,9 @@ def _reject_asynchronous_reports(reports: Reports) -> None:
             )
 
 
-def _require_all_reports(agents: Iterable[str], reports: Reports, roll: MembershipLog) -> None:
+def _require_all_reports(agents: Iterable[str], reports: Reports, membership: MembershipLog) -> None:
     """Raise ``RunFailed`` if an agent neither departed nor reported."""
-    departed = roll.departure_times
+    departed = membership.departure_times
     for i in agents:
         if i not in reports and i not in departed:
             raise RunFailed(f"agent {i} sent no final report")
@@ -202,19 +207,22 @@ def _select_finished_components(components: list[Component]) -> list[Component]:
     return finished
 
 
-def _sum_counters(reports: Reports, roll: MembershipLog) -> dict[str, Any]:
+def _sum_counters(reports: Reports, membership: MembershipLog) -> dict[str, Any]:
     """Add up the agents' counters, those of departed agents included, as fields of ``RunStatistics``."""
-    counters = [*reports.values(), *(own for i, own in roll.accounts.items() if i not in reports)]
+    counters = [
+        *reports.values(),
+        *(agent_counters for i, agent_counters in membership.accounts.items() if i not in reports),
+    ]
     dropped: Counter[str] = Counter()
-    for own in counters:
-        dropped.update(own["rejected"])
+    for agent_counters in counters:
+        dropped.update(agent_counters["rejected"])
     return {
-        "messages": sum(own["received"] for own in counters),
-        "bytes": sum(own["received_bytes"] for own in counters),
-        "published": sum(own["sent"] for own in counters),
-        "retransmissions": sum(own["resent"] for own in counters),
+        "messages": sum(agent_counters["received"] for agent_counters in counters),
+        "bytes": sum(agent_counters["received_bytes"] for agent_counters in counters),
+        "published": sum(agent_counters["sent"] for agent_counters in counters),
+        "retransmissions": sum(agent_counters["resent"] for agent_counters in counters),
         "dropped": dict(sorted(dropped.items())),
-        "restarts": sum(own["restarts"] for own in counters),
+        "restarts": sum(agent_counters["restarts"] for agent_counters in counters),
     }
 
 
@@ -248,4 +256,6 @@ def run_length_in_rounds(what: str, values: Mapping[str, int], parts: list[Compo
     """
     if synchrony == "free":
         return max(values.values())
-    return max(int(require_common_value(what, {i: values[i] for i in part.reported})) for part in parts)
+    return max(
+        int(require_common_value(what, {i: values[i] for i in component.reported})) for component in parts
+    )

@@ -34,8 +34,8 @@ def find_result_errors(
     """Check a simulated run's results, and yield a message for each error. The reported number of agents and
     graph diameter must be right, and the mechanism's own checks must pass.
     """
-    first, size = next(iter(results.values())), (len(parts), graph_diameter(parts))
-    reported = getattr(first, "agents", None), getattr(first, "diameter", None)
+    first_result, size = next(iter(results.values())), (len(parts), graph_diameter(parts))
+    reported = getattr(first_result, "agents", None), getattr(first_result, "diameter", None)
     if any(value not in (None, actual) for value, actual in zip(reported, size, strict=True)):
         yield f"N = {reported[0]} and D = {reported[1]}, expected {size[0]} and {size[1]}"
     yield from find_failed_checks(parts, results, records)
@@ -48,24 +48,27 @@ def find_failed_checks(
     agent did not converge.
     """
     rules = dict(next(iter(parts.values())).contract)
-    family, graph = plugins.load_mechanism(rules["mechanism"]), graph_from_configs(parts)
-    plain = fill_result_defaults(
-        family, {i: asdict(results[i]) for i in sorted(results)}, graph, len(records)
+    mechanism, graph = plugins.load_mechanism(rules["mechanism"]), graph_from_configs(parts)
+    plain_results = fill_result_defaults(
+        mechanism, {i: asdict(results[i]) for i in sorted(results)}, graph, len(records)
     )
-    first = next(iter(plain.values()))
-    if not all(result["satisfied"] for result in plain.values()):
+    first = next(iter(plain_results.values()))
+    if not all(result["satisfied"] for result in plain_results.values()):
         return
-    whole = Component(tuple(sorted(parts)), (), 0, first["diameter"], len(records), None)
-    game = Game(rules, {i: dict(part.utility) for i, part in parts.items()}, graph)
-    free = any(part.free for part in parts.values())
-    environment = plugins.environment(family.environments[0]) if len(family.environments) == 1 else None
+    component = Component(tuple(sorted(parts)), (), 0, first["diameter"], len(records), None)
+    game = Game(rules, {i: dict(config.utility) for i, config in parts.items()}, graph)
+    free = any(config.free for config in parts.values())
+    environment = plugins.environment(mechanism.environments[0]) if len(mechanism.environments) == 1 else None
     numbers = evaluate_with_mechanism(
-        family, FinishedRun(game, (whole,), plain, free, environment=environment)
+        mechanism, FinishedRun(game, (component,), plain_results, free, environment=environment)
     )
-    found = Result.of_play(family.name, whole, first, numbers)
-    for law in list_mechanism_checks(family, found):
-        if law.verdict == "fail":
-            yield f"{law.name}: {law.text}, limit {law.tolerance:.3g}{f'; {law.flaw}' if law.flaw else ''}"
+    run_result = Result.of_play(mechanism.name, component, first, numbers)
+    for check in list_mechanism_checks(mechanism, run_result):
+        if check.verdict == "fail":
+            yield (
+                f"{check.name}: {check.text}, limit {check.tolerance:.3g}"
+                f"{f'; {check.flaw}' if check.flaw else ''}"
+            )
 
 
 def find_tax_sum_errors(taxes: Sequence[float]) -> Iterator[str]:
@@ -87,6 +90,6 @@ def graph_diameter(parts: Mapping[AgentId, AgentConfig]) -> int:
 
 def graph_from_configs(parts: Mapping[AgentId, AgentConfig]) -> nx.DiGraph:
     """Return the communication graph that the agents' configurations describe."""
-    graph: nx.DiGraph = nx.DiGraph([(i, j) for i, part in parts.items() for j in part.hears])
+    graph: nx.DiGraph = nx.DiGraph([(i, j) for i, config in parts.items() for j in config.hears])
     graph.add_nodes_from(parts)  # an agent may have no neighbours
     return graph

@@ -74,8 +74,8 @@ def find_components(loaded: LoadedScenario, reports: Reports) -> list[list[str]]
     outdated = {
         j for i, j in absences if i not in reports[j]["absent"] and reports[j]["epoch"] < reports[i]["epoch"]
     }
-    gone = departing_agents(events)
-    outdated |= {j for i, j in absences if j in gone and i not in gone}
+    departed = departing_agents(events)
+    outdated |= {j for i, j in absences if j in departed and i not in departed}
     graph = _final_graph(loaded, reports, reports.keys() - outdated)
     # Add the agents that sent all their protocol messages but died before reporting a result. They took part
     # in the computation, so they still connect their neighbours into one component.
@@ -132,18 +132,20 @@ def restrict_scenario_to_agents(
     graph = _final_graph(whole, reports, agents)
     if graph.number_of_edges() == whole.graph.number_of_edges():
         return whole
-    own = {i: whole.utilities[i] for i in graph}
-    return _RestrictedScenario(whole.spec, whole.path, whole.text, graph, whole.directed, own, whole)
+    private_inputs = {i: whole.utilities[i] for i in graph}
+    return _RestrictedScenario(
+        whole.spec, whole.path, whole.text, graph, whole.directed, private_inputs, whole
+    )
 
 
-def restrict_run_to_agents(evidence: RecordedRun, agents: Collection[str]) -> RecordedRun:
+def restrict_run_to_agents(recorded_run: RecordedRun, agents: Collection[str]) -> RecordedRun:
     """Return the recorded run restricted to these agents."""
-    loaded = restrict_scenario_to_agents(evidence.whole, evidence.accounts, agents)
-    if loaded is evidence.whole:
-        return evidence
-    accounts = {i: evidence.accounts[i] for i in loaded.agents}
-    record = _restrict_record(evidence.record, accounts)
-    return replace(evidence, loaded=loaded, rules=loaded.contract(), accounts=accounts, record=record)
+    loaded = restrict_scenario_to_agents(recorded_run.whole, recorded_run.accounts, agents)
+    if loaded is recorded_run.whole:
+        return recorded_run
+    reports = {i: recorded_run.accounts[i] for i in loaded.agents}
+    record = _restrict_record(recorded_run.record, reports)
+    return replace(recorded_run, loaded=loaded, rules=loaded.contract(), accounts=reports, record=record)
 
 
 def _restrict_record(record: Record, agents: Collection[str]) -> Record:
@@ -161,17 +163,19 @@ def _restrict_record(record: Record, agents: Collection[str]) -> Record:
 
 
 def check_each_component(
-    evidence: RecordedRun, judge: Callable[[RecordedRun], Iterable[Check]]
+    recorded_run: RecordedRun, judge: Callable[[RecordedRun], Iterable[Check]]
 ) -> Iterator[Check]:
     """Run the checks on each connected component, and yield each check's worst result over the components.
     If several components use the same resource, also check that together they stay within its capacity.
     """
     by_name: dict[str, list[Check]] = {}
-    for component in evidence.components:
-        for law in judge(component):
-            reason = f"{law.reason} (component of {component.agents[0]})"
-            by_name.setdefault(law.name, []).append(replace(law, reason=reason))
-    for laws in by_name.values():
-        yield max(laws, key=lambda law: (_SEVERITY.index(law.verdict), law.number or 0.0))
-    if shared := measure_shared_capacity(evidence.whole, [part.results for part in evidence.components]):
+    for component in recorded_run.components:
+        for check in judge(component):
+            reason = f"{check.reason} (component of {component.agents[0]})"
+            by_name.setdefault(check.name, []).append(replace(check, reason=reason))
+    for checks in by_name.values():
+        yield max(checks, key=lambda check: (_SEVERITY.index(check.verdict), check.number or 0.0))
+    if shared := measure_shared_capacity(
+        recorded_run.whole, [component.results for component in recorded_run.components]
+    ):
         yield check_shared_capacity(shared)

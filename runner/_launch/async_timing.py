@@ -29,43 +29,43 @@ class AsyncRunTimer:
         duration: the seconds after which the run ends.
     """
 
-    def __init__(self, loaded: LoadedScenario, launched: LaunchState, hosts: HostProcesses) -> None:
+    def __init__(self, loaded: LoadedScenario, state: LaunchState, hosts: HostProcesses) -> None:
         self.duration: float = loaded.spec.mechanism.duration
-        self._launched = launched
+        self._state = state
         self._hosts = hosts
         self._began: float | None = None
 
     def start_entries(self, agents: Sequence[str]) -> ControlMessage:
         """Return the entries of the start message for the process of these agents."""
-        reports = self._launched.reports
+        reports = self._state.reports
         return {"began": self._began, "finished": {i: reports[i]["result"] for i in agents if i in reports}}
 
-    async def begin_when_connected(self, late: Collection[int], patience: float) -> None:
+    async def begin_when_connected(self, late: Collection[int], timeout: float) -> None:
         """Wait until the agents of all hosts but the ``late`` ones have subscribed, and announce the start.
 
         Raises:
-            RunFailed: if an agent fails, or has not subscribed after ``patience`` seconds.
+            RunFailed: if an agent fails, or has not subscribed after ``timeout`` seconds.
         """
-        launched = self._launched
-        awaited = [i for host, share in enumerate(launched.shares) if host not in late for i in share]
-        while awaited := [i for i in awaited if not launched.progress.get(i, {}).get("kind")]:
-            await asyncio.wait({launched.outcome}, timeout=POLL_SECONDS)
-            if launched.outcome.done():
-                return launched.outcome.result()
-            if time.monotonic() - launched.moved > patience:
-                raise RunFailed(f"agent {awaited[0]} has not reached the broker within {patience:g} s")
-        self._began, launched.began = time.time(), time.monotonic()
-        for host in range(len(launched.shares)):
+        state = self._state
+        awaited = [i for host, share in enumerate(state.shares) if host not in late for i in share]
+        while awaited := [i for i in awaited if not state.progress.get(i, {}).get("kind")]:
+            await asyncio.wait({state.outcome}, timeout=POLL_SECONDS)
+            if state.outcome.done():
+                return state.outcome.result()
+            if time.monotonic() - state.moved > timeout:
+                raise RunFailed(f"agent {awaited[0]} has not reached the broker within {timeout:g} s")
+        self._began, state.began = time.time(), time.monotonic()
+        for host in range(len(state.shares)):
             self._hosts.send(host, {"type": "begin", "began": self._began})
 
     async def end_at_duration(self) -> None:
         """Once the duration is over, stop waiting for the agents whose process is down."""
-        launched = self._launched
+        state = self._state
         await asyncio.sleep(self.duration)
-        for host, share in enumerate(launched.shares):
+        for host, share in enumerate(state.shares):
             if host not in self._hosts.pids:
-                launched.doomed.add(host)
-                launched.mark_host_left(host)
+                state.doomed.add(host)
+                state.mark_host_left(host)
                 for agent in share:
-                    if agent not in launched.reports:
-                        launched.mark_agent_lost(agent, died=True, quiet=True)
+                    if agent not in state.reports:
+                        state.mark_agent_lost(agent, died=True, quiet=True)

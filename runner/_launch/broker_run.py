@@ -127,9 +127,9 @@ async def run_processes(
         await launch.wait_for_results()
         seconds = time.monotonic() - launched_at
         await launch.release_agents()
-    counters, roll = launch.state.lives, settings.roll
+    counters, membership = launch.state.lives, settings.roll
     reports = {agent: {**report, **counters.total(agent)} for agent, report in launch.state.reports.items()}
-    roll.accounts = {agent: counters.total(agent) for agent in sorted(roll.departure_times)}
+    membership.accounts = {agent: counters.total(agent) for agent in sorted(membership.departure_times)}
     return reports, seconds, launched_at
 
 
@@ -249,17 +249,17 @@ class _Launch:
             self._agents_address = await self._injector.start_proxy_if_needed(stack, self._address)
 
     async def _start_embedded_broker(self) -> Address:
-        spec = self._loaded.spec.broker
+        section = self._loaded.spec.broker
         broker = EmbeddedBroker(
-            list(self._grants.values()), server=spec.server, port=spec.port, workload=self._workload
+            list(self._grants.values()), server=section.server, port=section.port, workload=self._workload
         )
         try:
             await self._stack.enter_async_context(broker)
         except PortInUse as error:
             expected = "expected a free port, or 0 for any"
-            raise UserError(f"broker.port = {spec.port}: {error}; {expected}") from None
+            raise UserError(f"broker.port = {section.port}: {error}; {expected}") from None
         except (BrokerError, OSError) as error:
-            raise UserError(f"the embedded broker ({spec.server}) cannot be used: {error}") from None
+            raise UserError(f"the embedded broker ({section.server}) cannot be used: {error}") from None
         if self._injector is not None:
             self._injector.set_broker(broker)
         supervising = self._start_task(self._supervise_broker(broker), "broker-watch")
@@ -428,34 +428,34 @@ async def _cancel_task(task: asyncio.Task[object]) -> None:
     await asyncio.wait({task})
 
 
-async def _wait_for_results(launched: LaunchState, stall_timeout: float, cuts: CutsWatcher) -> None:
+async def _wait_for_results(state: LaunchState, stall_timeout: float, cuts: CutsWatcher) -> None:
     """Wait until all agents have reported a result.
 
     Raises:
         RunFailed: on the first failure, or if the run stalls.
     """
-    patience = StallTimer(stall_timeout)
-    while not launched.outcome.done():
-        await asyncio.wait({launched.outcome}, timeout=STALL_POLL_SECONDS)
+    stall_timer = StallTimer(stall_timeout)
+    while not state.outcome.done():
+        await asyncio.wait({state.outcome}, timeout=STALL_POLL_SECONDS)
         cuts.forward_changes()
-        if cuts.links or launched.hosts_are_starting():
+        if cuts.links or state.hosts_are_starting():
             # Waiting is no stall while the user has cut a link with `vicinal cut`, or while a spawned host
             # does its imports after a crash.
-            launched.moved = time.monotonic()
-        if patience.has_expired(launched.moved):
-            launched.fail(RunFailed(describe_timeout(stall_timeout, launched.describe_stall(stall_timeout))))
-    launched.outcome.result()
+            state.moved = time.monotonic()
+        if stall_timer.has_expired(state.moved):
+            state.fail(RunFailed(describe_timeout(stall_timeout, state.describe_stall(stall_timeout))))
+    state.outcome.result()
 
 
 def _request_host_restart(
-    supervisor: HostSupervisor, journal: RunEventLog, shares: Sequence[Sequence[str]], host: int, code: int
+    supervisor: HostSupervisor, event_log: RunEventLog, shares: Sequence[Sequence[str]], host: int, code: int
 ) -> bool:
     """Log the exit of an agent process and request its restart. Return whether it will be restarted."""
     share = shares[host]
     names = ", ".join(share[:4]) + (" ..." if len(share) > 4 else "")
-    journal.log_event("down", f"{names} ended by signal {-code}" if code < 0 else f"{names} ended", share)
+    event_log.log_event("down", f"{names} ended by signal {-code}" if code < 0 else f"{names} ended", share)
     return supervisor.schedule_restart(
-        host, code, lambda: journal.log_event("back", f"{names} restarted", share)
+        host, code, lambda: event_log.log_event("back", f"{names} restarted", share)
     )
 
 
@@ -464,11 +464,11 @@ def _create_fault_injector(
     settings: LaunchSettings,
     shares: Sequence[Sequence[str]],
     stores: Mapping[str, Path],
-    journal: RunEventLog,
+    event_log: RunEventLog,
 ) -> FaultInjector | None:
     """Return the fault injector, or None if the scenario has no faults."""
     if loaded.spec.faults is None:
         return None
     from vicinal.runner._launch.fault_injector import FaultInjector
 
-    return FaultInjector(loaded, settings.broker is None, shares, stores, settings.warn, journal.log_fault)
+    return FaultInjector(loaded, settings.broker is None, shares, stores, settings.warn, event_log.log_fault)

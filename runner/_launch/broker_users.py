@@ -16,15 +16,17 @@ if TYPE_CHECKING:
     from vicinal.runner._launch.host_groups import HostGroupPlan
 
 
-def create_agent_grant(run: str, part: AgentConfig) -> access.Grant:
+def create_agent_grant(run: str, config: AgentConfig) -> access.Grant:
     """Return the permissions of an agent that has its own connection."""
-    one_way = has_async_agents(part.rules)
-    return access.agent_grant(run, part.agent, part.hears, part.heard_by, one_way=one_way)
+    one_way = has_async_agents(config.rules)
+    return access.agent_grant(run, config.agent, config.hears, config.heard_by, one_way=one_way)
 
 
-def create_host_grant(run: str, name: str, parts: Sequence[AgentConfig]) -> access.Grant:
+def create_host_grant(run: str, name: str, configs: Sequence[AgentConfig]) -> access.Grant:
     """Return the permissions of a connection that these agents share."""
-    return access.host_grant(run, name, parts, one_way=any(has_async_agents(part.rules) for part in parts))
+    return access.host_grant(
+        run, name, configs, one_way=any(has_async_agents(config.rules) for config in configs)
+    )
 
 
 def create_broker_grants(
@@ -39,13 +41,13 @@ def create_broker_grants(
     """
     grants = [access.recorder_grant(run), access.observer_grant(run)]
     if parties is not None:
-        for host, (share, own) in enumerate(zip(shares, parties, strict=True)):
-            grants.append(access.party_grant(run, str(host), own.seat, share))
+        for host, (share, group) in enumerate(zip(shares, parties, strict=True)):
+            grants.append(access.party_grant(run, str(host), group.seat, share))
     elif shared:
         for host, share in enumerate(shares):
             grants.append(create_host_grant(run, str(host), [parts[agent] for agent in share]))
     else:
-        grants += [create_agent_grant(run, part) for part in parts.values()]
+        grants += [create_agent_grant(run, config) for config in parts.values()]
     return {grant.user: grant for grant in grants}
 
 

@@ -54,14 +54,14 @@ class FaultEndpoints:
         Raises:
             UserError: naming the files if they cannot be used.
         """
-        made = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         try:
-            made.load_cert_chain(self.cert, self.key)
+            context.load_cert_chain(self.cert, self.key)
         except OSError as error:  # includes ssl.SSLError
             raise UserError(
                 f"cert = {self.cert}, key = {self.key}: {error}; expected a certificate and its private key"
             ) from None
-        return made
+        return context
 
 
 async def start_agents_and_inject_faults(
@@ -85,29 +85,37 @@ async def start_agents_and_inject_faults(
         listening: called when the ports accept connections.
         moved: called on progress that the agents do not report themselves.
     """
-    reach = FaultEndpoints(**told)
-    targets = RemoteHosts(reach.shares, lambda host: chaos.wait_for_host_restart(host), journal, warn, moved)
-    chaos = FaultInjector(loaded, reach.broker, reach.shares, {}, warn, journal.log_fault, targets.kill)
+    endpoints = FaultEndpoints(**told)
+    hosts = RemoteHosts(
+        endpoints.shares, lambda host: injector.wait_for_host_restart(host), journal, warn, moved
+    )
+    injector = FaultInjector(
+        loaded, endpoints.broker, endpoints.shares, {}, warn, journal.log_fault, hosts.kill
+    )
     async with AsyncExitStack() as stack:
-        context = reach.create_tls_context()
-        await chaos.start_proxy_if_needed(stack, broker, host=reach.host, port=reach.proxy, context=context)
-        server = await asyncio.start_server(targets.accept_connection, reach.host, reach.line, ssl=context)
+        context = endpoints.create_tls_context()
+        await injector.start_proxy_if_needed(
+            stack, broker, host=endpoints.host, port=endpoints.proxy, context=context
+        )
+        server = await asyncio.start_server(
+            hosts.accept_connection, endpoints.host, endpoints.line, ssl=context
+        )
         stack.callback(server.close)
         async with asyncio.TaskGroup() as group:
-            group.create_task(targets.serve_connections(), name="fault-targets")
-            if reach.broker:
-                beside = KillableBroker()
-                chaos.set_broker(beside)
+            group.create_task(hosts.serve_connections(), name="fault-targets")
+            if endpoints.broker:
+                killable_broker = KillableBroker()
+                injector.set_broker(killable_broker)
                 group.create_task(
-                    beside.restart_when_killed(chaos.wait_for_broker_restart, journal, warn),
+                    killable_broker.restart_when_killed(injector.wait_for_broker_restart, journal, warn),
                     name="broker-beside",
                 )
             listening()
-            await targets.all_forked.wait()
-            for host in range(len(reach.shares)):
-                if host not in chaos.late_hosts:
-                    targets.start(host)
-            chaos.start_injecting(stack, targets, set(), _reject_permanent_loss, targets.start)
+            await hosts.all_forked.wait()
+            for host in range(len(endpoints.shares)):
+                if host not in injector.late_hosts:
+                    hosts.start(host)
+            injector.start_injecting(stack, hosts, set(), _reject_permanent_loss, hosts.start)
 
 
 def fault_stall_seconds(loaded: LoadedScenario) -> float:

@@ -44,11 +44,11 @@ async def check_broker_features(
     Raises:
         BrokerError: if the broker cannot be reached or lacks something, which the text names.
     """
-    tests = BrokerProbe(address, client, f"{run}/runner/probe", PROBE_TIMEOUT)
+    probe = BrokerProbe(address, client, f"{run}/runner/probe", PROBE_TIMEOUT)
     # Test the connection limit before any other test connects, because Mosquitto 2.0.11 admits one extra
     # client for every client that has disconnected. Use the gmqtt library, which needs only one file
     # descriptor per connection and no threads.
-    accepted = await replace(tests, client="gmqtt").find_connection_limit(
+    accepted = await replace(probe, client="gmqtt").find_connection_limit(
         open_files.reserve_open_files(connections)
     )
     if accepted is not None:
@@ -57,18 +57,18 @@ async def check_broker_features(
             "the broker's limit (Mosquitto: max_connections), or share connections with --hosts 2 "
             "--set broker.connections=host"
         )
-    if not await tests.delivers_messages():
+    if not await probe.delivers_messages():
         raise BrokerError(
-            f"{address}: accepts connections but did not deliver a message on {tests.topic} within "
+            f"{address}: accepts connections but did not deliver a message on {probe.topic} within "
             f"{PROBE_TIMEOUT:g} s; expected a user that may publish and subscribe under {run}/"
         )
-    if not await tests.retains_messages():
+    if not await probe.retains_messages():
         warn(f"{address}: does not keep retained messages; agents can miss a neighbour's failure or exit")
         if wills:
-            await tests.trigger_last_will()
-    elif wills and not await tests.publishes_wills():
+            await probe.trigger_last_will()
+    elif wills and not await probe.publishes_wills():
         warn(f"{address}: did not publish a last will; only heartbeats will reveal a crashed agent")
-    if message_bytes and (limit := await tests.find_size_limit(message_bytes)) is not None:
+    if message_bytes and (limit := await probe.find_size_limit(message_bytes)) is not None:
         raise BrokerError(describe_size_limit(address, message_bytes, limit))
 
 

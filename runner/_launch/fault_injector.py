@@ -118,7 +118,7 @@ class FaultInjector:
         self._faults = faults
         self._warn = warn
         self._stores = stores
-        self._happens = happens
+        self._on_fault = happens
         self._kill_process = kill
         self._workload = workload_of(loaded.spec)
         self._events = schedule(faults, loaded.agents, loaded.graph.edges, loaded.spec.seed)
@@ -260,7 +260,7 @@ class FaultInjector:
             self._spawn(self._slow_down_agent(agent, factor), f"slow-{agent}")
         for event in self._events:
             await self._sleep_until(event.at)
-            self._happens(event)
+            self._on_fault(event)
             self._inject(event)
             self.done.append((self.elapsed_seconds(), event))
 
@@ -276,8 +276,8 @@ class FaultInjector:
                     self._kill(agent, down, forget=isinstance(event, StateLossEvent))
             case LeaveEvent():
                 for host in sorted({self._host_of[agent] for agent in event.agents}):
-                    own = [agent for agent in event.agents if self._host_of[agent] == host]
-                    self._spawn(self._make_agents_leave(host, own), f"leave-{host}")
+                    leaving = [agent for agent in event.agents if self._host_of[agent] == host]
+                    self._spawn(self._make_agents_leave(host, leaving), f"leave-{host}")
             case JoinEvent():
                 for agent in event.agents:
                     self._join(self._host_of[agent])
@@ -327,13 +327,13 @@ class FaultInjector:
         If the host is down, wait for its restart first.
         """
         assert self._hosts is not None
-        pid, again = self._pid(host), False
+        pid, has_restarted = self._pid(host), False
         while pid is None and host not in self._doomed:
             await asyncio.sleep(POLL_SECONDS)
-            pid, again = self._pid(host), True
+            pid, has_restarted = self._pid(host), True
         if pid is None:
             return
-        if again or not uses_fork() or set(agents) != set(self._shares[host]):
+        if has_restarted or not uses_fork() or set(agents) != set(self._shares[host]):
             # Ask the agents to leave with a control message, which has two advantages over SIGTERM. It can
             # address only some of a process's agents. It also waits in the socket if the process has just
             # restarted and cannot handle signals yet, which takes a spawned process long.
@@ -396,9 +396,9 @@ def reject_unsupported_faults(
     kinds = {
         event.kind for event in events if not (isinstance(event, CrashEvent) and event.downtime == math.inf)
     }
-    if (deadly := kinds & {"crash", "amnesia", "broker-kill"}) and not loaded.spec.recovery.restart:
+    if (killing_kinds := kinds & {"crash", "amnesia", "broker-kill"}) and not loaded.spec.recovery.restart:
         raise UserError(
-            f"faults: {', '.join(sorted(deadly))} over a real broker: set recovery.restart = true "
+            f"faults: {', '.join(sorted(killing_kinds))} over a real broker: set recovery.restart = true "
             "so that killed processes are restarted"
         )
     if "broker-kill" in kinds and not own_broker:
@@ -420,9 +420,9 @@ def reject_partial_host_faults(events: Sequence[AnyEvent], shares: Sequence[Sequ
     for event in events:
         if isinstance(event, JoinEvent) or (isinstance(event, CrashEvent) and event.downtime == math.inf):
             for share in shares:
-                if (meant := set(share) & set(event.agents)) and (others := set(share) - meant):
+                if (named := set(share) & set(event.agents)) and (others := set(share) - named):
                     raise UserError(
-                        f"faults: {event.kind} of {', '.join(sorted(meant)[:4])} over a real broker: its "
+                        f"faults: {event.kind} of {', '.join(sorted(named)[:4])} over a real broker: its "
                         f"process has other agents ({', '.join(sorted(others)[:4])}); expected one process "
                         "per agent, so omit --hosts"
                     )

@@ -35,8 +35,8 @@ class ForkLauncher:
     async def start_hosts(self, hosts: Sequence[int]) -> None:
         if self._has_started_hosts:
             pairs = {host: socket.socketpair() for host in hosts}
-            self._server.fork({host: theirs for host, (_, theirs) in pairs.items()})
-            controls = [mine for mine, _ in pairs.values()]
+            self._server.fork({host: child_end for host, (_, child_end) in pairs.items()})
+            controls = [runner_end for runner_end, _ in pairs.values()]
         else:
             controls = self._server.control_sockets(len(hosts))  # a command may have forked them in advance
             self._has_started_hosts = True

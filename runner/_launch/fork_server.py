@@ -37,15 +37,15 @@ class ForkServer:
 
     def __init__(self) -> None:
         require_fork_support()
-        self._lines: list[socket.socket] = []
+        self._host_controls: list[socket.socket] = []
         self._in_flight: dict[int, socket.socket] = {}
-        self.control, theirs = socket.socketpair()
-        with theirs:
+        self.control, child_end = socket.socketpair()
+        with child_end:
             self.process = subprocess.Popen(
                 # Python's -P flag keeps a folder named `node` in the working directory from shadowing
                 # vicinal's package.
-                [sys.executable, "-P", "-m", "vicinal.node", str(theirs.fileno())],
-                pass_fds=[theirs.fileno()],
+                [sys.executable, "-P", "-m", "vicinal.node", str(child_end.fileno())],
+                pass_fds=[child_end.fileno()],
                 cwd="/",
                 stdin=subprocess.DEVNULL,
                 env=launcher.build_agent_environment(),
@@ -69,10 +69,10 @@ class ForkServer:
         """Return the sockets through which the runner controls the agent processes, one per process. If fewer
         than ``count`` processes exist, fork the missing ones first.
         """
-        pairs = {host: socket.socketpair() for host in range(len(self._lines), count)}
-        self._lines += [mine for mine, _ in pairs.values()]
-        self.fork({host: theirs for host, (_, theirs) in pairs.items()})
-        return self._lines
+        pairs = {host: socket.socketpair() for host in range(len(self._host_controls), count)}
+        self._host_controls += [runner_end for runner_end, _ in pairs.values()]
+        self.fork({host: child_end for host, (_, child_end) in pairs.items()})
+        return self._host_controls
 
     def fork(self, hosts: Mapping[int, socket.socket]) -> None:
         """Ask the fork server to create one agent process for each control socket.
@@ -81,14 +81,14 @@ class ForkServer:
         socket down if only an unread message refers to it.
         """
         self._in_flight.update(hosts)
-        every = list(hosts.items())
-        for first in range(0, len(every), _SOCKETS_PER_MESSAGE):
-            some = every[first : first + _SOCKETS_PER_MESSAGE]
-            numbers = "".join(f"{host}\n" for host, _ in some).encode()
+        entries = list(hosts.items())
+        for first in range(0, len(entries), _SOCKETS_PER_MESSAGE):
+            batch = entries[first : first + _SOCKETS_PER_MESSAGE]
+            numbers = "".join(f"{host}\n" for host, _ in batch).encode()
             # Ignore a broken connection, because the task that reads this socket reports the fork server's
             # exit.
             with contextlib.suppress(ConnectionError):
-                socket.send_fds(self.control, [numbers], [line.fileno() for _, line in some])
+                socket.send_fds(self.control, [numbers], [control.fileno() for _, control in batch])
 
     def release_socket(self, host: int) -> None:
         """Close this process's copy of a host's socket, after the server has reported the fork."""
@@ -105,11 +105,11 @@ class ForkServer:
 
     def stop_unused(self) -> None:
         """Stop a fork server that no run has used, and any host processes that it has already forked."""
-        for line in (*self._lines, self.control):
-            line.close()
+        for control in (*self._host_controls, self.control):
+            control.close()
         self.release_all_sockets()
         # Kill the fork server only if it has no child processes. Otherwise it must stay alive to reap them.
-        if not self._lines:
+        if not self._host_controls:
             self.process.kill()
         self.process.wait()
 

@@ -57,34 +57,40 @@ def plan_host_groups(
     if len(shares) in (1, len(parts)) or not _runs_in_undisturbed_rounds(loaded, parts):
         return None
     names = [f"host-{host}" for host in range(len(shares))]
-    home = {agent: name for name, share in zip(names, shares, strict=True) for agent in share}
-    if not _fits_one_message_per_host(parts, home, word):
+    host_of = {agent: name for name, share in zip(names, shares, strict=True) for agent in share}
+    if not _fits_one_message_per_host(parts, host_of, word):
         return None
     plans = []
     for name, share in zip(names, shares, strict=True):
         members = {i: parts[i] for i in share}
-        near = {j for part in members.values() for j in (*part.hears, *part.heard_by)} - members.keys()
-        homes = {j: home[j] for j in sorted(near)}
+        neighbours = {
+            j for config in members.values() for j in (*config.hears, *config.heard_by)
+        } - members.keys()
+        homes = {j: host_of[j] for j in sorted(neighbours)}
         start = {"host": name, "homes": homes, "hosts": len(shares), "block": block}
         plans.append(HostGroupPlan(build_host_config(name, members, homes), start))
     return plans
 
 
-def _runs_in_undisturbed_rounds(loaded: LoadedScenario, parts: Mapping[str, AgentConfig]) -> bool:
-    spec = loaded.spec
-    return not next(iter(parts.values())).free and spec.faults is None and spec.recovery.durable == "none"
+def _runs_in_undisturbed_rounds(loaded: LoadedScenario, configs: Mapping[str, AgentConfig]) -> bool:
+    scenario = loaded.spec
+    return (
+        not next(iter(configs.values())).free
+        and scenario.faults is None
+        and scenario.recovery.durable == "none"
+    )
 
 
 def _fits_one_message_per_host(
-    parts: Mapping[str, AgentConfig], home: Mapping[str, str], agent_bytes: int | None
+    configs: Mapping[str, AgentConfig], host_of: Mapping[str, str], agent_bytes: int | None
 ) -> bool:
     """Return whether all that a host sends to other hosts in a round is known to fit into one message."""
     host_bytes: Counter[str] = Counter()
-    for i, part in parts.items():
-        size = agent_bytes if agent_bytes is not None else max_message_bytes(part, len(parts))
+    for i, config in configs.items():
+        size = agent_bytes if agent_bytes is not None else max_message_bytes(config, len(configs))
         if size is None:
             return False
-        if any(home[j] != home[i] for j in part.heard_by):
-            host_bytes[home[i]] += size
-    overhead = max_group_overhead_bytes(parts) if agent_bytes is None else 0
+        if any(host_of[j] != host_of[i] for j in config.heard_by):
+            host_bytes[host_of[i]] += size
+    overhead = max_group_overhead_bytes(configs) if agent_bytes is None else 0
     return max(host_bytes.values(), default=0) + overhead <= codec.SIZE_LIMIT

@@ -60,7 +60,7 @@ class HostProcesses:
         self.pids: dict[int, int] = {}
         self.all_forked = asyncio.Event()
         self._count = count
-        self._played = played
+        self._modules = played
         self._temporary = temporary
         self._on_message = on_message
         self._on_end = on_end
@@ -80,7 +80,7 @@ class HostProcesses:
             UserError: if this system cannot use the chosen launcher.
         """
         create_launcher = ForkLauncher if uses_fork() else SpawnLauncher
-        self._launcher = create_launcher(self, self._played, self._temporary)
+        self._launcher = create_launcher(self, self._modules, self._temporary)
         self._unsent = {host: [] for host in range(self._count)}
         try:
             await self._launcher.start_hosts(range(self._count))

@@ -44,7 +44,9 @@ class KillableBroker:
     """
 
     def __init__(self) -> None:
-        self._shell = next((one.pid for one in _list_processes() if _is_project_broker_shell(one)), 0)
+        self._shell = next(
+            (process.pid for process in _list_processes() if _is_project_broker_shell(process)), 0
+        )
         if not self._shell:
             raise UserError(
                 "faults: broker-kill: the broker's process is not visible; run this in the recorder "
@@ -75,7 +77,7 @@ class KillableBroker:
         """
         while True:
             await asyncio.sleep(POLL_SECONDS)
-            if any(one.pid == self._shell and one.state == "T" for one in _list_processes()):
+            if any(process.pid == self._shell and process.state == "T" for process in _list_processes()):
                 warn("the broker was killed and is restarting")
                 journal.log_event("down", "the broker is down")
                 await revival()
@@ -83,8 +85,8 @@ class KillableBroker:
                 journal.log_event("back", "the broker is back")
 
     def _find_broker_process(self) -> int | None:
-        children = (one for one in _list_processes() if one.parent == self._shell)
-        return next((one.pid for one in children if one.name == "mosquitto"), None)
+        children = (process for process in _list_processes() if process.parent == self._shell)
+        return next((process.pid for process in children if process.name == "mosquitto"), None)
 
 
 def _is_project_broker_shell(process: _ProcessInfo) -> bool:

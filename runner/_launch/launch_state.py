@@ -39,13 +39,13 @@ class RestartStormDetector:
         """Warn if an agent has received so many requests to restart the protocol that it now rejects them.
         The warning names the neighbour that caused the most restarts.
         """
-        if "epoch-storm" not in info["rejected"] or not (by := info["restarted_by"]):
+        if "epoch-storm" not in info["rejected"] or not (restarts := info["restarted_by"]):
             return
-        src = max(by, key=lambda j: (by[j], j))
+        src = max(restarts, key=lambda j: (restarts[j], j))
         if src not in self._named:
             self._named.add(src)
             self._warn(
-                f"agent {agent} has restarted {by[src]} times at the request of {src} and now ignores "
+                f"agent {agent} has restarted {restarts[src]} times at the request of {src} and now ignores "
                 f"most such requests; {src} is hostile or faulty, or forwards requests of an agent that is"
             )
 
@@ -96,7 +96,7 @@ class LaunchState:
     storms: RestartStormDetector = field(init=False)
     all_heard: asyncio.Event = field(init=False, default_factory=asyncio.Event)
     _reported_at: dict[str, float] = field(init=False, default_factory=dict)
-    _heard: set[int] = field(init=False, default_factory=set)
+    _reporting_hosts: set[int] = field(init=False, default_factory=set)
     _warned: set[str] = field(init=False, default_factory=set)
 
     def __post_init__(self) -> None:
@@ -104,13 +104,13 @@ class LaunchState:
 
     def handle_host_message(self, host: int, message: ControlMessage) -> None:
         """Handle one message from an agent process, such as a progress report or a result."""
-        self._heard.add(host)
-        if len(self._heard) == len(self.shares):
+        self._reporting_hosts.add(host)
+        if len(self._reporting_hosts) == len(self.shares):
             self.all_heard.set()
         match message["type"]:
             case "progress":
-                for agent, info in message["agents"].items():
-                    self._handle_progress(agent, info)
+                for agent, report in message["agents"].items():
+                    self._handle_progress(agent, report)
             case "result":
                 self.reports[message["agent"]] = message
                 self.lives.update_counters(message["agent"], message)
@@ -129,25 +129,25 @@ class LaunchState:
             case "bye":
                 self.mark_host_left(host)
 
-    def _handle_progress(self, agent: str, info: ControlMessage) -> None:
+    def _handle_progress(self, agent: str, report: ControlMessage) -> None:
         before = self.progress.get(agent)
-        if info["free"]:
-            if info["suspects"]:
+        if report["free"]:
+            if report["suspects"]:
                 self.stalled.add(agent)
             else:
                 self.stalled.discard(agent)
-        if has_advanced(before, info) and not self.stalled:
+        if has_advanced(before, report) and not self.stalled:
             self.moved = time.monotonic()
-        self.storms.check_progress_report(agent, info)
-        if info.get("stalled_by"):
-            self.fail(RunFailed(info["stalled_by"]))
-        if has_lost_durability(before, info):
-            self.warn(info["not_durable"])
-        self.lives.update_counters(agent, info)
-        self.progress[agent] = info
+        self.storms.check_progress_report(agent, report)
+        if report.get("stalled_by"):
+            self.fail(RunFailed(report["stalled_by"]))
+        if has_lost_durability(before, report):
+            self.warn(report["not_durable"])
+        self.lives.update_counters(agent, report)
+        self.progress[agent] = report
         self._reported_at[agent] = time.monotonic()
-        self.watch(agent, info)
-        if agent in self.reports and info["epoch"] > self.reports[agent]["epoch"]:
+        self.watch(agent, report)
+        if agent in self.reports and report["epoch"] > self.reports[agent]["epoch"]:
             del self.reports[agent]  # the agent has restarted the computation since it reported this result
 
     def handle_host_exit(self, host: int, code: int) -> None:
@@ -156,8 +156,10 @@ class LaunchState:
         Without a restart, its agents are marked as lost if the run may continue without them. If the run
         needs them and their results are missing, the run fails.
         """
-        gone = self.roll.departure_times
-        missing = [agent for agent in self.shares[host] if agent not in self.reports and agent not in gone]
+        departed = self.roll.departure_times
+        missing = [
+            agent for agent in self.shares[host] if agent not in self.reports and agent not in departed
+        ]
         final = host in self.doomed or host in self.failures or host in self.farewells
         if not final and self.revive(host, code):
             for agent in self.shares[host]:
@@ -170,18 +172,18 @@ class LaunchState:
             for agent in self.shares[host]:
                 self.mark_agent_lost(agent, died=code != -signal.SIGTERM)
         elif missing and host not in self.failures:
-            how = f"was killed by signal {-code}" if code < 0 else f"ended with exit code {code}"
-            self.fail(RunFailed(f"the process of agent {abbreviate_agents(missing)} {how}"))
+            ending = f"was killed by signal {-code}" if code < 0 else f"ended with exit code {code}"
+            self.fail(RunFailed(f"the process of agent {abbreviate_agents(missing)} {ending}"))
 
     def mark_agent_lost(self, agent: str, *, died: bool, quiet: bool = False) -> None:
         """Mark an agent as permanently gone and stop waiting for its result."""
         if agent in self.roll.departure_times:
             return
-        where = self.roll.died if died else self.roll.left
-        where[agent] = round(time.monotonic() - self.began, 3)
+        times = self.roll.died if died else self.roll.left
+        times[agent] = round(time.monotonic() - self.began, 3)
         if not quiet:
-            how = "died" if died else "left"
-            self.warn(f"agent {agent} has {how} permanently; the others continue without it")
+            departure = "died" if died else "left"
+            self.warn(f"agent {agent} has {departure} permanently; the others continue without it")
         self.stalled.discard(agent)
         if agent in self.progress:
             self.watch(agent, {**self.progress[agent], "state": "gone", "suspects": {}, "absent": {}})
@@ -193,11 +195,13 @@ class LaunchState:
         """Complete the run if all remaining agents have reported consistent results."""
         if self.outcome.done():
             return
-        there = sum(map(len, self.shares)) - len(self.roll.departure_times.keys() - self.reports.keys())
-        if not there:
+        expected_reports = sum(map(len, self.shares)) - len(
+            self.roll.departure_times.keys() - self.reports.keys()
+        )
+        if not expected_reports:
             self.fail(RunFailed(f"every agent is gone: {', '.join(sorted(self.roll.departure_times)[:5])}"))
         elif (
-            len(self.reports) == there
+            len(self.reports) == expected_reports
             and describe_report_conflict(valid_reports(self.reports, self.roll.departure_times)) is None
         ):
             self.outcome.set_result(None)
@@ -261,17 +265,17 @@ def explain_stall(progress: Mapping[str, Mapping[str, Any]], silent: Sequence[st
         progress: each agent's latest progress report.
         silent: the agents that have stopped reporting. Their last reports are out of date.
     """
-    for info in progress.values():
-        if info.get("stalled_by"):
-            return str(info["stalled_by"])
+    for report in progress.values():
+        if report.get("stalled_by"):
+            return str(report["stalled_by"])
     if not progress:
         return "no agent has reported"
-    if any(info.get("kind") == ASYNC_KIND for info in progress.values()):
+    if any(report.get("kind") == ASYNC_KIND for report in progress.values()):
         agent = min(progress.keys() & silent or progress, key=lambda i: (progress[i]["round"], i))
         return f"agent {agent} no longer reports; does it call a blocking function, such as time.sleep?"
-    current = {agent: info for agent, info in progress.items() if agent not in silent}
+    current = {agent: report for agent, report in progress.items() if agent not in silent}
     causes = []
-    if not silent or any(info.get("waiting_for") for info in current.values()):
+    if not silent or any(report.get("waiting_for") for report in current.values()):
         causes.append(_describe_longest_wait(current))
     if len(silent) == 1:
         causes.append(f"agent {silent[0]} is silent")
@@ -282,8 +286,8 @@ def explain_stall(progress: Mapping[str, Mapping[str, Any]], silent: Sequence[st
 
 def _describe_longest_wait(progress: Mapping[str, Mapping[str, Any]]) -> str:
     """Describe the waiting agent that is furthest behind, which is probably next to the cause of a stall."""
-    waiting = [agent for agent, info in progress.items() if info.get("waiting_for")]
+    waiting = [agent for agent, report in progress.items() if report.get("waiting_for")]
     agent = min(waiting or progress, key=lambda i: (progress[i]["round"], i))
-    info = progress[agent]
-    awaited = ", ".join(info.get("waiting_for") or ()) or "nobody"
-    return f"agent {agent} ({info['state']}, round {info['round']}) waits for {awaited}"
+    report = progress[agent]
+    awaited = ", ".join(report.get("waiting_for") or ()) or "nobody"
+    return f"agent {agent} ({report['state']}, round {report['round']}) waits for {awaited}"

@@ -44,16 +44,16 @@ class NetworkMembers:
 
     def _number_groups(self, groups: Iterable[Iterable[Hashable]]) -> dict[AgentId, int]:
         """Return the number of each listed agent's group in a partition."""
-        side: dict[AgentId, int] = {}
+        group_of: dict[AgentId, int] = {}
         for number, group in enumerate(groups):
             if isinstance(group, str) or not hasattr(group, "__iter__"):
                 raise ValueError(f"partition: got {group!r}; expected a list of agents for each group")
             for agent in group:
-                if side.setdefault(self._find_id(agent), number) != number:
+                if group_of.setdefault(self._find_id(agent), number) != number:
                     raise ValueError(f"partition: agent {agent!r} is in two groups")
-        if len({side.get(i) for i in self.parts}) < 2:
+        if len({group_of.get(i) for i in self.parts}) < 2:
             raise ValueError("partition: all agents are in one group; expected at least two groups")
-        return side
+        return group_of
 
 
 class ProcessNetwork(NetworkMembers):
@@ -121,8 +121,10 @@ class ProcessNetwork(NetworkMembers):
         Raises:
             ValueError: if an agent is unknown or listed twice, or all agents are in one group.
         """
-        side = self._number_groups(groups)
-        self._add_cuts((i, j) for i in self.parts for j in self.parts[i].hears if side.get(i) != side.get(j))
+        group_of = self._number_groups(groups)
+        self._add_cuts(
+            (i, j) for i in self.parts for j in self.parts[i].hears if group_of.get(i) != group_of.get(j)
+        )
 
     def cut(self, first: Hashable, second: Hashable) -> None:
         """Drop all messages between two neighbours, in both directions, until ``heal``.

@@ -65,10 +65,10 @@ class CutsWatcher:
     ) -> None:
         self.links: Links = []
         self._warn = warn
-        self._said = ""
+        self._last_warning = ""
         self._directory = directory
-        self._tell = tell
-        self._journal = journal
+        self._on_change = tell
+        self._event_log = journal
 
     def replace_cuts(self, links: Links) -> None:
         """Cut exactly these links, without waiting for the next poll."""
@@ -82,14 +82,14 @@ class CutsWatcher:
         try:
             links = read_cut_links(self._directory)
         except UserError as error:
-            if str(error) != self._said:
-                self._said = str(error)
-                self._warn(self._said)
+            if str(error) != self._last_warning:
+                self._last_warning = str(error)
+                self._warn(self._last_warning)
             return
         if links == self.links:
             return
         for kind, changed in (("cut", set(links) - set(self.links)), ("heal", set(self.links) - set(links))):
             for i, j in sorted(changed):
-                self._journal.log_event(kind, f"{kind} {i} to {j}", [i, j])
+                self._event_log.log_event(kind, f"{kind} {i} to {j}", [i, j])
         self.links = links
-        self._tell(links)
+        self._on_change(links)

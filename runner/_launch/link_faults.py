@@ -64,20 +64,24 @@ class LinkFaultModel:
         if up and not self.upwards:
             return NO_DELAY
         now = self._clock()
-        calm = self._until is not None and now >= self._until
+        rates_have_ended = self._until is not None and now >= self._until
         if up:
-            return NO_DELAY if calm else self._all.sample_delays(rng)
+            return NO_DELAY if rates_have_ended else self._all.sample_delays(rng)
         try:
-            speaker = topics.Topic.parse(topic).src
+            sender = topics.Topic.parse(topic).src
         except topics.BadTopic:
             return NO_DELAY
-        reader = _agent_of_client(client)
+        receiver = _agent_of_client(client)
         if self.outages:
             self.outages = [outage for outage in self.outages if outage.end > now]
-            if speaker != reader and any(outage.blocks_link(speaker, reader) for outage in self.outages):
+            if sender != receiver and any(outage.blocks_link(sender, receiver) for outage in self.outages):
                 self.lost_on_cuts += 1
                 return ()
-        return NO_DELAY if calm else self._links.get((speaker, reader), self._all).sample_delays(rng)
+        return (
+            NO_DELAY
+            if rates_have_ended
+            else self._links.get((sender, receiver), self._all).sample_delays(rng)
+        )
 
 
 def _agent_of_client(client: ClientIdentity) -> str:

@@ -17,14 +17,14 @@ if TYPE_CHECKING:
 
 
 async def start_recorder(
-    scribe: RecorderProcess, hosts: HostProcesses, launched: LaunchState, timeout: float
+    recorder: RecorderProcess, hosts: HostProcesses, state: LaunchState, timeout: float
 ) -> None:
     """Start the recorder after the agents, so that its imports do not slow down their start."""
     await hosts.all_forked.wait()
     with suppress(TimeoutError):
         async with asyncio.timeout(timeout):
-            await launched.all_heard.wait()
-    await scribe.start()
+            await state.all_heard.wait()
+    await recorder.start()
 
 
 def forward_acknowledgements(
@@ -41,8 +41,8 @@ def forward_acknowledgements(
         by_host: dict[int, list[TelemetryAcknowledgement]] = {}
         for mark in marks:
             by_host.setdefault(host_of[mark[0]], []).append(mark)
-        for host, own in by_host.items():
-            hosts.send(host, {"type": "recorded", "marks": own}, if_room=True)
+        for host, host_marks in by_host.items():
+            hosts.send(host, {"type": "recorded", "marks": host_marks}, if_room=True)
 
     def to_all(message: ControlMessage) -> None:
         for host in range(len(shares)):

@@ -48,7 +48,7 @@ class RemoteHosts:
         self.all_forked = asyncio.Event()
         self._shares = shares
         self._revival = revival
-        self._journal = journal
+        self._event_log = journal
         self._warn = warn
         self._moved = moved
         self._host_of = {agent: host for host, share in enumerate(shares) for agent in share}
@@ -81,8 +81,8 @@ class RemoteHosts:
 
         ``pid`` is not a real process id, but the number that ``self.pids`` assigns to that process.
         """
-        for host, own in self.pids.items():
-            if own == pid:
+        for host, host_pid in self.pids.items():
+            if host_pid == pid:
                 return self.send(host, {"signal": int(number)})
         raise ProcessLookupError(pid)
 
@@ -110,14 +110,14 @@ class RemoteHosts:
         if host is not None and host in self.pids and self._writers[host] is writer:
             self._on_host_exit(host, "ended with its container")
 
-    def _on_host_exit(self, host: int, how: str) -> None:
+    def _on_host_exit(self, host: int, ending: str) -> None:
         del self.pids[host]
-        self._warn(f"agent {self._names(host)} {how}")
-        self._journal.log_event("down", f"{self._names(host)} {how}", self._shares[host])
+        self._warn(f"agent {self._names(host)} {ending}")
+        self._event_log.log_event("down", f"{self._names(host)} {ending}", self._shares[host])
 
     async def _restart_host(self, host: int) -> None:
         self.start(host, await self._revival(host))
-        self._journal.log_event("back", f"{self._names(host)} restarted", self._shares[host])
+        self._event_log.log_event("back", f"{self._names(host)} restarted", self._shares[host])
 
     def _names(self, host: int) -> str:
         share = self._shares[host]

@@ -63,14 +63,14 @@ class ReportCollector:
         hosts: Collection[str] = (),
     ) -> None:
         self.run = next(iter(parts.values())).run
-        self._lives = IncarnationCounters()
+        self._counters = IncarnationCounters()
         self._incarnations = dict[str, int]()
         self._results: dict[str, dict[str, Any]] = {}
         self.failure: RunFailed | None = None
         self.moved = time.monotonic()
         self.rejected: Counter[str] = Counter()
-        self._digests = {agent: part.digest() for agent, part in parts.items()}
-        self._standing: dict[str, dict[str, Any]] = {}
+        self._digests = {agent: config.digest() for agent, config in parts.items()}
+        self._latest_progress: dict[str, dict[str, Any]] = {}
         self._reported_at: dict[str, float] = {}
         self._down: dict[str, float] = {}  # agent -> the monotonic time at which its connection was lost
         first = next(iter(parts.values()))
@@ -88,7 +88,7 @@ class ReportCollector:
         """Each agent's final report, which holds its result and message counters. The counters are summed
         across the agent's restarts.
         """
-        return {agent: {**found, **self._lives.total(agent)} for agent, found in self._results.items()}
+        return {agent: {**report, **self._counters.total(agent)} for agent, report in self._results.items()}
 
     @property
     def unreported_agents(self) -> list[str]:
@@ -122,17 +122,19 @@ class ReportCollector:
         self.moved = time.monotonic()  # waiting for the end of the run is no stall
         if self.moved >= self._began + self._async_rules["duration"]:
             self.roll.died = {i: round(max(0.0, self._down[i] - self._began), 3) for i in missing}
-            self.roll.accounts = {i: self._lives.total(i) for i in missing}
+            self.roll.accounts = {i: self._counters.total(i) for i in missing}
             self._changed()
 
     def describe_stall(self, timeout: float = math.inf) -> str:
         """Describe which agents keep the run from finishing, after ``timeout`` seconds without progress."""
-        unheard = [agent for agent in self.unreported_agents if agent not in self._standing]
-        if unheard and self._standing:
-            return f"no report was received from agent {abbreviate_agents(unheard)}"
-        standing = {agent: info for agent, info in self._standing.items() if agent not in self._results}
-        silent = find_silent_agents(standing, self._reported_at, timeout)
-        return self.describe_disconnected() or explain_stall(standing, silent)
+        unreported = [agent for agent in self.unreported_agents if agent not in self._latest_progress]
+        if unreported and self._latest_progress:
+            return f"no report was received from agent {abbreviate_agents(unreported)}"
+        latest_progress = {
+            agent: report for agent, report in self._latest_progress.items() if agent not in self._results
+        }
+        silent = find_silent_agents(latest_progress, self._reported_at, timeout)
+        return self.describe_disconnected() or explain_stall(latest_progress, silent)
 
     def describe_disconnected(self) -> str:
         """Describe the agents that disconnected before reporting a result. Return "" if there are none."""
@@ -143,11 +145,11 @@ class ReportCollector:
             else ""
         )
 
-    def _handle_report(self, agent: str, what: str, content: dict[str, Any]) -> None:
-        if self._async_rules is not None and what != report_format.FAILED and content.get("state") != JOINING:
+    def _handle_report(self, agent: str, kind: str, content: dict[str, Any]) -> None:
+        if self._async_rules is not None and kind != report_format.FAILED and content.get("state") != JOINING:
             seconds = content.get("round", content.get("rounds", 1) - 1) * self._async_rules["tick"]
             self._began = min(self._began, time.monotonic() - seconds)
-        match what:
+        match kind:
             case report_format.FAILED if "recent" in content and self.failure is None:
                 self.failure = AsyncRunFailed(content["error"], merge_deliveries([content]))
                 self._changed()
@@ -165,7 +167,7 @@ class ReportCollector:
                 for warning in report.get("floods", ()):
                     self._warn(str(warning))
             self.moved = time.monotonic()
-            last = self._standing.get(agent, {"kind": "", "record": {}})
+            last = self._latest_progress.get(agent, {"kind": "", "record": {}})
             self._progress(agent, {**last, "state": "lingering", "round": report["rounds"] - 1})
         self._results[agent] = report
         if len(self._results) == len(self._digests):
@@ -173,39 +175,39 @@ class ReportCollector:
 
     def _handle_progress(self, agent: str, report: dict[str, Any]) -> None:
         self._update_counters(agent, report)
-        before = self._standing.get(agent)
+        before = self._latest_progress.get(agent)
         if has_advanced(before, report):
             self.moved = time.monotonic()
         self._storms.check_progress_report(agent, report)
         if has_lost_durability(before, report):
             self._warn(report["not_durable"])
-        self._standing[agent] = report
+        self._latest_progress[agent] = report
         self._reported_at[agent] = time.monotonic()
         self._progress(agent, report)
 
-    def _handle_status(self, agent: str, heard: status.AgentStatus) -> None:
-        if heard.rules_digest != self._digests[agent]:
+    def _handle_status(self, agent: str, agent_status: status.AgentStatus) -> None:
+        if agent_status.rules_digest != self._digests[agent]:
             return self._fail(
                 f"agent {agent} uses rules that differ from the scenario's (digest "
-                f"{heard.rules_digest[:32]}, "
+                f"{agent_status.rules_digest[:32]}, "
                 f"expected {self._digests[agent]})"
             )
-        if heard.state == DOWN:
+        if agent_status.state == DOWN:
             self._down.setdefault(agent, time.monotonic())
         else:
             self._down.pop(agent, None)
 
-    def _update_counters(self, agent: str, account: dict[str, Any]) -> None:
+    def _update_counters(self, agent: str, counters: dict[str, Any]) -> None:
         """Save an agent's latest message counters, and count a restart if its process has been replaced since
         its previous report.
 
         A replacement process reports a higher incarnation number.
         """
-        known = self._incarnations.setdefault(agent, account["incarnation"])
-        if account["incarnation"] > known:
-            self._incarnations[agent] = account["incarnation"]
-            self._lives.count_restart(agent)
-        self._lives.update_counters(agent, account)
+        known = self._incarnations.setdefault(agent, counters["incarnation"])
+        if counters["incarnation"] > known:
+            self._incarnations[agent] = counters["incarnation"]
+            self._counters.count_restart(agent)
+        self._counters.update_counters(agent, counters)
 
     def _fail(self, text: str) -> None:
         if self.failure is None:

@@ -40,7 +40,7 @@ class HostSupervisor:
         self._warn = warn
         self._before = before
         self._ended = ended
-        self._lives: Counter[int] = Counter()
+        self._restarts: Counter[int] = Counter()
         self._tasks: set[asyncio.Task[None]] = set()
 
     def schedule_restart(self, host: int, code: int, back: Callable[[], None] = lambda: None) -> bool:
@@ -49,9 +49,9 @@ class HostSupervisor:
 
         ``back`` is called once the host has restarted.
         """
-        if code >= 0 or self._lives[host] >= MAX_RESTARTS:
+        if code >= 0 or self._restarts[host] >= MAX_RESTARTS:
             return False
-        self._lives[host] += 1
+        self._restarts[host] += 1
         task = asyncio.create_task(self._restart(host, code, back), name=f"revive-{host}")
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
@@ -66,7 +66,7 @@ class HostSupervisor:
         await asyncio.gather(*tasks, return_exceptions=True)
 
     async def _restart(self, host: int, code: int, back: Callable[[], None]) -> None:
-        agents = self._start_message(host, self._lives[host])["agents"]
+        agents = self._start_message(host, self._restarts[host])["agents"]
         names = ", ".join([entry["part"]["agent"] for entry in agents][:4])
         self._warn(f"agent {names} was killed by signal {-code} and is restarting")
         if self._before is not None:
@@ -74,5 +74,5 @@ class HostSupervisor:
         await self._hosts.restart(host)
         # Build the new process's configuration only after the restart. The configuration says whether the run
         # has finished, and that may have changed while the process was down.
-        self._hosts.send(host, self._start_message(host, self._lives[host]))
+        self._hosts.send(host, self._start_message(host, self._restarts[host]))
         back()

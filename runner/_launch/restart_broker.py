@@ -65,32 +65,32 @@ async def _restart_broker(
     broker: EmbeddedBroker,
     reason: str,
     warn: Callable[[str], None],
-    journal: RunEventLog,
+    event_log: RunEventLog,
     revive: bool,
     keeps_store: Callable[[], Awaitable[bool]],
 ) -> None:
     if not revive:
         raise RunFailed(f"the broker ended: {reason}")
     warn(f"the broker ended and is restarting: {reason.partition(';')[0]}")
-    journal.log_event("down", "the broker is down")
+    event_log.log_event("down", "the broker is down")
     keep_store = await keeps_store()
     try:
         await broker.restart(keep_store=keep_store)
     except BrokerError as error:
         raise RunFailed(f"the broker ended and cannot be restarted: {error}") from None
-    journal.log_event("back", "the broker is back")
+    event_log.log_event("back", "the broker is back")
 
 
 async def _move_broker_store(
-    broker: EmbeddedBroker, words: str, warn: Callable[[str], None], journal: RunEventLog, moves: int
+    broker: EmbeddedBroker, reason: str, warn: Callable[[str], None], event_log: RunEventLog, moves: int
 ) -> None:
-    failed = f"the broker cannot write its store in {broker.place}: {words.rpartition(': ')[2]}"
+    failed = f"the broker cannot write its store in {broker.place}: {reason.rpartition(': ')[2]}"
     if moves > MAX_STORE_MOVES:
         raise RunFailed(f"{failed}; giving up after {moves} failures")
-    journal.log_event("down", "the broker cannot write its store")
+    event_log.log_event("down", "the broker cannot write its store")
     try:
         place = await broker.move()
     except BrokerError as error:
         raise RunFailed(f"{failed}; it cannot be restarted elsewhere: {error}") from None
-    journal.log_event("back", "the broker is back")
+    event_log.log_event("back", "the broker is back")
     warn(f"{failed}; it was restarted with an empty store in {place}")

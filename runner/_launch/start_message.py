@@ -22,8 +22,8 @@ def tag_with_launch_id(parts: Mapping[AgentId, AgentConfig]) -> dict[AgentId, Ag
 
     Return copies of the configurations with that id in their ``seal`` field.
     """
-    seal = secrets.token_hex(4)
-    return {agent: replace(part, seal=seal) for agent, part in parts.items()}
+    launch_id = secrets.token_hex(4)
+    return {agent: replace(config, seal=launch_id) for agent, config in parts.items()}
 
 
 def build_start_message(
@@ -64,14 +64,14 @@ def build_start_message(
         "broker": dict(place),
         "shared": shared,
         "agents": [
-            {"part": part.as_dict(), **({"access": access[part.agent]} if access is not None else {})}
-            for part in parts
+            {"part": config.as_dict(), **({"access": access[config.agent]} if access is not None else {})}
+            for config in parts
         ],
-        "stores": {part.agent: stores[part.agent] for part in parts if part.agent in stores},
+        "stores": {config.agent: stores[config.agent] for config in parts if config.agent in stores},
         "sync": sync,
         "life": 0,
         "released": False,
-        "recorded": any(part.record_every for part in parts),
+        "recorded": any(config.record_every for config in parts),
         "patient": patient,
     }
     if step_timeout is not None:

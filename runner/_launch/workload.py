@@ -11,7 +11,9 @@ if TYPE_CHECKING:
     from vicinal.topologies.model import Scenario
 
 
-def workload_of(spec: Scenario) -> Workload:
+def workload_of(scenario: Scenario) -> Workload:
     """Return the largest message and the longest step that a scenario allows."""
-    message_mib = spec.mechanism.max_message_mib if isinstance(spec.mechanism, BareProtocolSection) else None
-    return Workload(message_mib or 1, spec.synchrony.step_timeout)
+    message_mib = (
+        scenario.mechanism.max_message_mib if isinstance(scenario.mechanism, BareProtocolSection) else None
+    )
+    return Workload(message_mib or 1, scenario.synchrony.step_timeout)

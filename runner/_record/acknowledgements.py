@@ -59,8 +59,8 @@ class AcknowledgedRows:
         Raises:
             KeyError: if the batch comes from an unknown agent.
         """
-        known = self._rows[batch.agent]
-        had, row = known.get(batch.stream_id, 0), self.next_row(batch)
+        rows_by_stream = self._rows[batch.agent]
+        received, row = rows_by_stream.get(batch.stream_id, 0), self.next_row(batch)
         # Acknowledge duplicates too: a retransmission suggests that the last acknowledgement was lost.
         self._touched.add((batch.agent, batch.stream_id))
         if batch.first > row:
@@ -69,10 +69,10 @@ class AcknowledgedRows:
         if batch.next_sequence_number <= row:
             self.repeated += 1
             return None
-        self.lost[batch.agent] += row - had
-        known[batch.stream_id] = batch.next_sequence_number
-        if len(known) > MAX_STREAMS:
-            del known[min(known)]
+        self.lost[batch.agent] += row - received
+        rows_by_stream[batch.stream_id] = batch.next_sequence_number
+        if len(rows_by_stream) > MAX_STREAMS:
+            del rows_by_stream[min(rows_by_stream)]
         if batch.last:
             self.missing.discard(batch.agent)
         return batch.drop_rows_before(row)

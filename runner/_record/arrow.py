@@ -132,17 +132,17 @@ def column_to_numpy(column: pa.Array) -> NDArray[Any]:
     # Fall back on pyarrow's conversion for nulls and unexpected types, which files from other tools may have.
     if column.null_count or str(column.type) not in ("int32", "int64", "double"):
         return np.asarray(column)
-    whole = np.frombuffer(column.buffers()[1], str(column.type), column.offset + len(column))
-    return whole[column.offset :]
+    values = np.frombuffer(column.buffers()[1], str(column.type), column.offset + len(column))
+    return values[column.offset :]
 
 
 def sorted_codes(column: pa.ChunkedArray) -> tuple[tuple[str, ...], Integers]:
     """Return the sorted strings of a dictionary-encoded column, and each row's index into them."""
-    words: list[str] = column.dictionary.to_pylist()
-    order = sorted(range(len(words)), key=words.__getitem__)
-    rank = np.empty(len(words), np.int64)
-    rank[order] = np.arange(len(words))
-    return tuple(words[i] for i in order), rank[column_to_numpy(column.indices)]
+    strings: list[str] = column.dictionary.to_pylist()
+    order = sorted(range(len(strings)), key=strings.__getitem__)
+    rank = np.empty(len(strings), np.int64)
+    rank[order] = np.arange(len(strings))
+    return tuple(strings[i] for i in order), rank[column_to_numpy(column.indices)]
 
 
 def number_column(values: NDArray[np.generic]) -> pa.Array:
@@ -153,11 +153,11 @@ def number_column(values: NDArray[np.generic]) -> pa.Array:
     return pa.Array.from_buffers(pa.from_numpy_dtype(values.dtype), len(values), buffers)
 
 
-def category_column(words: Sequence[str], codes: Integers) -> pa.DictionaryArray:
+def category_column(strings: Sequence[str], codes: Integers) -> pa.DictionaryArray:
     """Build a dictionary-encoded Arrow column from the distinct strings and each row's index into them."""
     import pyarrow as pa
 
-    texts = [word.encode() for word in words]
+    texts = [string.encode() for string in strings]
     ends = np.cumsum([0, *map(len, texts)], dtype=np.int32)
     dictionary = pa.StringArray.from_buffers(len(texts), pa.py_buffer(ends), pa.py_buffer(b"".join(texts)))
     return pa.DictionaryArray.from_arrays(number_column(codes.astype(np.int32)), dictionary)

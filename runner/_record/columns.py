@@ -102,16 +102,16 @@ class Record:
             The rounds, the values with shape (rounds, agents, goods), and the agents. The last axis has
                 length 1 for a scalar or missing measurement.
         """
-        parts = [name]
+        entry_names = [name]
         if name not in self.names and f"{name}.0" in self.names:
-            parts = []
-            while f"{name}.{len(parts)}" in self.names:
-                parts.append(f"{name}.{len(parts)}")
-        every = [self.series(part) for part in parts]
-        rounds = np.unique(np.concatenate([own for own, _, _ in every]))
-        values = np.full((rounds.size, len(self.agents), len(parts)), np.nan)
-        for k, (own, part, _) in enumerate(every):
-            values[np.searchsorted(rounds, own), :, k] = part
+            entry_names = []
+            while f"{name}.{len(entry_names)}" in self.names:
+                entry_names.append(f"{name}.{len(entry_names)}")
+        series = [self.series(entry) for entry in entry_names]
+        rounds = np.unique(np.concatenate([entry_rounds for entry_rounds, _, _ in series]))
+        values = np.full((rounds.size, len(self.agents), len(entry_names)), np.nan)
+        for k, (entry_rounds, entry, _) in enumerate(series):
+            values[np.searchsorted(rounds, entry_rounds), :, k] = entry
         return rounds, values, self.agents
 
     @property
@@ -132,9 +132,9 @@ class Record:
         # known[round, agent] is true if the agent recorded every entry of the vector in that round.
         known = np.asarray(~np.isnan(values).any(axis=2))
         return {
-            i: values[own.nonzero()[0][-1], k].tolist()
+            i: values[is_known.nonzero()[0][-1], k].tolist()
             for k, i in enumerate(agents)
-            if (own := known[:, k]).any()
+            if (is_known := known[:, k]).any()
         }
 
     def latest(self, name: str) -> dict[str, float]:
@@ -169,9 +169,9 @@ def record_from_batches(run: str, batches: Sequence[TelemetryBatch]) -> Record:
     )
 
 
-def positions_by_name(words: Sequence[str]) -> dict[str, int]:
+def positions_by_name(names: Sequence[str]) -> dict[str, int]:
     """Map each string to its position in the sequence."""
-    return {word: k for k, word in enumerate(words)}
+    return {name: k for k, name in enumerate(names)}
 
 
 def select_rows(record: Record, rows: NDArray[np.bool_] | NDArray[np.integer] | slice) -> Record:

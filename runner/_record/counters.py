@@ -20,14 +20,14 @@ class IncarnationCounters:
     """
 
     def __init__(self) -> None:
-        self._accounts: dict[str, dict[int, Mapping[str, Any]]] = {}
+        self._counters: dict[str, dict[int, Mapping[str, Any]]] = {}
         self._restarts: Counter[str] = Counter()
 
     def update_counters(self, agent: str, account: Mapping[str, Any]) -> None:
         """Save the message counters that an agent has reported. The counters are cumulative, so each
         report replaces the previous report from the same process.
         """
-        self._accounts.setdefault(agent, {})[account["incarnation"]] = account
+        self._counters.setdefault(agent, {})[account["incarnation"]] = account
 
     def count_restart(self, agent: str) -> None:
         """Count one restart of the agent."""
@@ -38,15 +38,15 @@ class IncarnationCounters:
 
         The result also has ``restarts`` and ``first_round_at``, the time at which round 0 first completed.
         """
-        accounts = list(self._accounts.get(agent, {}).values())
+        incarnations = list(self._counters.get(agent, {}).values())
         rejected: Counter[str] = Counter()
         heard_from: Counter[str] = Counter()
-        for account in accounts:
-            rejected.update(account["rejected"])
-            heard_from.update(account["heard_from"])
-        first = [at for account in accounts if (at := account["first_round_at"]) is not None]
+        for counters in incarnations:
+            rejected.update(counters["rejected"])
+            heard_from.update(counters["heard_from"])
+        first = [at for counters in incarnations if (at := counters["first_round_at"]) is not None]
         return {
-            **{name: sum(account[name] for account in accounts) for name in COUNTERS},
+            **{name: sum(counters[name] for counters in incarnations) for name in COUNTERS},
             "rejected": dict(rejected),
             "heard_from": dict(sorted(heard_from.items())),
             "first_round_at": min(first, default=None),

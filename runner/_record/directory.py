@@ -149,14 +149,14 @@ def mark_run_live(directory: Path, **content: object) -> None:
         UserError: if the file cannot be written.
     """
     path = directory / LIVE_FILE
-    whole = {"pid": os.getpid(), "host": platform.node(), **content}
+    data = {"pid": os.getpid(), "host": platform.node(), **content}
     try:
         flags = os.O_WRONLY | os.O_CREAT | os.O_TRUNC
         with (
             replace_atomically(path) as temporary,
             open(os.open(temporary, flags, 0o600), "w", encoding="utf-8") as file,
         ):
-            json.dump(whole, file)
+            json.dump(data, file)
     except OSError as error:
         raise UserError(f"run directory {directory} cannot be written: {error.strerror or error}") from None
 
@@ -176,19 +176,19 @@ def record_failure_on_error(directory: Path, warn: Callable[[str], None]) -> Ite
         shutil.rmtree(directory)
         raise
     except BaseException as error:
-        why = str(error) or type(error).__name__
+        reason = str(error) or type(error).__name__
         if isinstance(error, asyncio.CancelledError | KeyboardInterrupt):
-            why = "interrupted by Ctrl-C, a signal or cancellation"
+            reason = "interrupted by Ctrl-C, a signal or cancellation"
         if isinstance(error, AsyncRunFailed):
             write_diagram(directory, error.events, warn)
-        write_failure(directory, why, warn)
+        write_failure(directory, reason, warn)
         raise
 
 
-def write_failure(directory: Path, why: str, warn: Callable[[str], None]) -> None:
+def write_failure(directory: Path, reason: str, warn: Callable[[str], None]) -> None:
     """Write ``failed.json``. If that fails too, only warn, so that the run's own error is not masked."""
     try:
-        write_json(directory / "failed.json", {"error": why})
+        write_json(directory / "failed.json", {"error": reason})
     except OSError as error:
         warn(f"could not write failed.json: {error}")
 
@@ -212,14 +212,14 @@ def read_json_object(path: Path) -> dict[str, Any]:
         UserError: in one line naming the file, if it cannot be read or holds something else.
     """
     try:
-        found = json.loads(path.read_bytes())
+        data = json.loads(path.read_bytes())
     except OSError as error:
         raise UserError(f"{path}: {error.strerror}; expected a file of a run directory") from None
     except ValueError as error:
         raise UserError(f"{path}: not JSON: {error}; it is truncated or still being written") from None
-    if not isinstance(found, dict):
-        raise UserError(f"{path}: holds {type(found).__name__}; expected an object")
-    return found
+    if not isinstance(data, dict):
+        raise UserError(f"{path}: holds {type(data).__name__}; expected an object")
+    return data
 
 
 def read_meta(directory: Path) -> dict[str, Any]:
@@ -231,8 +231,8 @@ def read_meta(directory: Path) -> dict[str, Any]:
     expected = "expected a directory that `vicinal run` has made"
     try:
         if not directory.is_dir():
-            what = "not a directory" if directory.exists() else "no such run directory"
-            raise UserError(f"{directory}: {what}{_suggest_sibling(directory)}; {expected}")
+            problem = "not a directory" if directory.exists() else "no such run directory"
+            raise UserError(f"{directory}: {problem}{_suggest_sibling(directory)}; {expected}")
         if not (directory / "meta.json").is_file():
             raise UserError(f"{directory}: not a run directory (no meta.json); {expected}")
     except OSError as error:
@@ -240,9 +240,9 @@ def read_meta(directory: Path) -> dict[str, Any]:
     meta = read_json_object(directory / "meta.json")
     written = meta.get("format", 1)
     if written != FORMAT:
-        made = meta["versions"].get("vicinal") if isinstance(meta.get("versions"), dict) else None
+        writer = meta["versions"].get("vicinal") if isinstance(meta.get("versions"), dict) else None
         raise UserError(
-            f"{directory / 'meta.json'}: format {written!r}, written by vicinal {made}; expected format "
+            f"{directory / 'meta.json'}: format {written!r}, written by vicinal {writer}; expected format "
             f"{FORMAT}, which vicinal {version('vicinal')} reads"
         )
     return meta
@@ -260,7 +260,7 @@ def refuse_deviation_output(directory: Path) -> None:
 def _suggest_sibling(directory: Path) -> str:
     """Return a "did you mean" hint if a sibling directory has a similar name, otherwise ""."""
     try:
-        near = closest_name(directory.name, [p.name for p in directory.parent.iterdir() if p.is_dir()])
+        closest = closest_name(directory.name, [p.name for p in directory.parent.iterdir() if p.is_dir()])
     except OSError:
         return ""
-    return f" (did you mean {directory.parent / near}?)" if near is not None else ""
+    return f" (did you mean {directory.parent / closest}?)" if closest is not None else ""

@@ -47,7 +47,7 @@ def downsample(pieces: Iterable[Record]) -> Record:
     for piece in pieces:
         for start, stop in pairwise([*_run_starts(piece.epoch).tolist(), len(piece)]):
             epochs[int(piece.epoch[start])].add(select_rows(piece, slice(start, stop)))
-    return concatenate_records([part for epoch in epochs.values() for part in epoch.finish()])
+    return concatenate_records([kept for epoch in epochs.values() for kept in epoch.finish()])
 
 
 def downsampling_notice(first_round: int) -> str:
@@ -71,15 +71,15 @@ class _EpochDownsampler:
     def add(self, piece: Record) -> None:
         """Downsample the next piece of measurements, which must be sorted by round."""
         starts = _run_starts(piece.round)
-        whole = max(FULL_ROUNDS - self._rounds, int(starts.searchsorted(FULL_VALUES - self._values)))
+        full_rounds = max(FULL_ROUNDS - self._rounds, int(starts.searchsorted(FULL_VALUES - self._values)))
         self._rounds += len(starts)
         self._values += len(piece)
-        if whole >= len(starts):
+        if full_rounds >= len(starts):
             self._head.append(piece)
             return
-        if whole:
-            self._head.append(select_rows(piece, slice(starts[whole])))
-        rows = concatenate_records([self._tail, select_rows(piece, slice(starts[whole], None))])
+        if full_rounds:
+            self._head.append(select_rows(piece, slice(starts[full_rounds])))
+        rows = concatenate_records([self._tail, select_rows(piece, slice(starts[full_rounds], None))])
         series = rows.agent * len(rows.names) + rows.name
         # Use the smallest integer type that fits, because NumPy sorts integers of up to 16 bits in linear
         # time.

@@ -38,7 +38,7 @@ class RunEventLog:
     def __init__(self, directory: Path, warn: Callable[[str], None]) -> None:
         self._path = directory / EVENTS_FILE
         self._warn = warn
-        self._left = MAX_EVENTS
+        self._events_left = MAX_EVENTS
 
     def log_event(
         self,
@@ -49,16 +49,16 @@ class RunEventLog:
         at: float | None = None,
     ) -> None:
         """Append one event to the log. ``at`` is its Unix time, by default now."""
-        if not self._left:
+        if not self._events_left:
             return
-        self._left -= 1
+        self._events_left -= 1
         at = time.time() if at is None else at
         event = {"time": at, "kind": kind, "text": text, "agents": list(agents), "lasts": lasts}
         try:
             with self._path.open("a", encoding="utf-8") as file:
                 file.write(json.dumps(event) + "\n")
         except OSError as error:
-            self._left = 0
+            self._events_left = 0
             self._warn(f"cannot write the event log: {self._path}: {error.strerror or error}")
 
     def log_virtual_fault(self, event: AnyEvent) -> None:
@@ -69,21 +69,21 @@ class RunEventLog:
         """Log an injected fault. ``at`` is its Unix time, by default now."""
         self._log_fault(event, at=at)
 
-    def _log_fault(self, event: AnyEvent, virtually: str = "", at: float | None = None) -> None:
-        told = event.model_dump(mode="json")
-        agents: list[str] = told.get("agents") or []
-        lasts = told.get("lasts", told.get("down"))
+    def _log_fault(self, event: AnyEvent, virtual_suffix: str = "", at: float | None = None) -> None:
+        data = event.model_dump(mode="json")
+        agents: list[str] = data.get("agents") or []
+        lasts = data.get("lasts", data.get("down"))
         for_ever, lasts = lasts == "forever", None if lasts == "forever" else lasts
-        if links := told.get("links"):
-            where = ", ".join(f"{i} to {j}" for i, j in links[:3]) + (" ..." if len(links) > 3 else "")
+        if links := data.get("links"):
+            targets = ", ".join(f"{i} to {j}" for i, j in links[:3]) + (" ..." if len(links) > 3 else "")
         else:
-            groups = told.get("groups") or []
-            where = " | ".join(map(_abbreviate_agents, groups)) if groups else _abbreviate_agents(agents)
-        text = " ".join(word for word in (event.kind, where) if word)
-        how_long = " permanently" if for_ever else f" for {lasts:g} s" if lasts is not None else ""
-        if virtually and lasts is not None:
+            groups = data.get("groups") or []
+            targets = " | ".join(map(_abbreviate_agents, groups)) if groups else _abbreviate_agents(agents)
+        text = " ".join(word for word in (event.kind, targets) if word)
+        duration_text = " permanently" if for_ever else f" for {lasts:g} s" if lasts is not None else ""
+        if virtual_suffix and lasts is not None:
             lasts = 0.0
-        self.log_event(event.kind, text + how_long + virtually, agents, lasts, at)
+        self.log_event(event.kind, text + duration_text + virtual_suffix, agents, lasts, at)
 
 
 def _abbreviate_agents(agents: Sequence[str]) -> str:

@@ -80,26 +80,26 @@ def read_all_final_reports(
     except UnicodeDecodeError:
         raise UserError(f"{path}: not UTF-8; expected one line of JSON per agent") from None
     needed: dict[str, Any] = {**_REQUIRED_FIELDS, "result": dict | None if some else dict}
-    found: dict[str, dict[str, Any]] = {}
+    reports: dict[str, dict[str, Any]] = {}
     for number, line in enumerate(lines, 1):
         try:
-            account = json.loads(line)
+            report = json.loads(line)
         except ValueError as error:
             raise UserError(f"{path}: line {number}: not JSON: {error}") from None
-        if not isinstance(account, dict) or not all(
-            name in account and isinstance(account[name], kind) for name, kind in needed.items()
+        if not isinstance(report, dict) or not all(
+            name in report and isinstance(report[name], kind) for name, kind in needed.items()
         ):
             raise UserError(f"{path}: line {number}: expected a report with {', '.join(_REQUIRED_FIELDS)}")
-        found[account["agent"]] = account
-    if set(found) != set(agents) and not (some and set(found) <= set(agents)):
-        missing, strange = sorted(set(agents) - set(found)), sorted(set(found) - set(agents))
-        seen = (
+        reports[report["agent"]] = report
+    if set(reports) != set(agents) and not (some and set(reports) <= set(agents)):
+        missing, unexpected = sorted(set(agents) - set(reports)), sorted(set(reports) - set(agents))
+        problem = (
             f"no report from {', '.join(missing[:5])}"
             if missing
-            else f"an unexpected report from {', '.join(strange[:5])}"
+            else f"an unexpected report from {', '.join(unexpected[:5])}"
         )
-        raise UserError(f"{path}: {seen}; expected one line for each of the {len(agents)} agents")
-    return {agent: found[agent] for agent in sorted(found)}
+        raise UserError(f"{path}: {problem}; expected one line for each of the {len(agents)} agents")
+    return {agent: reports[agent] for agent in sorted(reports)}
 
 
 def _replace_non_finite(value: object) -> object:

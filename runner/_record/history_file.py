@@ -29,11 +29,11 @@ def write_history(directory: Path, operations: Iterable[Operation]) -> None:
     write_file_atomically(directory / HISTORY_FILE, data)
 
 
-def read_history_if_kept(loaded: LoadedScenario, ended: RunReports) -> CompleteHistory | None:
+def read_history_if_kept(loaded: LoadedScenario, run_reports: RunReports) -> CompleteHistory | None:
     """Return the history of a run of async agents, or None. Simulations and containers write no file."""
-    if ended.mode != "processes" or ended.run_dir is None or not loaded.contract().get("history"):
+    if run_reports.mode != "processes" or run_reports.run_dir is None or not loaded.contract().get("history"):
         return None
-    return read_history(Path(ended.run_dir))
+    return read_history(Path(run_reports.run_dir))
 
 
 def read_history(directory: Path) -> CompleteHistory:

@@ -187,13 +187,13 @@ def merge_chunks(run_dir: str | os.PathLike[str], *, thin: bool = False) -> Path
     """
     directory = Path(run_dir)
     target = directory / "telemetry.parquet"
-    parts = [path for path in list_record_files(directory) if path != target]
-    if not parts:
+    chunks = [path for path in list_record_files(directory) if path != target]
+    if not chunks:
         return target if target.exists() else None
     scan = SortedScan(list_record_files(directory), MERGE_ROWS)
     if not write_pieces([downsampling.downsample(scan)] if thin else scan, target):
         return None
-    for path in parts:
+    for path in chunks:
         if str(path) not in scan.unreadable:
             path.unlink()
     if not any((directory / "telemetry").iterdir()):

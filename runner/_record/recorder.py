@@ -111,8 +111,8 @@ class RecorderConfig:
         names = {f.name for f in fields(cls)}
         needed = {f.name for f in fields(cls) if f.default is MISSING}
         if type(data) is not dict or not needed <= set(data) <= names:
-            got = sorted(data) if type(data) is dict else type(data).__name__
-            raise ValueError(f"recorder: expected the keys {sorted(needed)}, got {got}")
+            actual = sorted(data) if type(data) is dict else type(data).__name__
+            raise ValueError(f"recorder: expected the keys {sorted(needed)}, got {actual}")
         marks = tuple((str(agent), *map(int, numbers)) for agent, *numbers in data.get("marks", ()))
         return cls(**{**data, "agents": tuple(data["agents"]), "marks": marks})
 
@@ -165,7 +165,7 @@ class TelemetryRecorder:
 class _RecorderSession:
     """The state shared by the concurrent tasks of ``record_telemetry``."""
 
-    def __init__(self, config: RecorderConfig, report: Report, make: MakeTransport) -> None:
+    def __init__(self, config: RecorderConfig, report: Report, make_transport: MakeTransport) -> None:
         self.writer = ChunkWriter(config.directory, config.run, limit=None)
         self.wake = asyncio.Event()
         self.recorder = TelemetryRecorder(config, self.writer, self.wake.set)
@@ -175,15 +175,15 @@ class _RecorderSession:
         self.filter, self.patient = topics.all_telemetry(config.run), config.patient
         address = Address.at(config.place, config.user, config.password)
         self.connection = ReconnectingConnection(
-            config.client, address, config.client_id, self.recorder.receive, make
+            config.client, address, config.client_id, self.recorder.receive, make_transport
         )
 
-    def request_shutdown(self, why: str, error: str | None = None) -> None:
+    def request_shutdown(self, reason: str, error: str | None = None) -> None:
         """Request that the recorder shut down. If this is called repeatedly, only the first reason is
         kept.
         """
         if self.ending is None:
-            self.ending, self.error = why, error
+            self.ending, self.error = reason, error
             self.wake.set()
 
     async def stay_subscribed(self) -> None:
@@ -200,13 +200,13 @@ class _RecorderSession:
 
     async def wait_for_stop_command(self, stdin: asyncio.StreamReader) -> None:
         """Wait for the stop command or end of file on ``stdin``, ignoring other lines."""
-        order: Any = None
-        while order != STOP_COMMAND:
+        command: Any = None
+        while command != STOP_COMMAND:
             try:
                 line = await stdin.readline()
-                order = json.loads(line) if line else STOP_COMMAND
+                command = json.loads(line) if line else STOP_COMMAND
             except ValueError:
-                order = None
+                command = None
         # Before stopping, receive the messages that the broker still has queued. To do so, subscribe again
         # and wait for the acknowledgement, which arrives after those messages. If the broker does not answer,
         # stop with the data received so far.
@@ -226,7 +226,7 @@ class _RecorderSession:
         await asyncio.to_thread(importlib.import_module, "pyarrow.parquet")
         clock = asyncio.get_running_loop().time
         flushed = reported = clock()
-        seen: tuple[int, int] = (0, 0)
+        reported_counts: tuple[int, int] = (0, 0)
         while self.ending is None:
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(REPORT_EVERY):
@@ -237,18 +237,22 @@ class _RecorderSession:
             if self.writer.rows >= CHUNK_ROWS or clock() - flushed >= FLUSH_EVERY:
                 flushed = clock()
                 await self._write()
-            now = (self.recorder.rows, self.recorder.rejected.total())
-            if now != seen and clock() - reported >= REPORT_EVERY:
-                seen, reported = now, clock()
-                self.report({"event": "progress", "rows": now[0], "rejected": dict(self.recorder.rejected)})
+            counts = (self.recorder.rows, self.recorder.rejected.total())
+            if counts != reported_counts and clock() - reported >= REPORT_EVERY:
+                reported_counts, reported = counts, clock()
+                self.report(
+                    {"event": "progress", "rows": counts[0], "rejected": dict(self.recorder.rejected)}
+                )
         await self._write()
 
     async def _write(self) -> None:
-        batches, receipts = self.writer.take(), self.recorder.ledger.take_acknowledgements()
+        batches, acknowledgements = self.writer.take(), self.recorder.ledger.take_acknowledgements()
         # Compress and write in a thread, so that messages are still received meanwhile.
         await asyncio.to_thread(self.writer.write, batches)
-        for start in range(0, len(receipts), ACKNOWLEDGEMENTS_PER_LINE):
-            self.report({"event": "recorded", "marks": receipts[start : start + ACKNOWLEDGEMENTS_PER_LINE]})
+        for start in range(0, len(acknowledgements), ACKNOWLEDGEMENTS_PER_LINE):
+            self.report(
+                {"event": "recorded", "marks": acknowledgements[start : start + ACKNOWLEDGEMENTS_PER_LINE]}
+            )
 
 
 async def record_telemetry(
@@ -292,16 +296,16 @@ async def record_telemetry(
     if session.error is not None:
         report({"event": "failed", "error": session.error})
         return False
-    recorder, ledger = session.recorder, session.recorder.ledger
+    recorder, acknowledged = session.recorder, session.recorder.ledger
     report(
         {
             "event": "closed",
             "rows": recorder.rows,
             "parts": session.writer.parts,
             "rejected": dict(recorder.rejected),
-            "complete": not ledger.missing and not ledger.lost.total(),
-            "missing": sorted(ledger.missing)[:MAX_MISSING_SHOWN],
-            "lost": dict(sorted((+ledger.lost).items())[:MAX_MISSING_SHOWN]),
+            "complete": not acknowledged.missing and not acknowledged.lost.total(),
+            "missing": sorted(acknowledged.missing)[:MAX_MISSING_SHOWN],
+            "lost": dict(sorted((+acknowledged.lost).items())[:MAX_MISSING_SHOWN]),
         }
     )
     return True

@@ -58,7 +58,7 @@ class RecorderProcess:
         self._again = again
         self._over = over
         self._process: asyncio.subprocess.Process | None = None
-        self._life: asyncio.Task[None] | None = None
+        self._task: asyncio.Task[None] | None = None
         self._ready, self._stopping = asyncio.Event(), False
         self._closed: dict[str, Any] | None = None
         self._failed = False
@@ -76,7 +76,7 @@ class RecorderProcess:
         rows.
         """
         await self._spawn()
-        self._life = asyncio.create_task(self._supervise(), name="recorder")
+        self._task = asyncio.create_task(self._supervise(), name="recorder")
         try:
             async with asyncio.timeout(READY_TIMEOUT):
                 await self._ready.wait()
@@ -88,7 +88,7 @@ class RecorderProcess:
 
     async def stop(self) -> None:
         """Flush and stop the recorder. This is safe to call twice and safe to cancel."""
-        if self._process is None or self._life is None:
+        if self._process is None or self._task is None:
             return
         self._stopping = True
         if self._late and not self._ready.is_set():
@@ -101,10 +101,10 @@ class RecorderProcess:
             self._send_stop_command()
         try:
             async with asyncio.timeout(STOP_TIMEOUT):
-                await asyncio.shield(self._life)
+                await asyncio.shield(self._task)
         except TimeoutError:
             self._stop_immediately()
-            await self._life
+            await self._task
             self._warn("the recorder did not end; the record may be incomplete")
         except asyncio.CancelledError:
             self._stop_immediately()  # leave no process behind if the shutdown is cancelled

@@ -93,18 +93,18 @@ class SortedScan:
             yield from filter(len, [self._whole])
         open_cached = lru_cache(1)(open_parquet_file)
         for start, stop in pairwise(self._piece_boundaries()):
-            parts = []
+            pieces = []
             for group in self._groups:
                 first, last = group.quantiles[0], group.quantiles[-1]
                 if first < stop and start <= last:
-                    part = read_row_group(open_cached(group.path), group.number)
+                    piece = read_row_group(open_cached(group.path), group.number)
                     inside = start <= first and last < stop
-                    parts.append(
-                        part
+                    pieces.append(
+                        piece
                         if inside
-                        else select_rows(part, _rows_before(part, stop) & ~_rows_before(part, start))
+                        else select_rows(piece, _rows_before(piece, stop) & ~_rows_before(piece, start))
                     )
-            yield sort_rows(concatenate_records(parts))
+            yield sort_rows(concatenate_records(pieces))
 
     def _piece_boundaries(self) -> list[EpochRound]:
         """Divide the measurements into pieces. Return the (epoch, round) at which each piece starts, in

@@ -39,23 +39,23 @@ _MAX_TARGET_AGENTS = 2000
 
 def initial_view(loaded: LoadedScenario) -> dict[str, object]:
     """Return the entries of ``view.json`` that are known before the run starts, such as rules and labels."""
-    family = loaded.family
+    mechanism = loaded.family
     rules = loaded.contract()
     base = loaded.spec.mechanism.name
     if ":" in base:
-        base = plugins.find_registered_base(family) or ""
+        base = plugins.find_registered_base(mechanism) or ""
     view = {
         "format": FORMAT,
         "rules": rules,
         "private": loaded.utilities,
         "legend": loaded.environment.legend(loaded.game()),
-        "name": family.name,
+        "name": mechanism.name,
         "base": base,
-        "says": family.says,
-        "agreed": family.agreed,
-        "stop_text": getattr(family, "stop_text", "converged"),
-        "silent": family.may_skip_measurements(rules),
-        "outcome": family._declared_outcome,
+        "says": mechanism.says,
+        "agreed": mechanism.agreed,
+        "stop_text": getattr(mechanism, "stop_text", "converged"),
+        "silent": mechanism.may_skip_measurements(rules),
+        "outcome": mechanism._declared_outcome,
     }
     return dict(json.loads(json.dumps(view, default=_encode)))
 
@@ -82,15 +82,15 @@ def write_final_view(directory: Path, loaded: LoadedScenario, result: Result, re
     quantities, series = result.quantities, {}
     if record is not None and len(record):
         record = loaded.family.trim_record_to_outcome(record, result.as_dict())
-        largest = next((part for part in result.components if part.stranded is None), None)
+        largest = next((component for component in result.components if component.stranded is None), None)
         series = {q.key: q.read(record, loaded.game(), largest) for q in quantities if q.read is not None}
-    ended = {
+    final_entries = {
         "target": next((q for q in quantities[:1] if q.of == "agent" and q.targets), None),
         "checks": list(loaded.family.plugin_hooks.checks(result)),
         "quantities": quantities,
         "series": series,
     }
-    _write(directory, initial_view(loaded) | ended)
+    _write(directory, initial_view(loaded) | final_entries)
 
 
 def _write(directory: Path, view: Mapping[str, object]) -> None:
@@ -227,8 +227,10 @@ def restore_scenario_for_display(
     sections |= dict.fromkeys(("environment", "mechanism", "utilities"), (any_table, None))
     if (kind := data["environment"]["kind"]) in plugins.environment_kinds():
         sections["environment"] = (plugins.environment(kind).section, ...)
-    spec = Scenario.model_construct(**dict(create_model("StoredSections", **sections).model_validate(data)))
-    topology: Any = spec.topology
-    graph, directed = build_graph(topology, spec.seed, path.parent)
-    stand_ins = StoredMechanism(view), _StoredEnvironment(spec.environment.kind, view["legend"])
-    return StoredScenario(spec, path, text, graph, directed, view["private"], view["rules"], *stand_ins)
+    scenario = Scenario.model_construct(
+        **dict(create_model("StoredSections", **sections).model_validate(data))
+    )
+    topology: Any = scenario.topology
+    graph, directed = build_graph(topology, scenario.seed, path.parent)
+    stand_ins = StoredMechanism(view), _StoredEnvironment(scenario.environment.kind, view["legend"])
+    return StoredScenario(scenario, path, text, graph, directed, view["private"], view["rules"], *stand_ins)

@@ -93,8 +93,8 @@ def apply_slowdowns(
     with each slow agent's time between steps multiplied by its slowdown factor.
     """
     return {
-        name: replace(part, tick=part.tick * faults.slow[name])
-        if part.tick is not None and name in faults.slow
-        else part
-        for name, part in parts.items()
+        name: replace(config, tick=config.tick * faults.slow[name])
+        if config.tick is not None and name in faults.slow
+        else config
+        for name, config in parts.items()
     }

@@ -59,28 +59,28 @@ def run_protocol_in_lockstep(
     Raises:
         RunFailed: naming the agent that failed.
     """
-    return _step_agents(parts, protocol, lambda round_, spoken: observe(round_, spoken.says), passed)
+    return _step_agents(parts, protocol, lambda round_, messages: observe(round_, messages.says), passed)
 
 
 def _step_agents(
-    parts: Mapping[str, AgentConfig],
+    configs: Mapping[str, AgentConfig],
     protocol: ProtocolFactory,
     observe: Callable[[int, BlockMessages], None],
-    passed: type[Exception],
+    propagated: type[Exception],
     wire: LockstepWire | None = None,
 ) -> lockstep.LockstepResult:
     try:
-        with limit_to_one_thread(any(config._exact for config in parts.values())):
-            return lockstep.run_block(block_of(parts, protocol, _codec=wire), observe)
-    except passed:
+        with limit_to_one_thread(any(config._exact for config in configs.values())):
+            return lockstep.run_block(block_of(configs, protocol, _codec=wire), observe)
+    except propagated:
         raise
     except AgentError as error:
         raise RunFailed(str(error)) from error
     except Exception as error:
         # Protocols are user code and may raise anything. Report the error with its agent and round.
-        where = "; ".join(getattr(error, "__notes__", []))
+        notes = "; ".join(getattr(error, "__notes__", []))
         raise RunFailed(
-            f"{where}: {type(error).__name__}: {error}{format_user_error_location(error)}"
+            f"{notes}: {type(error).__name__}: {error}{format_user_error_location(error)}"
         ) from error
 
 
@@ -119,31 +119,31 @@ def run_scenario_in_lockstep(
     report_at, first = began, next(iter(parts))
     # The progress display shows the latest measurements of the first agent. Keep them between rounds, because
     # an agent records constant values only once.
-    facts: dict[str, float] = {}
+    first_measurements: dict[str, float] = {}
     # For each agent, count the rounds in which it sent direct messages, as opposed to broadcasts.
-    private: Counter[str] = Counter()
+    direct_rounds: Counter[str] = Counter()
 
-    def observe(round_: int, spoken: BlockMessages) -> None:
+    def observe(round_: int, messages: BlockMessages) -> None:
         nonlocal report_at
-        says = spoken.says
+        says = messages.says
         if stopped():
             raise Interrupted("stopped")
-        recorder.record_round(round_, spoken)
-        if spoken.private:
-            private.update(spoken.private)
+        recorder.record_round(round_, messages)
+        if messages.private:
+            direct_rounds.update(messages.private)
         now = time.monotonic()
-        if watch is not None and (spoken._measure is None or now >= report_at):
-            facts.update(says[first].record or {})
+        if watch is not None and (messages._measure is None or now >= report_at):
+            first_measurements.update(says[first].record or {})
         if watch is not None and now >= report_at:
             for name, say in says.items():
-                known = facts if name == first else say.record
-                watch(name, {"state": "playing", "round": round_, "kind": say.kind, "record": known})
+                measurements = first_measurements if name == first else say.record
+                watch(name, {"state": "playing", "round": round_, "kind": say.kind, "record": measurements})
             after = time.monotonic()
             report_at = after + max(REPORT_EVERY, REPORT_SHARE * (after - now))
 
     wire = LockstepWire(parts, exact=parts[first]._exact) if parts[first]._is_user_protocol else None
     try:
-        ended = _step_agents(parts, protocol, observe, Interrupted, wire)
+        lockstep_result = _step_agents(parts, protocol, observe, Interrupted, wire)
     finally:
         recorder.close()
         if wire is not None:
@@ -153,21 +153,27 @@ def run_scenario_in_lockstep(
     if recorder.merged is not None:
         _merged(recorder.merged)
     seconds = time.monotonic() - began
-    return {name: _final_report(part, ended, private[name]) for name, part in parts.items()}, seconds
+    return {
+        name: _final_report(config, lockstep_result, direct_rounds[name]) for name, config in parts.items()
+    }, seconds
 
 
-def _final_report(part: AgentConfig, ended: lockstep.LockstepResult, private: int) -> dict[str, Any]:
+def _final_report(
+    config: AgentConfig, lockstep_result: lockstep.LockstepResult, direct_rounds: int
+) -> dict[str, Any]:
     """Return an agent's final report in the format of
     ``vicinal.node._process.agent_reports.build_final_report``.
     """
     return {
-        "agent": part.agent,
-        "result": to_plain_data(ended.results[part.agent]),
+        "agent": config.agent,
+        "result": to_plain_data(lockstep_result.results[config.agent]),
         "stranded": None,
-        "neighbours": tuple(sorted({*part.hears, *part.heard_by})),
+        "neighbours": tuple(sorted({*config.hears, *config.heard_by})),
         "absent": {},
-        "rounds": max(ended.rounds, 1),  # on a network, returning without a message counts as a round
-        **simulated_message_counts(part, ended.rounds, private),
+        "rounds": max(
+            lockstep_result.rounds, 1
+        ),  # on a network, returning without a message counts as a round
+        **simulated_message_counts(config, lockstep_result.rounds, direct_rounds),
         "sent_bytes": 0,
         "received_bytes": 0,
         "resent": 0,

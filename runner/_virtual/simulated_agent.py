@@ -59,10 +59,10 @@ class SimulatedProcess:
         self._wakes_at = math.inf
         # This is true while the agent waits for the simulated CPU in order to run its expired timers.
         self._waits = False
-        part = world.parts[name]
-        self._is_asynchronous = part.free
+        config = world.parts[name]
+        self._is_asynchronous = config.free
         self.agent = world.make_agent(
-            part,
+            config,
             world.protocol,
             self.publish,
             world.network.clock,
@@ -73,9 +73,9 @@ class SimulatedProcess:
             ask=self.request_retained,
             simulator=self if world.timed else None,
         )
-        self._switchboard = Dispatcher(part.run, [self.agent], wire_format_of(part))
+        self._dispatcher = Dispatcher(config.run, [self.agent], wire_format_of(config))
         self.schedule_wake_up()
-        self._will = Will(topics.status(part.run, part.agent), self.agent.status_publisher.last_will())
+        self._will = Will(topics.status(config.run, config.agent), self.agent.status_publisher.last_will())
 
     def publish(self, topic: str, payload: bytes, *, retain: bool = False) -> None:
         """Publish a message if this process is alive and connected."""
@@ -112,7 +112,7 @@ class SimulatedProcess:
         """
         network = self._world.network
         self.client = network.connect(self.agent.id, self.deliver, self._will)
-        self.client.subscribe(self._switchboard.subscribed_topics())
+        self.client.subscribe(self._dispatcher.subscribed_topics())
         network.call_later(after, self.announce)
 
     def announce(self) -> None:
@@ -137,9 +137,9 @@ class SimulatedProcess:
             self._run_on_cpu(partial(self._handle_or_queue, topic, payload))
 
     def _run_on_cpu(self, action: Callable[[], None]) -> None:
-        network, machine = self._world.network, self._world.machine
-        assert machine is not None
-        network.call_later(machine.queue_work(network.now), action)
+        network, cpu = self._world.network, self._world.machine
+        assert cpu is not None
+        network.call_later(cpu.queue_work(network.now), action)
 
     def _handle_or_queue(self, topic: str, payload: bytes) -> None:
         """Pass a received message to the agent, or queue it if the agent is paused."""
@@ -148,14 +148,14 @@ class SimulatedProcess:
         if self.missed is not None:
             self.missed.append((topic, payload))
             return
-        watcher = self._world.watcher
-        if watcher is None:
-            self._switchboard.deliver(topic, payload)
+        observer = self._world.watcher
+        if observer is None:
+            self._dispatcher.deliver(topic, payload)
         else:
             now = self._world.network.now
-            watcher.delivered(now, self.agent.id, topic, payload)
-            self._switchboard.deliver(topic, payload)
-            watcher.stepped(now, self.agent)
+            observer.delivered(now, self.agent.id, topic, payload)
+            self._dispatcher.deliver(topic, payload)
+            observer.stepped(now, self.agent)
         if (stall := self.agent.protocol_instance.rejections.stall) is not None:
             raise Stalled(stall)
         self.schedule_wake_up()

@@ -32,8 +32,8 @@ class SimulatedCpu:
         until it completes, including the wait for earlier work.
         """
         rng = self._rng
-        took = rng.expovariate(1.0 / self._work)
+        duration = rng.expovariate(1.0 / self._work)
         if rng.random() < BACKGROUND_DELAY_PROBABILITY:
-            took += rng.uniform(0.0, self._stall)
-        self._free_at = max(now, self._free_at) + took
+            duration += rng.uniform(0.0, self._stall)
+        self._free_at = max(now, self._free_at) + duration
         return self._free_at - now

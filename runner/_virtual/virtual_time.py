@@ -94,9 +94,9 @@ def run_virtual(
         Interrupted: if ``stopped()`` returned True.
     """
     run = next(iter(parts.values())).run
-    edges = [(i, j) for i, part in parts.items() for j in part.hears]
+    edges = [(i, j) for i, config in parts.items() for j in config.hears]
     events = schedule(faults, tuple(parts), edges, seed) if faults is not None else []
-    free = any(part.free for part in parts.values())
+    free = any(config.free for config in parts.values())
     if faults is not None and fate is None:
         fate = build_timed_delivery_model(faults, events, free=free)
     collector = _ReportCollector()
@@ -170,16 +170,16 @@ class _ReportCollector:
         down = {name: x for name, x in self._killed_instances.items() if x.epoch >= last_epoch}
         return {name: x.send_log for name, x in sorted((down | instances).items()) if x.send_log is not None}
 
-    def finish(self, world: SimulatedWorld, roll: MembershipLog | None) -> dict[str, dict[str, Any]]:
-        """Return the reports at the end of a run, and enter the changes of membership in ``roll``."""
+    def finish(self, world: SimulatedWorld, membership: MembershipLog | None) -> dict[str, dict[str, Any]]:
+        """Return the reports at the end of a run, and enter the changes of membership in ``membership``."""
         for name, agent in world.agents.items():
             self._counters.update_counters(name, agent_counters(agent))
             self._reports[name] = dict(build_final_report(agent))
-        if roll is not None:
-            roll.left = world.roll.left
-            roll.died = world.roll.died
-            roll.joined = world.roll.joined
-            roll.accounts = {name: self._counters.total(name) for name in sorted(world.lost)}
+        if membership is not None:
+            membership.left = world.roll.left
+            membership.died = world.roll.died
+            membership.joined = world.roll.joined
+            membership.accounts = {name: self._counters.total(name) for name in sorted(world.lost)}
         return {name: {**self._reports[name], **self._counters.total(name)} for name in sorted(self._reports)}
 
 
@@ -271,7 +271,7 @@ class DirectRecorder:
         self, directory: Path | None, run: str, agents: Iterable[str], warn: Callable[[str], None]
     ) -> None:
         self._writer = ChunkWriter(directory, run) if directory is not None else None
-        self._ledger = AcknowledgedRows(agents)
+        self._acknowledged = AcknowledgedRows(agents)
         self._directory = directory
         self._warn = warn
 
@@ -293,9 +293,9 @@ class DirectRecorder:
                     agent.telemetry.discard()
                     continue
                 for payload in agent.telemetry.take_due_payloads(now, last=last):
-                    if (batch := self._ledger.accept(decode_batch(payload, name))) is not None:
+                    if (batch := self._acknowledged.accept(decode_batch(payload, name))) is not None:
                         self._writer.append(batch)
-            for name, epoch, origin, rows in self._ledger.take_acknowledgements():
+            for name, epoch, origin, rows in self._acknowledged.take_acknowledgements():
                 if name in agents:
                     agents[name].telemetry.drop_acknowledged((epoch, origin), rows)
         except Malformed as error:

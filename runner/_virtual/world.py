@@ -120,7 +120,7 @@ class SimulatedWorld:
         self._new_store = store
         self._may_forget = may_forget
         self._killed = killed
-        self._happens = happens
+        self._on_fault = happens
         self._numbers = dict.fromkeys(sorted(parts), 0)
         self._broker_back = -math.inf
         self._start_spread = START_SPREAD_SECONDS
@@ -142,7 +142,7 @@ class SimulatedWorld:
             if name not in self._to_join:
                 self._start_agent(name, self._start_spread * k / len(self._numbers))
         self.schedule_faults(events)
-        if not all(part.free for part in self.parts.values()):
+        if not all(config.free for config in self.parts.values()):
             self.network.call_later(TIMER_CHECK_SECONDS, self._check_timers)
 
     def apply_timing(self, faults: FaultsSection | None) -> None:
@@ -222,18 +222,18 @@ class SimulatedWorld:
         return None
 
     def _has_left(self, name: AgentId) -> bool:
-        life = self.lives.get(name)
-        return name in self.lost if life is None else life.agent.state is GONE
+        process = self.lives.get(name)
+        return name in self.lost if process is None else process.agent.state is GONE
 
     def describe_blocked_agent(self) -> str:
         """Describe the blocked agent with the lowest id and the neighbours that it waits for."""
         for name in self._numbers:
-            life = self.lives.get(name)
-            if life is None:
+            process = self.lives.get(name)
+            if process is None:
                 if name in self.lost:
                     continue
                 return f"agent {name} {'has not joined' if name in self._to_join else 'is dead'}"
-            if life.agent.state is not GONE and (awaited := life.agent.waiting_for()):
+            if process.agent.state is not GONE and (awaited := process.agent.waiting_for()):
                 return f"agent {name} waits for {', '.join(awaited)}"
         return self.describe_disagreement() or "no agent is waiting"
 
@@ -249,26 +249,26 @@ class SimulatedWorld:
 
         Return whether that had an effect.
         """
-        life = self.lives.get(name)
-        if life is None:
+        process = self.lives.get(name)
+        if process is None:
             return down == math.inf and self._mark_lost(name, self.roll.died)
-        if life.agent.state is GONE:
+        if process.agent.state is GONE:
             return False
         loses = forget or self._new_store is None or self.loses_memory
         if down < math.inf and loses and self._may_forget is not None and not self._may_forget(name):
             self._notify_observer(f"spared {name}")
             return False
         self._notify_observer(f"{'amnesia' if forget else 'crash'} {name} {down}")
-        life.alive = False
+        process.alive = False
         del self.lives[name]
-        if life.client is not None:
-            life.client.abort()
+        if process.client is not None:
+            process.client.abort()
         if down < math.inf:
             self.network.call_later(down, partial(self._start_agent, name, 0.0))
         else:
             self._mark_lost(name, self.roll.died)
         if self._killed is not None:
-            self._killed(life.agent)
+            self._killed(process.agent)
         self._numbers[name] += 1
         if forget:
             self.stores.pop(name, None)
@@ -278,28 +278,28 @@ class SimulatedWorld:
         """Make an agent leave permanently. If the agent is down or disconnected, it leaves once it has
         reconnected.
         """
-        life = self.lives.get(name)
-        if life is None or life.client is None:
+        process = self.lives.get(name)
+        if process is None or process.client is None:
             if name not in self.lost and name not in self._to_join:
                 self.network.call_later(TIMER_CHECK_SECONDS, partial(self.leave, name))
             return
         self._notify_observer(f"leave {name}")
-        life.agent.leave_permanently()
-        if life.client is not None:
-            life.client.close()
-        life.alive = False
-        life.client = None
+        process.agent.leave_permanently()
+        if process.client is not None:
+            process.client.close()
+        process.alive = False
+        process.client = None
         del self.lives[name]
         self._mark_lost(name, self.roll.left)
         if self._killed is not None:
-            self._killed(life.agent)
+            self._killed(process.agent)
 
-    def _mark_lost(self, name: AgentId, where: dict[str, float]) -> bool:
+    def _mark_lost(self, name: AgentId, departure_times: dict[str, float]) -> bool:
         """Mark an agent as permanently lost. Return False if it is already lost or has not joined yet."""
         if name in self.lost or name in self._to_join:
             return False
         self.lost.add(name)
-        where[name] = self.network.now
+        departure_times[name] = self.network.now
         return True
 
     def join(self, name: AgentId) -> None:
@@ -313,14 +313,14 @@ class SimulatedWorld:
 
     def pause(self, name: AgentId, lasts: float) -> bool:
         """Pause an agent and queue its incoming messages. Return False if it is down."""
-        life = self.lives.get(name)
-        if life is None:
+        process = self.lives.get(name)
+        if process is None:
             return False
         self._notify_observer(f"pause {name} {lasts}")
-        if life.missed is None:
-            life.missed = []
-        life.paused_until = max(life.paused_until, self.network.now + lasts)
-        self.network.call_later(lasts, partial(self._resume_agent, life))
+        if process.missed is None:
+            process.missed = []
+        process.paused_until = max(process.paused_until, self.network.now + lasts)
+        self.network.call_later(lasts, partial(self._resume_agent, process))
         return True
 
     def kill_broker(self, down: float, *, forget: bool = False) -> None:
@@ -329,16 +329,16 @@ class SimulatedWorld:
         """
         self._notify_observer(f"broker-kill {down} {forget}")
         for name in self._numbers:
-            if (life := self.lives.get(name)) is not None and life.client is not None:
-                life.client.close()
-                life.client = None
+            if (process := self.lives.get(name)) is not None and process.client is not None:
+                process.client.close()
+                process.client = None
         if forget:
             self.network.forget()
         self._broker_back = max(self._broker_back, self.network.now + down)
         self.network.call_later(down, self._connect_all)
 
     def _inject_fault(self, event: AnyEvent) -> None:
-        self._happens(event)
+        self._on_fault(event)
         effects = [True]
         match event:
             case CrashEvent():
@@ -371,37 +371,37 @@ class SimulatedWorld:
             return
         if self._new_store is not None and name not in self.stores:
             self.stores[name] = self._new_store(name)
-        life = self.lives[name] = SimulatedProcess(self, name, self._numbers[name], self.stores.get(name))
+        process = self.lives[name] = SimulatedProcess(self, name, self._numbers[name], self.stores.get(name))
         if self.network.now >= self._broker_back:
-            life.connect(hello_after)
+            process.connect(hello_after)
         if self._numbers[name]:
             self._notify_observer(f"back {name}")
 
-    def _resume_agent(self, life: SimulatedProcess) -> None:
-        if not life.alive or self.network.now < life.paused_until or life.missed is None:
+    def _resume_agent(self, process: SimulatedProcess) -> None:
+        if not process.alive or self.network.now < process.paused_until or process.missed is None:
             return  # the agent was killed, or its pause was extended
-        self._notify_observer(f"goes on {life.agent.id}")
-        missed, life.missed = life.missed, None
+        self._notify_observer(f"goes on {process.agent.id}")
+        missed, process.missed = process.missed, None
         for topic, payload in missed:
-            life.deliver(topic, payload)
-        life.schedule_wake_up()
+            process.deliver(topic, payload)
+        process.schedule_wake_up()
 
     def _connect_all(self) -> None:
         if self.network.now < self._broker_back:
             return  # the broker was killed again in the meantime
         self._notify_observer("broker back")
         for k, name in enumerate(self._numbers):
-            life = self.lives.get(name)
-            if life is not None and life.alive and life.client is None:
-                life.connect(START_SPREAD_SECONDS * k / len(self._numbers))
+            process = self.lives.get(name)
+            if process is not None and process.alive and process.client is None:
+                process.connect(START_SPREAD_SECONDS * k / len(self._numbers))
 
     def _check_timers(self) -> None:
         now = self.network.now
         for name in self._numbers:
-            if (life := self.lives.get(name)) is not None and not life.agent.is_asynchronous:
-                life.run_expired_timers(now)
+            if (process := self.lives.get(name)) is not None and not process.agent.is_asynchronous:
+                process.run_expired_timers(now)
         self.network.call_later(TIMER_CHECK_SECONDS, self._check_timers)
 
-    def _notify_observer(self, what: str) -> None:
+    def _notify_observer(self, description: str) -> None:
         if self.watcher is not None:
-            self.watcher.happened(self.network.now, what)
+            self.watcher.happened(self.network.now, description)

@@ -121,7 +121,9 @@ class _Bindings:
 
     def __init__(self) -> None:
         stand_ins = list(_build_stand_ins())
-        self._by_id = {id(function): each for each in stand_ins for function in (each, each.real)}
+        self._by_id = {
+            id(function): stand_in for stand_in in stand_ins for function in (stand_in, stand_in.real)
+        }
         self._lock = threading.Lock()
         self._simulations: set[object] = set()
         self._searched: dict[str, ModuleType] = {}  # the modules by name

@@ -52,7 +52,7 @@ def scribe(broker: Address, directory: Path, warnings: list[str], **told: Any) -
 
 async def suspend_recorder(mine: RecorderProcess) -> None:
     """Wait for the recorder process and suspend it, so that only SIGKILL can end it."""
-    while mine._life is None or "recorder" not in table.by_role():  # noqa: ASYNC110  # no event to await
+    while mine._task is None or "recorder" not in table.by_role():  # noqa: ASYNC110  # no event to await
         await asyncio.sleep(0)
     (recorder,) = table.by_role()["recorder"]
     os.kill(recorder, signal.SIGSTOP)
@@ -83,8 +83,8 @@ async def test_recorder_whose_end_is_not_waited_for_is_ended(silent, tmp_path):
     stopping.cancel()
     with pytest.raises(asyncio.CancelledError):
         await stopping
-    assert mine._life is not None
-    await mine._life
+    assert mine._task is not None
+    await mine._task
     table.until(lambda: not table.by_role().get("recorder"), "the recorder has ended")
 
 
