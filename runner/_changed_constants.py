@@ -1,4 +1,4 @@
-"""Find the constants that a script has changed. The agents' processes import the files anew and miss that.
+"""Find the constants that a script has changed. The agents' processes import the files again and miss that.
 
 A variable is compared only if the file assigns it a literal once, and no code that runs during an import or
 in an agent changes it.

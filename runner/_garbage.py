@@ -1,4 +1,4 @@
-"""Run the garbage collector less often while a scenario is loaded, run and judged."""
+"""Run the garbage collector less often while a scenario is loaded, run and evaluated."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Load the scenario and parse the seeds that a user names, and report mistakes as ``UserError``."""
+"""Load the scenario and parse the seeds that a user names, and report errors as ``UserError``."""
 
 from __future__ import annotations
 

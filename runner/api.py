@@ -376,7 +376,7 @@ def evaluate_and_save_run(
         foreseen: the values from the pre-run check.
         chosen: the options, of which ``plot`` and ``warn`` are used.
     Raises:
-        RunFailed: if the reports contradict each other or cannot be judged.
+        RunFailed: if the reports contradict each other or cannot be evaluated.
     """
     assert ended.run_dir is not None
     run_dir = Path(ended.run_dir)

@@ -1,4 +1,4 @@
-"""One life of a simulated agent, from a start until it returns or crashes."""
+"""One incarnation of a simulated agent, from a start until it returns or crashes."""
 
 from __future__ import annotations
 

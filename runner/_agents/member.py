@@ -16,7 +16,7 @@ class Member:
     """One agent of a simulation.
 
     Attributes:
-        incarnation: its current life, or None while it is down and after it has returned.
+        incarnation: the current one, or None while it is down and after it has returned.
         starts: the number of incarnations so far.
         down_until: the time before which it cannot start.
         stored: the encoded store that the last incarnation left.

@@ -48,8 +48,8 @@ def find_failing_run(
         ):
             return world
         if count == 0 or world.failure is not None:
-            again = World(replace(setup, warn=lambda text: None), seed, faults, audit=True)
-            _require_same(world, _run_to_end(again))
+            repetition = World(replace(setup, warn=lambda text: None), seed, faults, audit=True)
+            _require_same(world, _run_to_end(repetition))
         if world.failure is not None:
             return shrink_failure(world) if shrink else world
         if evidence is not None:

@@ -91,7 +91,7 @@ def parse_faults(
     """Validate a ``[faults]`` table, or None for no faults, as in a scenario.
 
     Raises:
-        ValueError: with one line for each mistake.
+        ValueError: with one line for each error.
     """
     data = {"faults": {} if faults is None else faults}
     try:

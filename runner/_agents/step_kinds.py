@@ -72,9 +72,9 @@ class StepClassifier:
                 steps, runs = self.counts.get(kind, (0, 0))
                 self.counts[kind] = steps + count, runs + 1
 
-    def classify(self, agent: Incarnation, received: bytes | None, sent: Iterable[bytes]) -> StepKind:
+    def classify(self, incarnation: Incarnation, received: bytes | None, sent: Iterable[bytes]) -> StepKind:
         """Return the kind of the step that has just ended."""
-        changed = self._list_changes(agent)
+        changed = self._list_changes(incarnation)
         received_kinds = () if received is None else (self._classify_message(received),)
         sent_kinds = tuple(dict.fromkeys(map(self._classify_message, sent)))
         return StepKind(received_kinds, sent_kinds, changed)
@@ -90,13 +90,13 @@ class StepClassifier:
         # A key has lost its digits on the way, and then does not occur in the body.
         return word if word in list_words(codec.decode_checked(payload).body) else None
 
-    def _list_changes(self, agent: Incarnation) -> tuple[Hashable, ...]:
+    def _list_changes(self, incarnation: Incarnation) -> tuple[Hashable, ...]:
         """Return what has changed in the agent's store and state since its previous step."""
-        view = _view_store_and_state(agent)
-        previous_incarnation, previous_view = self._views.get(agent.id, (None, {}))
-        self._views[agent.id] = agent, view
-        if previous_incarnation is not agent:
-            return ("restart" if agent.port.incarnation else "start",)
+        view = _view_store_and_state(incarnation)
+        previous_incarnation, previous_view = self._views.get(incarnation.id, (None, {}))
+        self._views[incarnation.id] = incarnation, view
+        if previous_incarnation is not incarnation:
+            return ("restart" if incarnation.port.incarnation else "start",)
         if view == previous_view:
             return ()
         changes = []
@@ -151,10 +151,10 @@ def _find_word(message_kind: Hashable) -> str | None:
     return next((word for word in values + keys if word and isinstance(word, str)), None)
 
 
-def _view_store_and_state(agent: Incarnation) -> _View:
-    view: _View = {("stored", key): value for key, value in agent.port.stored.items()}
-    if isinstance(agent.node.state, dict):
-        for key, value in agent.node.state.items():
+def _view_store_and_state(incarnation: Incarnation) -> _View:
+    view: _View = {("stored", key): value for key, value in incarnation.port.stored.items()}
+    if isinstance(incarnation.node.state, dict):
+        for key, value in incarnation.node.state.items():
             view["set", key] = value if type(value) in _SCALARS else _summarise(value)
     return view
 

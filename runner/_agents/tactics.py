@@ -104,7 +104,7 @@ def _is_worth_holding(step: Step, end: float) -> bool:
 
 
 class Stragglers:
-    """Holds single messages of some kinds, so that they arrive in a later term, session or life.
+    """Holds single messages of some kinds, so that they arrive in a later term, session or incarnation.
 
     Each waits for a random time, until just before the quiet period, or until some agent has restarted or
     changed its role.

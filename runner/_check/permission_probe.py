@@ -35,8 +35,8 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.agent_config import AgentConfig
     from vicinal.topologies import LoadedScenario
 
-# The maximum number of broker accounts whose permissions are tested. Each needs its own connection. The
-# tested accounts are spread evenly over the agent ids.
+# The maximum number of broker users whose permissions are tested. Each needs its own connection. The
+# tested users are spread evenly over the agent ids.
 MAX_PROBED_USERS = 40
 # Seconds to wait for a message to pass through a nearly idle broker.
 DELIVERY_TIMEOUT = 10.0

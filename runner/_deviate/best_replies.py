@@ -72,7 +72,8 @@ class Play:
     Attributes:
         ending: ``settled``, ``cycles``, ``runs away``, ``out of iterations``, ``untested`` (no agent had
             another usable report) or ``undefined`` (an agent has no utility for its final allocation).
-        reports: the report of each agent that may lie, at the start and after each iteration with a change.
+        reports: the report of each agent that may misreport, at the start and after each iteration with a
+            change.
         gains: the largest gain that an agent found in each of those iterations, or None if it had no utility.
         runs: the number of runs of the mechanism.
     """
@@ -181,14 +182,14 @@ class BestReplies:
         self.gaps = {}
         has_changed = False
         for agent in self._settings.agents:
-            search = self._start_search(agent)
-            steps = self._search_widely(search) if is_wide else self._search_nearby(search)
-            self._spend(itertools.islice(steps, self._settings.runs), search)
+            climb = self._start_search(agent)
+            steps = self._search_widely(climb) if is_wide else self._search_nearby(climb)
+            self._spend(itertools.islice(steps, self._settings.runs), climb)
             if is_wide and self._uses_domain:
-                self._spend_remaining_runs(self._search_domain(search), search)
-            self.last_searches.append(search)
-            if search.gain > self._tolerated_gain(agent):
-                self._move(search)
+                self._spend_remaining_runs(self._search_domain(climb), climb)
+            self.last_searches.append(climb)
+            if climb.gain > self._tolerated_gain(agent):
+                self._move(climb)
                 has_changed = True
         return has_changed
 
@@ -197,41 +198,41 @@ class BestReplies:
         gains. Return whether one did.
         """
         self._uses_domain = True
-        for search in self.last_searches:
-            self._spend_remaining_runs(self._search_domain(search), search)
-            if search.gain > self._tolerated_gain(search.agent):
-                self._move(search)
+        for climb in self.last_searches:
+            self._spend_remaining_runs(self._search_domain(climb), climb)
+            if climb.gain > self._tolerated_gain(climb.agent):
+                self._move(climb)
                 return True
         return False
 
-    def _search_nearby(self, search: Climb) -> Iterator[None]:
+    def _search_nearby(self, climb: Climb) -> Iterator[None]:
         if self._uses_domain and self.trials.domain is not None:
-            return DomainSearch(self.trials, search).adjust_amounts()
-        return search.adjust_numbers()
+            return DomainSearch(self.trials, climb).adjust_amounts()
+        return climb.adjust_numbers()
 
-    def _spend_remaining_runs(self, steps: Iterator[None], search: Climb) -> None:
-        self._spend(itertools.islice(steps, max(self._settings.runs_with_domain - search.runs, 0)), search)
+    def _spend_remaining_runs(self, steps: Iterator[None], climb: Climb) -> None:
+        self._spend(itertools.islice(steps, max(self._settings.runs_with_domain - climb.runs, 0)), climb)
 
-    def _search_domain(self, search: Climb) -> Iterator[None]:
-        agent = search.agent
-        was_cut_short = search.runs >= self._settings.runs
+    def _search_domain(self, climb: Climb) -> Iterator[None]:
+        agent = climb.agent
+        was_cut_short = climb.runs >= self._settings.runs
         domain = self.trials.domain
         if domain is None:
-            yield from search.try_entries(self.trials.list_stated_lies(agent))
+            yield from climb.try_entries(self.trials.list_stated_lies(agent))
         else:
-            self.domain_searches[agent] = DomainSearch(self.trials, search)
+            self.domain_searches[agent] = DomainSearch(self.trials, climb)
             yield from self.domain_searches[agent].run()
-        if search.gain > self._tolerated_gain(agent):
+        if climb.gain > self._tolerated_gain(agent):
             return
         if was_cut_short:
-            yield from self._search_widely(search)
+            yield from self._search_widely(climb)
         if domain is not None:
-            amounts = domain.list_amounts(search.start_entry)
+            amounts = domain.list_amounts(climb.start_entry)
             if reason := (yield from find_rough_spot(self.domain_searches[agent], amounts)):
                 self.gaps[agent] = describe_joint_changes(self.trials, agent, reason)
 
     def _start_search(self, agent: str) -> Climb:
-        search = Climb(
+        climb = Climb(
             self.trials,
             agent,
             self.result,
@@ -239,25 +240,25 @@ class BestReplies:
             keep_rankings=True,
             negligible_gain=_NEGLIGIBLE_FRACTION * self._tolerated_gain(agent),
         )
-        search.uses_domain = self._uses_domain
-        return search
+        climb.uses_domain = self._uses_domain
+        return climb
 
-    def _search_widely(self, search: Climb) -> Iterator[None]:
-        agent = search.agent
+    def _search_widely(self, climb: Climb) -> Iterator[None]:
+        agent = climb.agent
         true_entry = self.trials.true_entry_of(agent)
-        yield from search.try_entries([true_entry])
-        yield from search.reshape()
+        yield from climb.try_entries([true_entry])
+        yield from climb.reshape()
         for factor in _TRUTH_FACTORS:
-            yield from search.try_entries(self.trials.list_candidates(agent, true_entry, factor))
-        yield from search.change_numbers()
-        yield from search.scale_lists()
+            yield from climb.try_entries(self.trials.list_candidates(agent, true_entry, factor))
+        yield from climb.change_numbers()
+        yield from climb.scale_lists()
 
-    def _spend(self, steps: Iterable[None], search: Climb) -> None:
-        name = self.trials.base.labels.get(search.agent, search.agent)
+    def _spend(self, steps: Iterable[None], climb: Climb) -> None:
+        name = self.trials.base.labels.get(climb.agent, climb.agent)
         stage = f"iteration {len(self._history)}" if self._history else "random start"
         for _ in steps:
             self._runs += 1
-            self._progress(f"{stage}: {name} gains {search.gain:.3g}")
+            self._progress(f"{stage}: {name} gains {climb.gain:.3g}")
 
     def _tolerated_gain(self, agent: str) -> float:
         """Return the gain for which an agent keeps its report. It is relative to the agent's stake, or to the
@@ -270,16 +271,16 @@ class BestReplies:
         scale = max(stakes[agent], math.fsum(finite) / len(finite))
         return self._settings.tolerance * (scale + float(self.result.numbers.get("payment_scale", 0.0)))
 
-    def _move(self, search: Climb) -> None:
+    def _move(self, climb: Climb) -> None:
         """Adopt the best reply, or a report on the way to it if steps are shortened and that gains too."""
-        agent = search.agent
+        agent = climb.agent
         if self._step < 1:
-            partway = _interpolate(self.trials.entry_of(agent), search.best_entry, self._step)
+            partway = _interpolate(self.trials.entry_of(agent), climb.best_entry, self._step)
             shorter = self._start_search(agent)
             self._spend(shorter.try_entries([partway]), shorter)
             if shorter.gain > 0:
-                search = shorter
-        self._adopt(agent, search.best_entry, search.best_result)
+                climb = shorter
+        self._adopt(agent, climb.best_entry, climb.best_result)
 
     def _adopt(self, agent: str, entry: object, result: Result) -> None:
         self.trials = self.trials.with_entry(agent, entry)
@@ -292,7 +293,7 @@ class BestReplies:
         reports = self._list_reports()
         is_repeated = any(_are_close(reports, earlier) for earlier in self._history[self._step_changed_at :])
         self._history.append(reports)
-        self._gains.append(max(search.gain for search in self.last_searches))
+        self._gains.append(max(climb.gain for climb in self.last_searches))
         self._has_cycled |= is_repeated
         if _measure_size(reports) > _RUNAWAY_FACTOR * self._true_size:
             return "runs away"
@@ -321,11 +322,11 @@ class BestReplies:
 
     def _judge_rest(self) -> Ending:
         """Return what it means that a wide iteration changed no report."""
-        if not all(math.isfinite(search.start_payoff) for search in self.last_searches):
+        if not all(math.isfinite(climb.start_payoff) for climb in self.last_searches):
             return "undefined"
         for domain_search in self.domain_searches.values():
             self._spend_remaining_runs(domain_search.try_doubtful_values(), domain_search.climb)
-        return "settled" if any(search.usable_runs for search in self.last_searches) else "untested"
+        return "settled" if any(climb.usable_runs for climb in self.last_searches) else "untested"
 
 
 def _measure_size(reports: Mapping[str, object]) -> float:

@@ -47,7 +47,8 @@ class Climb:
             A doubtful entry counts only if it is usable.
         stake: the size of the agent's utility and payment at the start.
         uses_domain: whether a sign counts as possible if the declared domain admits it.
-        is_in_doubt: whether the entries now tried may be no possible lies. They never become the best entry.
+        is_in_doubt: whether the entries now tried may be impossible misreports. They never become the best
+            entry.
         doubtful_entry, doubtful_payoff: the best of those.
     """
 
@@ -151,7 +152,7 @@ class Climb:
 
     def _climb(self, distant: list[object]) -> Iterator[None]:
         """Keep each change that helps, and try smaller ones when none does. Spend the runs that are left on
-        the ``distant`` entries, and climb anew from one that helps.
+        the ``distant`` entries, and climb again from one that helps.
         """
         factor = FIRST_FACTOR
         position = 0
@@ -208,7 +209,7 @@ class Climb:
         if result is not None and math.isfinite(payoff):
             self.runs += 1
             self._record(entry, result, payoff)
-        elif not self.is_in_doubt:  # a doubtful entry that fails was no possible lie
+        elif not self.is_in_doubt:  # a doubtful entry that fails was no possible misreport
             self.runs += 1
             self.skipped += 1
         yield

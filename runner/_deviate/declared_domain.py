@@ -74,7 +74,7 @@ class InputPart:
 class DeclaredDomain:
     """The inputs that agents may report.
 
-    Some changes are *doubtful*: the type allows them, but the mechanism's author may not mean them as lies.
+    Some changes are *doubtful*: the type allows them, but the mechanism's author may rule them out.
     These are a change of a word or truth value in a record, which may be a public role such as buyer or
     seller; a change to a union's member of another form, which may be a role too; a ranking with an item
     twice; and a list of a length that no true input has.

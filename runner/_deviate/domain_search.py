@@ -91,7 +91,7 @@ class DomainSearch:
     def try_doubtful_values(self) -> Iterator[None]:
         """Try the doubtful changes. This ends the search, since the best entry can no longer change."""
         climb = self.climb
-        if climb.has_only_failed:  # a usable change of role would hide that no lie was measured
+        if climb.has_only_failed:  # a usable change of role would hide that no misreport was measured
             return
         climb.is_in_doubt = True
         changes = self._list_changes(climb.start_entry, doubtful=True)

@@ -1,4 +1,4 @@
-"""Find the reports at which play settles when every agent may lie, and the welfare that is left there."""
+"""Find the reports at which play settles when every agent may misreport, and the welfare there."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ class Equilibrium:
         remaining_gain: the largest gain that an agent still found. It is within the tolerance.
         welfare: the sum of the true utilities, minus the cost of the allocation.
         welfare_ratio: the welfare divided by the optimal one, or None unless that is known and positive.
-        exact: whether each agent that may lie has tried every report that the declared type allows.
+        exact: whether each agent that may misreport has tried every report that the declared type allows.
     """
 
     reports: dict[str, Any]
@@ -133,7 +133,7 @@ def find_equilibria(
 
     Args:
         source: a scenario or a graph, as for ``run``, with the true inputs.
-        agents: the agents that may lie, in the order of their turns. By default all.
+        agents: the agents that may misreport, in the order of their turns. By default all.
         runs: the largest number of runs in the search for one reply. By default 200, and 1000 where it
             includes the values that the input type of a user's mechanism declares.
         starts: how often to start from random reports, after starting from the truth. They follow ``seed``.
@@ -315,15 +315,15 @@ def _list_gaps(settled: Sequence[BestReplies], settings: PlaySettings) -> list[s
         trials = replies.trials
         if replies.has_domain:
             limit = settings.runs_with_domain
-        for search in replies.last_searches:
-            name = trials.name_of(search.agent)
-            if search.runs >= limit:
+        for climb in replies.last_searches:
+            name = trials.name_of(climb.agent)
+            if climb.runs >= limit:
                 cut_short[name] = None
-            if search.usable_runs:
-                gaps += list_search_gaps(trials, search)
+            if climb.usable_runs:
+                gaps += list_search_gaps(trials, climb)
             else:
                 gaps.append(f"{name} had no other usable report")
-            gaps += list_reply_gaps(trials, search.agent)
+            gaps += list_reply_gaps(trials, climb.agent)
         gaps += replies.gaps.values()
     if cut_short:
         gaps.append(f"the last search of {', '.join(cut_short)} ended at the limit of {limit} runs")

@@ -328,7 +328,7 @@ def _list_finer_sizes(
     points: Sequence[DeviationPoint], agents: Sequence[str], honest: float, scale: float
 ) -> Iterator[float]:
     """Yield sizes between the honest one and its neighbours, unless some size gains already. An agent with
-    little market power gains only from a small lie.
+    little market power gains only from a small deviation.
 
     The first is the peak of the parabola through the neighbours' gains. Ever smaller steps follow.
     """

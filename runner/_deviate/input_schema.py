@@ -128,7 +128,7 @@ class InputSchema:
         return [self.keywords["const"]] if "const" in self.keywords else self.keywords.get("enum")
 
     def list_members(self) -> list[object] | None:
-        """Return all values of a schema that is no union, or None unless they are few or spelt out."""
+        """Return all values of a schema that is no union, or None unless they are few or listed."""
         if (listed := self._list_literals()) is not None:
             return listed
         kind = self.keywords.get("type")

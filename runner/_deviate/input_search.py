@@ -31,8 +31,8 @@ RESHAPING_RUNS = 12
 # After one run for each value that the input's type declares, moving amounts gets this many by default.
 DOMAIN_RUNS = 100
 DEFAULT_AGENTS = 3
-# With a one-class mechanism, this many further agents get a few runs each. In an auction, the best lie is
-# often that of a loser, or of the winner who barely wins.
+# With a one-class mechanism, this many further agents get a few runs each. In an auction, the best misreport
+# is often that of a loser, or of the winner who barely wins.
 _PROBED_AGENTS = 9
 _PROBE_RUNS = 8
 
@@ -52,8 +52,8 @@ class FalseInput:
         noise: the gain that the inaccuracy of the runs can explain.
         sign_keeping_gain, sign_keeping_input: if ``input`` has a sign that no true input has, the best that
             was found without such a sign. Otherwise None.
-        doubtful_gain, doubtful_input: a larger gain from a change that may be no possible lie, such as that
-            of a role in a record. Otherwise None.
+        doubtful_gain, doubtful_input: a larger gain from a change that may be no possible misreport, such as
+            that of a role in a record. Otherwise None.
         exact: whether every input that the declared type allows was tried, so that no larger gain exists.
         not_checked: sentences that say why this finding may have missed a gain.
         notices: sentences about parts of the input that were not varied.
@@ -97,7 +97,7 @@ def search_false_inputs(
 
     Args:
         source: a scenario or a graph, as for ``run``, with the true inputs.
-        agents: the agents that lie, one at a time. By default those with most at stake.
+        agents: the agents that misreport, one at a time. By default those with most at stake.
         runs: the largest number of runs for each agent. By default 40. A user's mechanism gets one more for
             each value that its input type declares, and up to 112 for lists and rankings.
         problem: the arguments of ``run`` that describe the problem, with ``overrides`` and ``seed``.
@@ -317,7 +317,7 @@ def _reshape_entries(
 def search_domain(
     trials: InputTrials, climb: Climb, search: DomainSearch | None, runs: int | None, *, is_thorough: bool
 ) -> Iterator[None]:
-    """Continue a climb in the declared domain, or with the lies that the class states. Yield after each run.
+    """Continue a climb in the declared domain, or with the class's own misreports. Yield after each run.
 
     Args:
         trials, climb: the search so far.

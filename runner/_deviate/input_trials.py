@@ -53,7 +53,7 @@ MIN_CUT_OFF_SECONDS = 10.0
 
 
 def states_its_lies(mechanism: object) -> bool:
-    """Return whether a user's one-class mechanism has said which lies are possible, by overriding
+    """Return whether a user's one-class mechanism states which misreports are possible, by overriding
     ``misreport`` or ``deviations``.
     """
     if not isinstance(mechanism, DirectMechanism) or is_bundled(mechanism):
@@ -73,7 +73,7 @@ class InputTrials:
         is_direct: whether the mechanism is a ``DirectMechanism`` whose inputs the scenario lists.
         states_its_lies: whether it also overrides ``misreport`` or ``deviations``.
         domain: what an input may be. It is None for a bundled mechanism, and if the user's mechanism or
-            environment chooses the lies.
+            environment chooses the misreports.
         cut_off_seconds: the CPU time after which a trial of a user's mechanism is cut off.
     """
 
@@ -217,15 +217,15 @@ class InputTrials:
             return []
         mechanism = instantiate_mechanism(self._game.rules)
         true_entry = self._game.private[agent]["value"]
-        lies = []
+        false_inputs = []
         for factor in MisreportDeviations().strategies["scale"].sizes:
             try:
-                lie = to_builtin_types(mechanism.misreport(copy.deepcopy(true_entry), factor))
-                lies.append(json.loads(json.dumps(lie, allow_nan=False)))
+                false_input = to_builtin_types(mechanism.misreport(copy.deepcopy(true_entry), factor))
+                false_inputs.append(json.loads(json.dumps(false_input, allow_nan=False)))
             except (Exception, SystemExit) as error:
                 if not self._is_refusal(error):
                     raise
-        return [lie for lie in lies if lie != true_entry]
+        return [false_input for false_input in false_inputs if false_input != true_entry]
 
     def _may_change_lists(self) -> bool:
         return not self._is_bundled and type(self._environment).vary_entry is Environment.vary_entry
@@ -364,7 +364,7 @@ class InputTrials:
         return abs(self.payoff(result, agent) + payment) + abs(payment)
 
     def estimate_error(self, result: Result, agent: str) -> float:
-        """Return how far the agent's payoff may be off, given the accuracy that the scenario asks for."""
+        """Return the possible error of the agent's payoff, given the accuracy that the scenario asks for."""
         scale = self.measure_stake(result, agent) + float(result.numbers.get("payment_scale", 0.0))
         return self.base.spec.stopping.tolerance * scale
 

@@ -94,7 +94,7 @@ class Result(RunStatistics):
     stalled: str | None = None
     notices: list[str] = field(default_factory=list, compare=False)
     # A display-only substitute for the mechanism, set if a stored run was opened without importing the user's
-    # code (see LoadedScenario._stand_in). If it is None, the mechanism is loaded by name.
+    # code (see LoadedScenario._placeholder_mechanism). If it is None, the mechanism is loaded by name.
     _family: Mechanism | None = field(default=None, compare=False)
     presentation: dict[str, Any] = field(default_factory=dict, compare=False)
     # A mechanism written for version 0.1 may have metrics named ``checks``, ``passed`` or ``stalled``. These

@@ -1,4 +1,4 @@
-"""Check that the disconnected parts of a split network do not together allocate more of a resource than its
+"""Check that the components of a split network do not together allocate more of a resource than its
 capacity.
 
 A mechanism's own judge sees one component at a time, so it cannot detect this.
@@ -26,8 +26,8 @@ _CAPACITY_TOLERANCE = 1e-9
 def measure_shared_capacity(
     loaded: LoadedScenario, components: Sequence[Results]
 ) -> dict[str, object] | None:
-    """Measure whether the disconnected parts of a split network together overuse a resource. Return the total
-    use and the capacity of the most overused shared resource, or None if the parts share none.
+    """Measure whether the components of a split network together overuse a resource. Return the total
+    use and the capacity of the most overused shared resource, or None if they share none.
     """
     if len(components) < 2:
         return None

@@ -126,7 +126,7 @@ def _final_graph(loaded: LoadedScenario, reports: Reports, agents: Collection[st
 def restrict_scenario_to_agents(
     whole: LoadedScenario, reports: Reports, agents: Collection[str]
 ) -> LoadedScenario:
-    """Return the scenario that these agents played at the end: ``whole`` itself if it lost nothing."""
+    """Return the scenario that these agents ran at the end: ``whole`` itself if it lost nothing."""
     if len(agents) == len(whole.graph) and not any(reports[i]["absent"] for i in agents):
         return whole
     graph = _final_graph(whole, reports, agents)
@@ -163,14 +163,14 @@ def _restrict_record(record: Record, agents: Collection[str]) -> Record:
 
 
 def check_each_component(
-    recorded_run: RecordedRun, judge: Callable[[RecordedRun], Iterable[Check]]
+    recorded_run: RecordedRun, run_checks: Callable[[RecordedRun], Iterable[Check]]
 ) -> Iterator[Check]:
     """Run the checks on each connected component, and yield each check's worst result over the components.
     If several components use the same resource, also check that together they stay within its capacity.
     """
     by_name: dict[str, list[Check]] = {}
     for component in recorded_run.components:
-        for check in judge(component):
+        for check in run_checks(component):
             reason = f"{check.reason} (component of {component.agents[0]})"
             by_name.setdefault(check.name, []).append(replace(check, reason=reason))
     for checks in by_name.values():

@@ -78,7 +78,7 @@ class LaunchSettings:
             to run its agents as one group.
         import_path: folders appended to the agents' module search path.
         roll: log in which agents that join late, leave or die are entered.
-        block: ``module:function`` that takes (parts, protocol) and steps the agents of a host group.
+        block: ``module:function`` that takes (configs, protocol) and steps the agents of a host group.
         message_bytes: a payload size that an external broker must deliver, or None if it is unknown.
         attach: called before the agents start, with the object that cuts and restores their links.
     """

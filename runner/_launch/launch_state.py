@@ -212,7 +212,7 @@ class LaunchState:
             self.outcome.set_exception(error)
 
     def mark_host_left(self, host: int) -> None:
-        """Note that a host has exited for good."""
+        """Note that a host has exited permanently."""
         self.farewells.add(host)
         if len(self.farewells) == len(self.shares):
             self.all_left.set()

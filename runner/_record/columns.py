@@ -107,11 +107,11 @@ class Record:
             entry_names = []
             while f"{name}.{len(entry_names)}" in self.names:
                 entry_names.append(f"{name}.{len(entry_names)}")
-        series = [self.series(entry) for entry in entry_names]
+        series = [self.series(entry_name) for entry_name in entry_names]
         rounds = np.unique(np.concatenate([entry_rounds for entry_rounds, _, _ in series]))
         values = np.full((rounds.size, len(self.agents), len(entry_names)), np.nan)
-        for k, (entry_rounds, entry, _) in enumerate(series):
-            values[np.searchsorted(rounds, entry_rounds), :, k] = entry
+        for k, (entry_rounds, entry_values, _) in enumerate(series):
+            values[np.searchsorted(rounds, entry_rounds), :, k] = entry_values
         return rounds, values, self.agents
 
     @property

@@ -134,7 +134,7 @@ class RecorderProcess:
             **children.SHIELD_FROM_CTRL_C,
         )
         assert self._process.stdin is not None
-        # A broken pipe means that the recorder has exited. The supervising task (`_live`) reports that.
+        # A broken pipe means that the recorder has exited. The supervising task (`_supervise`) reports that.
         with contextlib.suppress(ConnectionError):
             self._process.stdin.write(json.dumps(self._config).encode() + b"\n")
 
