@@ -35,23 +35,29 @@ MIB = 1 << 20
 LOCKSTEP_MIN_AGENTS = 4096
 MEMORY_ADVICE = "use a smaller problem or more memory (see docs/reference/limits.md)"
 
-# The runner's memory use in bytes per agent, per edge and per number in the inputs. It covers each agent's
-# configuration, report and result, and the copies of the inputs.
-_RUNNER_AGENT, _RUNNER_EDGE, _RUNNER_NUMBER = 1800, 150, 30
-# Memory use in bytes when agents run on a simulated or real network. _DRIVER is for the object that runs one
-# agent, and _NEIGHBOUR for the state that it keeps about each neighbour. Neither includes the encoded
-# messages on each edge.
-_DRIVER, _NEIGHBOUR = 12_000, 7000
+# The runner's memory use in bytes per agent, for its configuration, report and result.
+_RUNNER_AGENT = 1800
+# The runner's memory use in bytes per edge.
+_RUNNER_EDGE = 150
+# The runner's memory use in bytes per number in the inputs, including their copies.
+_RUNNER_NUMBER = 30
+# The bytes of the driver that runs one agent on a simulated or real network, without encoded messages.
+_DRIVER = 12_000
+# The bytes of the state that a driver keeps about each neighbour, without encoded messages.
+_NEIGHBOUR = 7000
 # The memory use of one MQTT connection in bytes, summed over the agent's process and the broker.
 _CONNECTION_BYTES = 100_000
 # The memory, in bytes, that a forked agent process uses for itself alone. Most of its pages are shared with
 # the other agent processes, and are not counted here.
 _FORKED_PROCESS_BYTES = 6 * MIB
-# Memory use in bytes: _SERVICES for the broker plus the fork server, and _RECORDER for the recorder.
-_SERVICES, _RECORDER = 70 * MIB, 80 * MIB
-# Recording needs _RECORDED_VALUE bytes of memory for each value that is measured per round. The total is
-# capped at _RECORD_BUFFERS, which is the size of the recorder's write buffers.
-_RECORDED_VALUE, _RECORD_BUFFERS = 2000, 80 * MIB
+# The memory use of the broker and the fork server together, in bytes.
+_SERVICES = 70 * MIB
+# The memory use of the recorder, in bytes.
+_RECORDER = 80 * MIB
+# The bytes of memory that recording needs for each value that is measured per round.
+_RECORDED_VALUE = 2000
+# The size of the recorder's write buffers in bytes, which caps the memory for recorded values.
+_RECORD_BUFFERS = 80 * MIB
 # Bytes of memory per row when all of a run's recorded measurements are loaded at once.
 _RECORD_ROW_BYTES = 48
 

@@ -22,7 +22,10 @@ from vicinal.runner._record.columns import Integers, Record, concatenate_records
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-FULL_ROUNDS, FULL_VALUES = 256, 200_000
+# An epoch is kept whole for at least this many recorded rounds.
+FULL_ROUNDS = 256
+# An epoch is kept whole for at least this many values.
+FULL_VALUES = 200_000
 # Downsampling keeps this many values at the end of each time series. An agent may record two more steps after
 # the step that holds its outcome, so three values are needed to preserve the outcome.
 KEPT_FINAL_VALUES = 3

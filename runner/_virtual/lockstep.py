@@ -33,9 +33,11 @@ if TYPE_CHECKING:
     from vicinal.runner._record.parquet import Record
     from vicinal.runner._virtual.world import ProtocolFactory
 
-# Progress is reported every REPORT_EVERY seconds. If updating the display is slow, the interval grows to
-# REPORT_SHARE times the duration of the last update, so that the display does not delay the run.
-REPORT_EVERY, REPORT_SHARE = 0.5, 20.0
+# Seconds between two progress reports.
+REPORT_EVERY = 0.5
+# If updating the display is slow, that interval grows to this multiple of the last update's duration, so that
+# the display does not delay the run.
+REPORT_SHARE = 20.0
 # This constant is unused, and remains only for programs that import it. It no longer controls when buffered
 # measurements are written; that depends on their size and age.
 FLUSH_EVERY = 256
