@@ -21,20 +21,20 @@ if TYPE_CHECKING:
     from vicinal.runner._show.data_frame import RowKind
 
 
-def result_to_csv(result: Result, path: str | os.PathLike[str] | None, of: RowKind) -> str:
+def result_to_csv(result: Result, path: str | os.PathLike[str] | None, row_kind: RowKind) -> str:
     """Return a run's outcome as CSV, and write it to ``path`` if given. This implements ``Result.to_csv``."""
-    if of == "record":
+    if row_kind == "record":
         return write_csv(read_record_as_lists(require_run_directory(result), result.nodes), path)
-    if of in TABLE_OF_ROW_KIND:
-        return write_csv(read_table(result, TABLE_OF_ROW_KIND[of]), path)
-    if of not in ("agent", "link"):
+    if row_kind in TABLE_OF_ROW_KIND:
+        return write_csv(read_table(result, TABLE_OF_ROW_KIND[row_kind]), path)
+    if row_kind not in ("agent", "link"):
         raise UserError(
-            f"to_csv(of={of!r}): expected 'agent' or 'link', or for convex agents 'bill' or 'period', "
+            f"to_csv(of={row_kind!r}): expected 'agent' or 'link', or for convex agents 'bill' or 'period', "
             "or for dynamic games 'equilibrium', or 'record'"
         )
-    columns = outcome_columns(result) if of == "agent" else final_value_columns(result, of)
-    if not columns[of]:
-        raise UserError(f"{result.scenario}: {result.mechanism} has no results per {of} to export")
+    columns = outcome_columns(result) if row_kind == "agent" else final_value_columns(result, row_kind)
+    if not columns[row_kind]:
+        raise UserError(f"{result.scenario}: {result.mechanism} has no results per {row_kind} to export")
     return write_csv(columns, path)
 
 

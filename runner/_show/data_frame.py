@@ -29,8 +29,8 @@ FRAME_LIBRARIES: tuple[FrameLibrary, ...] = ("pandas", "polars", "pyarrow")  # p
 def result_to_frame(result: Result, library: FrameLibrary | None, of: RowKind) -> Any:
     """Return a run's final values as a data frame. This implements ``Result.to_frame``."""
     if library is not None and library not in FRAME_LIBRARIES:
-        near = did_you_mean(str(library), FRAME_LIBRARIES)
-        raise UserError(f"to_frame({library!r}): expected one of {', '.join(FRAME_LIBRARIES)}{near}")
+        hint = did_you_mean(str(library), FRAME_LIBRARIES)
+        raise UserError(f"to_frame({library!r}): expected one of {', '.join(FRAME_LIBRARIES)}{hint}")
     for name in FRAME_LIBRARIES if library is None else (library,):
         try:
             module = importlib.import_module(name)
@@ -41,17 +41,18 @@ def result_to_frame(result: Result, library: FrameLibrary | None, of: RowKind) -
     raise UserError(f"to_frame({library!r}): {library} is not installed; {install_command(str(library))}")
 
 
-def _read_columns(result: Result, of: RowKind) -> dict[str, Any]:
-    if of == "record":
+def _read_columns(result: Result, row_kind: RowKind) -> dict[str, Any]:
+    if row_kind == "record":
         return read_record_columns(require_run_directory(result), result.nodes)
-    if of in TABLE_OF_ROW_KIND:
-        return read_table(result, TABLE_OF_ROW_KIND[of])
-    columns = final_value_columns(result, of)
-    if of not in (kinds := get_args(RowKind)) and not columns[of]:
+    if row_kind in TABLE_OF_ROW_KIND:
+        return read_table(result, TABLE_OF_ROW_KIND[row_kind])
+    columns = final_value_columns(result, row_kind)
+    if row_kind not in (kinds := get_args(RowKind)) and not columns[row_kind]:
         notice = (
-            f"to_frame(of={of!r}): no such rows, so the frame is empty; expected one of {', '.join(kinds)}"
+            f"to_frame(of={row_kind!r}): no such rows, so the frame is empty; "
+            f"expected one of {', '.join(kinds)}"
         )
-        logging.getLogger("vicinal").warning("%s", notice + did_you_mean(str(of), kinds))
+        logging.getLogger("vicinal").warning("%s", notice + did_you_mean(str(row_kind), kinds))
     return columns
 
 
@@ -74,10 +75,10 @@ def final_value_columns(result: Result, of: RowKind = "agent") -> dict[str, list
             (quantity.name, quantity.values),
             (f"{quantity.name}_target", quantity.targets),
         ):
-            several = max(map(len, amounts.values()), default=0) > 1
+            is_vector = max(map(len, amounts.values()), default=0) > 1
             for row, numbers in amounts.items():
                 for k, number in enumerate(numbers):
-                    columns.setdefault(f"{name}.{k}" if several else name, {})[row] = number
+                    columns.setdefault(f"{name}.{k}" if is_vector else name, {})[row] = number
     if of == "agent":
         for name, cells in _flatten_outcome(result).items():
             columns.setdefault(name, cells)
@@ -113,8 +114,8 @@ def _partners_as_nodes(column: NamedColumn, nodes: Mapping[str, object]) -> dict
     the two columns can be joined.
     """
     # All values in a column must have the same type.
-    alone = UNMATCHED if all(isinstance(node, str) for node in nodes.values()) else None
-    return {i: nodes.get(name, alone) for i, name in column.entries[""].items()}
+    unmatched = UNMATCHED if all(isinstance(node, str) for node in nodes.values()) else None
+    return {i: nodes.get(name, unmatched) for i, name in column.entries[""].items()}
 
 
 def _name_entries(column: NamedColumn) -> list[str]:
@@ -129,12 +130,12 @@ def _name_entries(column: NamedColumn) -> list[str]:
 
 
 def _align_columns(
-    result: Result, columns: Mapping[str, Mapping[str, object]], of: str
+    result: Result, columns: Mapping[str, Mapping[str, object]], row_kind: str
 ) -> dict[str, list[object]]:
-    there = {row for column in columns.values() for row in column}
-    nodes = result.nodes if of == "agent" else {}
-    rows = [*(row for row in nodes if row in there), *sorted(there - nodes.keys())]
+    present = {row for column in columns.values() for row in column}
+    nodes = result.nodes if row_kind == "agent" else {}
+    rows = [*(row for row in nodes if row in present), *sorted(present - nodes.keys())]
     return {
-        of: [nodes.get(row, row) for row in rows],
+        row_kind: [nodes.get(row, row) for row in rows],
         **{name: [column.get(row) for row in rows] for name, column in columns.items()},
     }

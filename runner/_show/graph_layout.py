@@ -38,24 +38,24 @@ def lay_out_graph(graph: nx.DiGraph, agents: Sequence[str]) -> NodePositions:
         graph: a graph that contains the agents. Edge directions are ignored.
         agents: the agents to place, in output order.
     """
-    plain = graph.subgraph(agents).to_undirected()
+    undirected = graph.subgraph(agents).to_undirected()
     n = len(agents)
     if n == 1:
         return np.zeros((1, 2))
-    if not nx.is_connected(plain):
+    if not nx.is_connected(undirected):
         return circular_layout(n)
-    if plain.number_of_edges() == n - 1:
-        return _centre_and_scale(_radial_tree_layout(plain, agents))
-    if all(degree == 2 for _, degree in plain.degree):
-        return _ring_layout(plain, agents)
-    number = {agent: k for k, agent in enumerate(agents)}
+    if undirected.number_of_edges() == n - 1:
+        return _centre_and_scale(_radial_tree_layout(undirected, agents))
+    if all(degree == 2 for _, degree in undirected.degree):
+        return _ring_layout(undirected, agents)
+    index_of = {agent: k for k, agent in enumerate(agents)}
     if n <= MAX_EXACT_NODES:
         hops = np.zeros((n, n))
-        for source, reached in nx.all_pairs_shortest_path_length(plain):
+        for source, reached in nx.all_pairs_shortest_path_length(undirected):
             for target, distance in reached.items():
-                hops[number[source], number[target]] = distance
+                hops[index_of[source], index_of[target]] = distance
         return _centre_and_scale(stress_layout(hops))
-    return _centre_and_scale(_pivot_layout(plain, agents, number))
+    return _centre_and_scale(_pivot_layout(undirected, agents, index_of))
 
 
 def _ring_layout(ring: nx.Graph, agents: Sequence[str]) -> NodePositions:
@@ -66,7 +66,7 @@ def _ring_layout(ring: nx.Graph, agents: Sequence[str]) -> NodePositions:
 def _radial_tree_layout(tree: nx.Graph, agents: Sequence[str]) -> NodePositions:
     """Lay out a tree with one circle per level, giving each subtree an angle proportional to its leaves."""
     root = min(nx.center(tree))
-    children = {agent: sorted(found) for agent, found in nx.bfs_successors(tree, root)}
+    children = {agent: sorted(successors) for agent, successors in nx.bfs_successors(tree, root)}
     levels = nx.single_source_shortest_path_length(tree, root)
     leaves: dict[str, int] = {}
     for agent in sorted(levels, key=lambda agent: -levels[agent]):
@@ -74,9 +74,9 @@ def _radial_tree_layout(tree: nx.Graph, agents: Sequence[str]) -> NodePositions:
     wedge = {root: (0.0, 2 * np.pi)}
     for agent in sorted(levels, key=lambda agent: levels[agent]):
         begin, end = wedge[agent]
-        each = (end - begin) / leaves[agent]
+        angle_per_leaf = (end - begin) / leaves[agent]
         for child in children.get(agent, ()):
-            width = each * leaves[child]
+            width = angle_per_leaf * leaves[child]
             wedge[child] = (begin, begin + width)
             begin += width
     angle = np.array([sum(wedge[agent]) / 2 for agent in agents]) - np.pi / 2
@@ -84,7 +84,7 @@ def _radial_tree_layout(tree: nx.Graph, agents: Sequence[str]) -> NodePositions:
     return np.column_stack([radius * np.cos(angle), radius * np.sin(angle)])
 
 
-def _pivot_layout(plain: nx.Graph, agents: Sequence[str], number: dict[str, int]) -> NodePositions:
+def _pivot_layout(undirected: nx.Graph, agents: Sequence[str], index_of: dict[str, int]) -> NodePositions:
     """Lay out a large graph so that distances in the drawing approximate hop distances.
 
     This is a sparse stress layout. Only the edges and the distances to a few well-spread pivot nodes count,
@@ -95,7 +95,7 @@ def _pivot_layout(plain: nx.Graph, agents: Sequence[str], number: dict[str, int]
     hops = []
     nearest = np.full(n, np.inf)
     while True:
-        reached = nx.single_source_shortest_path_length(plain, agents[pivots[-1]])
+        reached = nx.single_source_shortest_path_length(undirected, agents[pivots[-1]])
         hops.append(np.array([reached[agent] for agent in agents], float))
         nearest = np.minimum(nearest, hops[-1])
         if len(pivots) == PIVOTS:
@@ -108,40 +108,42 @@ def _pivot_layout(plain: nx.Graph, agents: Sequence[str], number: dict[str, int]
     squared = distances**2
     centred = squared - squared.mean(0) - squared.mean(1, keepdims=True) + squared.mean()
     _, _, axes = np.linalg.svd(centred, full_matrices=False)
-    places = -0.5 * centred @ axes[:2].T
-    spread = np.linalg.norm(places - places.mean(0), axis=1).mean() or 1.0
-    places = places / spread * distances.mean() / 2
+    positions = -0.5 * centred @ axes[:2].T
+    spread = np.linalg.norm(positions - positions.mean(0), axis=1).mean() or 1.0
+    positions = positions / spread * distances.mean() / 2
     # Add jitter, because nodes at equal distances from all sampled nodes (pivots) start at the same position
     # and would never separate.
-    places += 0.05 * np.random.default_rng(0).standard_normal(places.shape)
+    positions += 0.05 * np.random.default_rng(0).standard_normal(positions.shape)
 
-    edges = np.array([(number[a], number[b]) for a, b in plain.edges], np.int64)
-    far = np.column_stack([np.repeat(np.arange(n), len(pivots)), np.tile(pivots, n)])
-    far = far[far[:, 0] != far[:, 1]]
-    first = np.concatenate([edges[:, 0], edges[:, 1], far[:, 0], far[:, 1]])
-    second = np.concatenate([edges[:, 1], edges[:, 0], far[:, 1], far[:, 0]])
-    near = distances[np.arange(n)[:, None] != np.array(pivots)]
-    wanted = np.concatenate([np.ones(2 * len(edges)), near, near])
-    weight = 1.0 / wanted**2
+    edges = np.array([(index_of[a], index_of[b]) for a, b in undirected.edges], np.int64)
+    pivot_pairs = np.column_stack([np.repeat(np.arange(n), len(pivots)), np.tile(pivots, n)])
+    pivot_pairs = pivot_pairs[pivot_pairs[:, 0] != pivot_pairs[:, 1]]
+    first = np.concatenate([edges[:, 0], edges[:, 1], pivot_pairs[:, 0], pivot_pairs[:, 1]])
+    second = np.concatenate([edges[:, 1], edges[:, 0], pivot_pairs[:, 1], pivot_pairs[:, 0]])
+    pivot_distances = distances[np.arange(n)[:, None] != np.array(pivots)]
+    ideal_lengths = np.concatenate([np.ones(2 * len(edges)), pivot_distances, pivot_distances])
+    weight = 1.0 / ideal_lengths**2
     total = np.bincount(first, weight, n)
     for _ in range(SWEEPS):
-        gap = places[first] - places[second]
+        gap = positions[first] - positions[second]
         length = np.maximum(np.linalg.norm(gap, axis=1), 1e-9)
-        aim = places[second] + gap * (wanted / length)[:, None]
-        moved = np.column_stack([np.bincount(first, weight * aim[:, k], n) for k in (0, 1)]) / total[:, None]
-        places = 0.5 * (places + moved)  # damping keeps neighbours from swapping in every iteration
-    return np.asarray(places)
+        target = positions[second] + gap * (ideal_lengths / length)[:, None]
+        moved = (
+            np.column_stack([np.bincount(first, weight * target[:, k], n) for k in (0, 1)]) / total[:, None]
+        )
+        positions = 0.5 * (positions + moved)  # damping keeps neighbours from swapping in every iteration
+    return np.asarray(positions)
 
 
-def _centre_and_scale(places: NodePositions) -> NodePositions:
+def _centre_and_scale(positions: NodePositions) -> NodePositions:
     """Centre the positions on the origin and scale them into [-1, 1]."""
-    places = places - np.median(places, axis=0)
-    radius = np.linalg.norm(places, axis=1)
+    positions = positions - np.median(positions, axis=0)
+    radius = np.linalg.norm(positions, axis=1)
     if np.median(radius) < SKEWED * radius.max():
         # A dense core with a few outliers would leave most of the screen empty. Even out the density, keeping
         # each node's angle and its rank by distance from the centre.
         even = np.sqrt(radius.argsort().argsort() / len(radius))
-        wanted = EVENED * even + (1 - EVENED) * radius / radius.max()
-        places = places * (wanted / np.maximum(radius, 1e-9))[:, None]
-    places = places - (places.max(0) + places.min(0)) / 2
-    return np.asarray(places / (np.abs(places).max() or 1.0))
+        new_radius = EVENED * even + (1 - EVENED) * radius / radius.max()
+        positions = positions * (new_radius / np.maximum(radius, 1e-9))[:, None]
+    positions = positions - (positions.max(0) + positions.min(0)) / 2
+    return np.asarray(positions / (np.abs(positions).max() or 1.0))

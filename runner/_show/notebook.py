@@ -33,13 +33,13 @@ def result_to_html(result: Result) -> str:
     if outcome.omitted:
         parts.append(f"<p>and {outcome.omitted:,} more agents; <code>to_frame()</code> has all</p>")
     for name in list_tables_after_outcome(result):
-        more = format_declared_table(result, name, None)
-        cells = _html_table([more.header, *more.rows])
+        table = format_declared_table(result, name, None)
+        cells = _html_table([table.header, *table.rows])
         parts.append(f"<details><summary>{escape(name)}</summary>{cells}</details>")
     rows: list[Iterable[Any]] = []
-    for title, facts in result_sections(result):
+    for title, section_rows in result_sections(result):
         rows.append((title,))
-        rows += [(_SIGNS[fact.holds], fact.name, fact.value, fact.remark) for fact in facts]
+        rows += [(_SIGNS[row.holds], row.name, row.value, row.remark) for row in section_rows]
     parts.append(_html_table(rows))
     if result.run_dir is not None:
         parts.append(f"<p>record: <code>{escape(result.run_dir)}</code></p>")

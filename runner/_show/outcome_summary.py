@@ -36,14 +36,16 @@ def summarise_amounts(result: Result, legend: Legend | None = None) -> list[str]
         return list(_payment_lines(totals, table.labels, units.money))
     legend = legend or Legend(result.get_presentation().get("names", {}), givers=table.suppliers)
     # A mechanism lists its main quantities first. Of the others, keep prices and payments.
-    known = [quantity for quantity in result.quantities if quantity.of == "agent"]
-    main = [q for k, q in enumerate(known) if k < 2 or q.share or q.money or q.name in _PRICES_AND_PAYMENTS]
+    per_agent = [quantity for quantity in result.quantities if quantity.of == "agent"]
+    main = [
+        q for k, q in enumerate(per_agent) if k < 2 or q.share or q.money or q.name in _PRICES_AND_PAYMENTS
+    ]
     main = [_zero_rounding_errors(q, estimate_rounding_error(result, q.name)) for q in main]
     return list(value_range_lines(main, legend, table.labels, units))
 
 
 def _zero_rounding_errors(quantity: Quantity, error: float) -> Quantity:
-    values = {i: [0.0 if abs(x) < error else x for x in own] for i, own in quantity.values.items()}
+    values = {i: [0.0 if abs(x) < error else x for x in values] for i, values in quantity.values.items()}
     return replace(quantity, values=values)
 
 
@@ -63,15 +65,19 @@ def value_range_lines(
             continue
         unit = units.of_quantity(quantity)
         if quantity.money:
-            yield from _payment_lines({i: own[0] for i, own in quantity.values.items() if own}, labels, unit)
+            yield from _payment_lines(
+                {i: values[0] for i, values in quantity.values.items() if values}, labels, unit
+            )
         elif quantity.share:
             count = max(map(len, quantity.values.values()))
             for k in range(min(count, MAX_GOODS)):
-                amounts = {i: own[k] for i, own in quantity.values.items() if len(own) > k}
-                of = f"{good_label(quantity.each, k, legend)}: " if count > 1 else ""
-                yield from (f"{of}{line}" for line in _allocation_lines(amounts, legend.givers, labels, unit))
-        elif said := _range_line(quantity, legend, unit):
-            yield said
+                amounts = {i: values[k] for i, values in quantity.values.items() if len(values) > k}
+                prefix = f"{good_label(quantity.each, k, legend)}: " if count > 1 else ""
+                yield from (
+                    f"{prefix}{line}" for line in _allocation_lines(amounts, legend.givers, labels, unit)
+                )
+        elif range_line := _range_line(quantity, legend, unit):
+            yield range_line
 
 
 def good_label(each: str, k: int, legend: Legend) -> str:
@@ -81,44 +87,46 @@ def good_label(each: str, k: int, legend: Legend) -> str:
 
 
 def _allocation_lines(
-    amounts: Mapping[str, float], givers: frozenset[str], labels: Mapping[str, str], unit: str = ""
+    amounts: Mapping[str, float], suppliers: frozenset[str], labels: Mapping[str, str], unit: str = ""
 ) -> Iterator[str]:
     largest = max(map(abs, amounts.values()), default=0.0)
     amounts = {i: x for i, x in amounts.items() if abs(x) > _ROUNDING * largest}
-    gets = {i: x for i, x in amounts.items() if x > 0 and i not in givers}
-    gives = {i: abs(x) for i, x in amounts.items() if x < 0 or (i in givers and x > 0)}
-    for verb, own in (("get", gets), ("give", gives)):
-        if not own:
+    received = {i: x for i, x in amounts.items() if x > 0 and i not in suppliers}
+    supplied = {i: abs(x) for i, x in amounts.items() if x < 0 or (i in suppliers and x > 0)}
+    for verb, shares in (("get", received), ("give", supplied)):
+        if not shares:
             continue
-        low, high = min(own, key=lambda i: own[i]), max(own, key=lambda i: own[i])
-        least, most = labels.get(low, low), labels.get(high, high)
-        lowest, highest = _format_amount(own[low], unit), _format_amount(own[high], unit)
-        total = f", {_format_amount(sum(own.values()), unit)} in all" if unit else ""
-        if len(own) == 1:
-            yield f"{most} {verb}s {highest}"
+        low, high = min(shares, key=lambda i: shares[i]), max(shares, key=lambda i: shares[i])
+        lowest_name, highest_name = labels.get(low, low), labels.get(high, high)
+        lowest, highest = _format_amount(shares[low], unit), _format_amount(shares[high], unit)
+        total = f", {_format_amount(sum(shares.values()), unit)} in all" if unit else ""
+        if len(shares) == 1:
+            yield f"{highest_name} {verb}s {highest}"
         elif lowest == highest:
-            yield f"{len(own):,} agents {verb} {highest} each{total}"
+            yield f"{len(shares):,} agents {verb} {highest} each{total}"
         else:
-            yield f"{len(own):,} agents {verb} {lowest} ({least}) to {highest} ({most}){total}"
+            yield (
+                f"{len(shares):,} agents {verb} {lowest} ({lowest_name}) to {highest} ({highest_name}){total}"
+            )
 
 
 def _range_line(quantity: Quantity, legend: Legend, unit: str = "") -> str:
     """Return a summary line with a quantity's range over the agents, or its single value if they agree.
     Return "" for vectors too long to list.
     """
-    rows = [own for own in quantity.values.values() if own]
+    rows = [values for values in quantity.values.values() if values]
     count = max(map(len, rows), default=0)
     if not 0 < count <= MAX_VECTOR_ENTRIES or min(map(len, rows)) < count:
         return ""
-    said = []
+    phrases = []
     for k in range(count):
         # Adding 0.0 turns a negative zero into zero, so that "-0" is never displayed.
-        low, high = min(own[k] for own in rows) + 0.0, max(own[k] for own in rows) + 0.0
+        low, high = min(values[k] for values in rows) + 0.0, max(values[k] for values in rows) + 0.0
         span = f"{low:.4g}" if f"{low:.4g}" == f"{high:.4g}" else f"{low:.4g} to {high:.4g}"
         span = f"{span} {unit}".rstrip()
-        said.append(f"{span} ({good_label(quantity.each, k, legend)})" if count > 1 else span)
+        phrases.append(f"{span} ({good_label(quantity.each, k, legend)})" if count > 1 else span)
     label = quantity.title.lower() if quantity.name == "norm" else quantity.key
-    return f"{label}: {', '.join(said)}"
+    return f"{label}: {', '.join(phrases)}"
 
 
 def _payment_lines(
@@ -127,18 +135,18 @@ def _payment_lines(
     if not taxes:
         return
     low, high = min(taxes, key=lambda i: taxes[i]), max(taxes, key=lambda i: taxes[i])
-    said = (
+    phrases = (
         [f"{labels.get(high, high)} pays most, {_format_money(taxes[high], currency)}"]
         if taxes[high] > 0
         else []
     )
-    said += (
+    phrases += (
         [f"{labels.get(low, low)} receives most, {_format_money(-taxes[low], currency)}"]
         if taxes[low] < 0
         else []
     )
-    if said:
-        yield "money: " + "; ".join(said)
+    if phrases:
+        yield "money: " + "; ".join(phrases)
 
 
 def _format_amount(amount: float, unit: str) -> str:

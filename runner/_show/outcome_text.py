@@ -66,7 +66,7 @@ def estimate_rounding_error(result: Result, name: str) -> float:
     money: float = _ROUNDING * max(map(abs, utilities.values()), default=0.0)
     if name != "price":
         return money if name in ("tax", "payment") else 0.0
-    shares = [abs(x) for q in result.quantities if q.share for own in q.values.values() for x in own]
+    shares = [abs(x) for q in result.quantities if q.share for values in q.values.values() for x in values]
     return money / max(shares) if any(shares) else 0.0
 
 
@@ -92,17 +92,17 @@ def format_outcome(result: Result, limit: int | None, *, private: bool = True) -
         return replace(format_declared_table(result, names[0], limit), common=payments)
     table = get_outcome_table(result)
     agents = list(table.rows)[:limit]
-    named = _select_columns(result, table, private=private, abbreviated=limit is not None)
-    is_vote = any(column.kind == "winner" for column in named)
-    most = None if limit is None else _MAX_ENTRIES
+    named_columns = _select_columns(result, table, private=private, abbreviated=limit is not None)
+    is_vote = any(column.kind == "winner" for column in named_columns)
+    max_entries = None if limit is None else _MAX_ENTRIES
     common = payments
     columns = [("agent", False, [table.labels.get(i, i) for i in agents])]
-    for column in named:
+    for column in named_columns:
         if is_vote and column.kind in ("winner", "lottery") and column.unanimous:
             lead = "winner" if column.kind == "winner" else "drawn with the chances"
-            common.append(f"{lead}: {_format_entries(column, agents[0], most and 2 * most)}")
+            common.append(f"{lead}: {_format_entries(column, agents[0], max_entries and 2 * max_entries)}")
         else:
-            columns += _format_column(column, get_units(result), agents, most)
+            columns += _format_column(column, get_units(result), agents, max_entries)
     # The mechanism's summary, such as a tally, comes first, or directly after the winner.
     common[1:1] = result.numbers.get("outcome_summary", ())
     return OutcomeText(
@@ -117,25 +117,25 @@ def format_outcome(result: Result, limit: int | None, *, private: bool = True) -
 def _select_columns(
     result: Result, table: OutcomeTable, *, private: bool, abbreviated: bool
 ) -> list[NamedColumn]:
-    named = [column for column in table.named if private or column.kind != "private"]
+    named_columns = [column for column in table.named if private or column.kind != "private"]
     if abbreviated:
-        return [_zero_rounding_errors(c, estimate_rounding_error(result, c.name)) for c in named]
-    _insert_target_column(named, result)
-    return named
+        return [_zero_rounding_errors(c, estimate_rounding_error(result, c.name)) for c in named_columns]
+    _insert_target_column(named_columns, result)
+    return named_columns
 
 
 def _format_column(
-    column: NamedColumn, units: Units, agents: list[str], most: int | None
+    column: NamedColumn, units: Units, agents: list[str], max_entries: int | None
 ) -> Iterator[tuple[str, bool, list[str]]]:
     """Yield the title, whether it is numeric, and the cells of each printed column that shows ``column``.
-    A cell lists at most ``most`` entries; None abbreviates nothing.
+    A cell lists at most ``max_entries`` entries; None abbreviates nothing.
     """
     title = column.name.replace("_", " ")
     unit = units.money if column.kind == "payment" else units.of_column(column.name)
     if column.kind in ("lottery", "actions") or len(column.entries) > 2:
-        yield add_unit(title, unit), False, [_format_entries(column, i, most) for i in agents]
+        yield add_unit(title, unit), False, [_format_entries(column, i, max_entries) for i in agents]
     elif unit and column.numeric:
-        yield from _format_with_unit(column, unit, agents, rounded=most is not None)
+        yield from _format_with_unit(column, unit, agents, rounded=max_entries is not None)
     else:
         for entry, cells in column.entries.items():
             yield f"{title} {entry}".strip(), column.numeric, [_format_cell(cells.get(i)) for i in agents]
@@ -150,13 +150,15 @@ def _format_with_unit(
     for entry, cells in column.entries.items():
         known = {i: float(x) for i, x in cells.items() if x is not None}
         style = _choose_decimals(known.values()) if rounded else "z.6g"
-        parts = {column.name.replace("_", " "): known}
+        amounts_by_title = {column.name.replace("_", " "): known}
         if column.kind == "payment":
             received = {i: -x for i, x in known.items() if float(format(x, style)) < 0}
             paid = {i: x for i, x in known.items() if i not in received}
-            parts = {title: part for title, part in (("pays", paid), ("receives", received)) if part}
-        for title, part in parts.items():
-            texts = [format(part[i], style) if i in part else "" for i in agents]
+            amounts_by_title = {
+                title: amounts for title, amounts in (("pays", paid), ("receives", received)) if amounts
+            }
+        for title, amounts in amounts_by_title.items():
+            texts = [format(amounts[i], style) if i in amounts else "" for i in agents]
             yield add_unit(f"{title} {entry}".strip(), unit), True, texts
 
 
@@ -181,30 +183,32 @@ def format_declared_table(result: Result, name: str, limit: int | None) -> Outco
     return OutcomeText([], header, list(numeric), rows[:limit], len(rows) - len(rows[:limit]))
 
 
-def _insert_target_column(named: list[NamedColumn], result: Result) -> None:
+def _insert_target_column(named_columns: list[NamedColumn], result: Result) -> None:
     """Insert a column of centrally computed target values, such as the optimal allocation, after the column
     with the values that the agents reached.
     """
     quantity = next((q for q in result.quantities if q.of == "agent" and q.values and q.targets), None)
-    for at, column in enumerate(named):
+    for position, column in enumerate(named_columns):
         if quantity and all(list(column.row(i).values()) == list(x) for i, x in quantity.values.items()):
             entries = {
                 entry: {i: x[k] for i, x in quantity.targets.items() if k < len(x)}
                 for k, entry in enumerate(column.entries)
             }
-            named.insert(at + 1, NamedColumn(quantity.target.removeprefix("the "), "amounts", entries))
+            named_columns.insert(
+                position + 1, NamedColumn(quantity.target.removeprefix("the "), "amounts", entries)
+            )
             return
 
 
-def _format_entries(column: NamedColumn, agent: str, most: int | None) -> str:
+def _format_entries(column: NamedColumn, agent: str, max_entries: int | None) -> str:
     row = column.row(agent)
     if column.kind == "lottery":
         parts = _format_chances(row)
     elif column.kind == "actions":
         parts = _format_actions(row)
     else:
-        parts = _format_vector(row, most)
-    shown = parts[:most]
+        parts = _format_vector(row, max_entries)
+    shown = parts[:max_entries]
     return ", ".join(shown) + (f" and {len(parts) - len(shown)} more" if shown != parts else "")
 
 
@@ -222,10 +226,10 @@ def _format_actions(row: Mapping[str, Any]) -> list[str]:
     return parts
 
 
-def _format_vector(row: Mapping[str, Any], most: int | None) -> list[str]:
+def _format_vector(row: Mapping[str, Any], max_entries: int | None) -> list[str]:
     is_numbered = "0" in row
     # Shorten a long vector by omitting its zeros, but only if its entries have names to identify them.
-    if most and len(row) > most and not is_numbered:
+    if max_entries and len(row) > max_entries and not is_numbered:
         row = {name: cell for name, cell in row.items() if cell != 0} or row
     parts = []
     for k, (name, cell) in enumerate(row.items()):

@@ -42,9 +42,9 @@ def list_plain_checks(result: Result) -> Iterator[Check]:
     statements = _STATEMENTS
     if PRIVATE_INPUTS in result.family.environments:
         statements = statements | {checks.EFFICIENCY: "as good as the mechanism's own optimum()"}
-    every = result.list_run_checks()
-    passed = {check.name for check in every if check.verdict == "pass"}
-    for check in every:
+    run_checks = result.list_run_checks()
+    passed = {check.name for check in run_checks if check.verdict == "pass"}
+    for check in run_checks:
         if _is_technical(check, constants):
             continue
         if check.verdict == "pass" and _is_negligible(check):

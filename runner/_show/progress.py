@@ -102,8 +102,8 @@ class RunProgressDisplay:
         self._quiet = quiet
         self._clock = clock
         self._total, self._tick = total, tick
-        self._together, self._reported = together, set[str]()
-        self._every, self._line_at = every, clock()
+        self._in_process_label, self._reported = together, set[str]()
+        self._line_interval, self._line_at = every, clock()
         # -1 means that the agent has not connected yet.
         self._rounds: dict[str, int] = dict.fromkeys(agents, -1)
         self._phases: dict[str, str] = dict.fromkeys(agents, STARTING)
@@ -115,11 +115,11 @@ class RunProgressDisplay:
         self._dropped: dict[str, Counter[str]] = {}
         self._restarted: dict[str, Counter[str]] = {}
         self._suspects: dict[str, Mapping[str, str]] = {}
-        # _doubted counts, for each agent, the neighbours that suspect it is down. _said_down holds the agents
-        # last printed as down, and _said_at the time of that output.
-        self._doubted: Counter[str] = Counter()
-        self._said_down: frozenset[str] = frozenset()
-        self._said_at = -DOWN_PAUSE
+        # _suspicion_counts has, for each agent, the number of neighbours that suspect it is down.
+        # _printed_down holds the agents last printed as down, and _down_printed_at the time of that output.
+        self._suspicion_counts: Counter[str] = Counter()
+        self._printed_down: frozenset[str] = frozenset()
+        self._down_printed_at = -DOWN_PAUSE
         self._absent: dict[str, Mapping[str, str]] = {}
         self._began = clock()
         self._pace_since = (self._began, 0)
@@ -153,7 +153,7 @@ class RunProgressDisplay:
         """
         if agent not in self._rounds:
             return
-        if self._together is not None:
+        if self._in_process_label is not None:
             # Agents report their progress one after another. When an agent reports for the second time, every
             # other agent has therefore reported once.
             if agent in self._reported:
@@ -167,8 +167,8 @@ class RunProgressDisplay:
         if (residual := record.get("residual")) is not None:
             self._residuals[agent] = residual
         if not self._agreed and CONTRACTION_BOUND_KEY in record:
-            known = {name: record[name] for name in record if name.partition(".")[0] in PARAMETERS}
-            self._agreed = {**known, CONTRACTION_BOUND_KEY: record[CONTRACTION_BOUND_KEY]}
+            parameters = {name: record[name] for name in record if name.partition(".")[0] in PARAMETERS}
+            self._agreed = {**parameters, CONTRACTION_BOUND_KEY: record[CONTRACTION_BOUND_KEY]}
         if rejected := info.get("rejected"):
             self._dropped[agent] = Counter(rejected)
         if restarted := info.get("restarted_by"):
@@ -179,7 +179,7 @@ class RunProgressDisplay:
             self._enter_phase(agent, STOPPING)
         else:
             self._enter_phase(agent, STARTING if state == "joining" else _phase_of_message_kind(kind))
-        if self._together is None:
+        if self._in_process_label is None:
             self._changed()
 
     @contextlib.contextmanager
@@ -193,7 +193,7 @@ class RunProgressDisplay:
                 line = f"checking the outcome: {now - began:.0f} s"
                 if self._live is not None:
                     self._live.update(Text(line), refresh=True)
-                elif self._every is not None and now - self._line_at >= self._every:
+                elif self._line_interval is not None and now - self._line_at >= self._line_interval:
                     self._line_at = now
                     self._print_line(line)
 
@@ -210,21 +210,25 @@ class RunProgressDisplay:
         count = len(self._rounds)
         low, high = min(self._in_round, default=-1), max(self._in_round, default=-1)
         connected, done = count - self._in_round[-1], self._in_phase[STOPPING]
-        there = f"{connected} of {count} connected" if self._together is None else f"{count} {self._together}"
-        shown = {"phase": self.phase, "agents": f"{there}, {done} finished"}
+        agent_count = (
+            f"{connected} of {count} connected"
+            if self._in_process_label is None
+            else f"{count} {self._in_process_label}"
+        )
+        lines = {"phase": self.phase, "agents": f"{agent_count}, {done} finished"}
         if high >= 0 and self._tick:
-            shown["time"] = f"{high * self._tick:.1f} s"
+            lines["time"] = f"{high * self._tick:.1f} s"
         elif high >= 0:
             span = f"{max(low, 0)}" if low == high else f"{max(low, 0)} to {high}"
             limit = f" (at most {self._total})" if self._total is not None else ""
-            shown["round"] = span + limit + (f", {self.pace:,.0f} per second" if self.pace else "")
+            lines["round"] = span + limit + (f", {self.pace:,.0f} per second" if self.pace else "")
         if self._residuals:
-            shown["largest residual"] = f"{max(self._residuals.values()):.2e}"
+            lines["largest residual"] = f"{max(self._residuals.values()):.2e}"
         if self._agreed:
             *parameters, (_, bound) = self._agreed.items()
-            known = ", ".join(f"{name} {value:.9g}" for name, value in parameters[:4])
-            shown["contraction bound"] = f"{bound:.9g} per round, at {known}"
-        return shown | self._trouble_lines()
+            parameter_text = ", ".join(f"{name} {value:.9g}" for name, value in parameters[:4])
+            lines["contraction bound"] = f"{bound:.9g} per round, at {parameter_text}"
+        return lines | self._trouble_lines()
 
     def _trouble_lines(self) -> dict[str, str]:
         """Return the panel's lines about dropped messages, restarts and missing agents."""
@@ -250,9 +254,9 @@ class RunProgressDisplay:
     def _update_suspects(self, agent: str, others: Mapping[str, str]) -> None:
         before = self._suspects.get(agent) or {}
         if before.keys() != others.keys():
-            self._doubted.update(others.keys())
-            self._doubted.subtract(before.keys())
-            self._doubted = +self._doubted
+            self._suspicion_counts.update(others.keys())
+            self._suspicion_counts.subtract(before.keys())
+            self._suspicion_counts = +self._suspicion_counts
         self._suspects[agent] = others
 
     @property
@@ -266,13 +270,17 @@ class RunProgressDisplay:
             self.phase = phase
             self._print_phase()
         now = self._clock()
-        since, then = self._pace_since
+        since, earlier_round = self._pace_since
         if now - since >= SPEED_WINDOW_SECONDS:
             slowest = self._slowest
-            self.pace, self._pace_since = (slowest - then) / (now - since), (now, slowest)
-        if self._live is None and now - self._said_at >= DOWN_PAUSE:
+            self.pace, self._pace_since = (slowest - earlier_round) / (now - since), (now, slowest)
+        if self._live is None and now - self._down_printed_at >= DOWN_PAUSE:
             self._print_suspected_down(now)
-        if self._live is None and self._every is not None and now - self._line_at >= self._every:
+        if (
+            self._live is None
+            and self._line_interval is not None
+            and now - self._line_at >= self._line_interval
+        ):
             self._print_progress_line()
         if (
             self._live is not None
@@ -288,41 +296,42 @@ class RunProgressDisplay:
         bound = self.panel_lines().get("contraction bound") if self.phase == RUNNING else None
         self._print_progress_line(f"; contraction bound {bound}" if bound else "")
 
-    def _print_progress_line(self, more: str = "") -> None:
+    def _print_progress_line(self, suffix: str = "") -> None:
         """Print one progress line."""
         self._line_at = self._clock()
         count, seconds = len(self._rounds), self._line_at - self._began
         agents = f"{count} agents" if self._tick else f"{count} agents, round {self._slowest}"
-        if self._total is not None and self._together is not None:
+        if self._total is not None and self._in_process_label is not None:
             agents += f" of at most {self._total}"
-        if self._every is not None and self.phase == STARTING:
+        if self._line_interval is not None and self.phase == STARTING:
             agents = f"{count - self._in_round[-1]} of {count} agents"
         line = f"{self.phase}: {agents}, {seconds:.1f} s"
         # Omit the residual once the run is in its stopping phase, because finished agents no longer update
         # their residuals.
-        if self._every is not None and self._residuals and self.phase != STOPPING:
+        if self._line_interval is not None and self._residuals and self.phase != STOPPING:
             line += f", largest residual {max(self._residuals.values()):.2e}"
-        self._print_line(line + more)
+        self._print_line(line + suffix)
 
     def _print_suspected_down(self, now: float) -> None:
-        if self._every is not None and self.phase == STARTING:
+        if self._line_interval is not None and self.phase == STARTING:
             # Do not report agents as down during start-up, because their containers start one by one.
             return
-        down = self._doubted.keys()
-        if down == self._said_down:
+        down = self._suspicion_counts.keys()
+        if down == self._printed_down:
             return
-        new, back = sorted(down - self._said_down), sorted(self._said_down - down)
+        new, recovered = sorted(down - self._printed_down), sorted(self._printed_down - down)
         if new:
-            accused = _reporters_by_suspect(self._suspects)
+            reporters = _reporters_by_suspect(self._suspects)
             named = [
-                f"{other} (reported by {', '.join(accused[other][:3])})" for other in new[:_MAX_NAMED_AGENTS]
+                f"{other} (reported by {', '.join(reporters[other][:3])})"
+                for other in new[:_MAX_NAMED_AGENTS]
             ]
             self._print_line(f"suspected down: {'; '.join(named)}{_and_more_suffix(new)}")
-        if back:
+        if recovered:
             self._print_line(
-                f"responding again: {', '.join(back[:_MAX_NAMED_AGENTS])}{_and_more_suffix(back)}"
+                f"responding again: {', '.join(recovered[:_MAX_NAMED_AGENTS])}{_and_more_suffix(recovered)}"
             )
-        self._said_down, self._said_at = frozenset(down), now
+        self._printed_down, self._down_printed_at = frozenset(down), now
 
     def _print_line(self, line: str) -> None:
         if not self._quiet:

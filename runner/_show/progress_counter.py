@@ -46,16 +46,16 @@ class ProgressCounter:
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
         self._console = console
-        self._what = what
+        self._description = what
         self._total = total
         self._clock = clock
-        self._done, self._more = 0, ""
-        self._lines = not quiet and not console.is_terminal
-        self._began = self._said = clock()
-        counted = (BarColumn(), MofNCompleteColumn()) if total is not None else (SpinnerColumn(),)
+        self._done, self._status = 0, ""
+        self._prints_lines = not quiet and not console.is_terminal
+        self._began = self._printed_at = clock()
+        count_columns = (BarColumn(), MofNCompleteColumn()) if total is not None else (SpinnerColumn(),)
         self._bar = Progress(
             TextColumn("{task.description}", markup=False),
-            *counted,
+            *count_columns,
             TextColumn("{task.fields[more]}", markup=False),
             TimeElapsedColumn(),
             console=console,
@@ -85,14 +85,14 @@ class ProgressCounter:
 
     def show(self, more: str) -> None:
         """Show a status text next to the count, without counting a step."""
-        self._more = more
+        self._status = more
         self._bar.update(self._task, completed=self._done, more=more)
-        if self._lines and self._clock() - self._said >= LINE_EVERY:
-            self._said = self._clock()
-            seconds = self._said - self._began
+        if self._prints_lines and self._clock() - self._printed_at >= LINE_EVERY:
+            self._printed_at = self._clock()
+            seconds = self._printed_at - self._began
             count = self._done if self._total is None else f"{self._done} of {self._total}"
-            said = [f"{count} {self._what}", *([more] if more else []), f"{seconds:.0f} s"]
-            self._console.print(", ".join(said), highlight=False, markup=False)
+            phrases = [f"{count} {self._description}", *([more] if more else []), f"{seconds:.0f} s"]
+            self._console.print(", ".join(phrases), highlight=False, markup=False)
 
     @contextlib.contextmanager
     def hidden_bar(self) -> Iterator[None]:

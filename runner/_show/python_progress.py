@@ -60,18 +60,18 @@ def show_run_progress(
     if not notebook:
         sys.stderr.write(f"starting: {len(agents)} agents\n")
     with contextlib.ExitStack() as stack:
-        together = "in one process" if local else None
-        state = stack.enter_context(
-            RunProgressDisplay(Console(stderr=True), agents, quiet=notebook, together=together)
+        in_process_label = "in one process" if local else None
+        display = stack.enter_context(
+            RunProgressDisplay(Console(stderr=True), agents, quiet=notebook, together=in_process_label)
         )
 
         def describe() -> str:
-            return "; ".join(f"{name}: {text}" for name, text in state.panel_lines().items())
+            return "; ".join(f"{name}: {text}" for name, text in display.panel_lines().items())
 
         line = stack.enter_context(contextlib.closing(_NotebookLine(describe()))) if notebook else None
 
         def update(agent: str, report: dict[str, Any]) -> None:
-            state.update(agent, report)
+            display.update(agent, report)
             if line is not None:
                 line.update(describe)
             watch(agent, report)
@@ -99,5 +99,7 @@ def show_finished_runs(total: int | None, *, progress: bool | None) -> Iterator[
 
     from vicinal.runner._show.progress_counter import ProgressCounter
 
-    with ProgressCounter(Console(stderr=True, emoji=False), "runs", total, quiet=not progress) as count:
-        yield count.advance
+    with ProgressCounter(
+        Console(stderr=True, emoji=False), "runs", total, quiet=not progress
+    ) as progress_counter:
+        yield progress_counter.advance

@@ -116,9 +116,9 @@ def print_result(
         line = replace_control_characters(f"{result.scenario}: {verdict}")
         console.print(Text(f"\n{line}", style="yellow"), soft_wrap=True)
     if result.run_dir is not None:
-        there = called if called is not None else Path(result.run_dir)
-        drawn = (Path(result.run_dir) / PLOT_FILE).exists()
-        line = f"\nrecord: {there}" + (f"   plot: {there / PLOT_FILE}" if drawn else "")
+        shown_dir = called if called is not None else Path(result.run_dir)
+        has_plot = (Path(result.run_dir) / PLOT_FILE).exists()
+        line = f"\nrecord: {shown_dir}" + (f"   plot: {shown_dir / PLOT_FILE}" if has_plot else "")
         # Do not wrap paths, so that users can copy them.
         console.print(line, soft_wrap=True, highlight=False, markup=False)
 
@@ -144,15 +144,15 @@ def _print_outcome(result: Result, console: Console, limit: int | None, *, brief
 
 def _print_declared_table(result: Result, console: Console, name: str, *, whole: bool) -> None:
     table = format_declared_table(result, name, None)
-    headings, kept = _fit_columns(table)
+    headings, visible_columns = _fit_columns(table)
     rows = table.rows if whole or len(table.rows) <= _WHOLE else table.rows[:_FIRST]
-    header, *body = ([row[k] for k in kept] for row in (*headings, *rows))
-    shown = OutcomeText([], header, [table.numeric[k] for k in kept], body, 0)
-    lines = list(align_cells(shown))
+    header, *body = ([row[k] for k in visible_columns] for row in (*headings, *rows))
+    visible_table = OutcomeText([], header, [table.numeric[k] for k in visible_columns], body, 0)
+    lines = list(align_cells(visible_table))
     if len(rows) < len(table.rows):
         noun = name if name in list_table_names(result) else "rows"
         lines.append(f"and {len(table.rows) - len(rows):,} more {noun}; --agents prints all")
-    if omitted := len(table.header) - len(kept):
+    if omitted := len(table.header) - len(visible_columns):
         lines.append(f"and {omitted:,} more columns; vicinal export --table {name} writes all")
     console.print(Text(f"\n{name}", style="bold"))
     _print_indented(lines, console)
@@ -161,10 +161,10 @@ def _print_declared_table(result: Result, console: Console, name: str, *, whole:
 def _fit_columns(table: OutcomeText) -> tuple[list[list[str]], list[int]]:
     """Return the lines of a table's heading, and the indices of the columns that fit into the terminal."""
     columns = list(range(len(table.header)))
-    kept = _list_fitting_columns([table.header, *table.rows], columns)
+    fitting = _list_fitting_columns([table.header, *table.rows], columns)
     prices = [k for k in columns if table.header[k].startswith("price ")]
-    if set(prices) <= set(kept):
-        return [table.header], kept
+    if set(prices) <= set(fitting):
+        return [table.header], fitting
     # Prices explain the payments. Make room for them: move the units down, and omit other columns first.
     headings = _move_units_down(table.header)
     leading = [k for k in columns if k < prices[0] - 1]
@@ -236,13 +236,13 @@ def result_sections(result: Result, *, brief: bool = False) -> Iterator[tuple[st
     """Yield the title and rows of each section of the result table. ``brief``, for a run that passed, states
     the checks in plain words.
     """
-    parts: dict[str, list[ResultRow]] = {}
-    for law in list_plain_checks(result) if brief else result.list_run_checks():
-        rows = parts.setdefault("checks" if law.group == "outcome" else law.group, [])
-        rows.append(_check_to_row(law))
-        if law.name == ROUNDS_TO_TOLERANCE and "expected" in result.numbers:
+    sections: dict[str, list[ResultRow]] = {}
+    for check in list_plain_checks(result) if brief else result.list_run_checks():
+        rows = sections.setdefault("checks" if check.group == "outcome" else check.group, [])
+        rows.append(_check_to_row(check))
+        if check.name == ROUNDS_TO_TOLERANCE and "expected" in result.numbers:
             rows += _list_costs_to_tolerance(result)
-    yield from parts.items()
+    yield from sections.items()
     rows = _async_agent_rows(result) if result._tick_seconds else _communication_rows(result)
     yield f"{result.scenario}: network", rows
     if result.dropped or result.retransmissions or result.restarts:
@@ -277,33 +277,37 @@ def _list_costs_to_tolerance(result: Result) -> Iterator[ResultRow]:
         yield ResultRow("seconds to tolerance", f"{seconds:.6g}", f"in {clock} time")
 
 
-def _check_to_row(law: Check) -> ResultRow:
+def _check_to_row(check: Check) -> ResultRow:
     """Convert a check to a table row. Only passed and failed checks get a mark."""
-    holds = {"pass": True, "fail": False}.get(law.verdict)
-    remark = law.reason if law.flaw is None else f"{law.flaw}; {law.reason}"
-    return ResultRow(law.name, law.text or law.verdict, remark, holds)
+    holds = {"pass": True, "fail": False}.get(check.verdict)
+    remark = check.reason if check.flaw is None else f"{check.flaw}; {check.reason}"
+    return ResultRow(check.name, check.text or check.verdict, remark, holds)
 
 
 def _communication_rows(result: Result) -> list[ResultRow]:
-    first = result.first_round_seconds
+    first_round_seconds = result.first_round_seconds
     virtual = result.mode == "virtual"
-    of_these = f"{result.play_rounds} after setup" if result.play_rounds != result.rounds else ""
+    rounds_remark = f"{result.play_rounds} after setup" if result.play_rounds != result.rounds else ""
     if counts_decisions(result):
-        of_these = f"for {result.play_rounds} decision{'' if result.play_rounds == 1 else 's'}"
-    free = result.synchrony == "free"
-    unit = "tick" if free else "round"
-    a_second = result.rounds / result.seconds if result.seconds > 0 else 0.0
-    each = result.bytes / max(1, result.messages)
+        rounds_remark = f"for {result.play_rounds} decision{'' if result.play_rounds == 1 else 's'}"
+    is_asynchronous = result.synchrony == "free"
+    unit = "tick" if is_asynchronous else "round"
+    rounds_per_second = result.rounds / result.seconds if result.seconds > 0 else 0.0
+    mean_size = result.bytes / max(1, result.messages)
     # Omit the mean message size if it is smaller than a header. In that case most messages stayed within one
     # process and were never encoded.
     sizes = (
-        f"{format_bytes(each)} per message"
-        if each >= SHORTEST
+        f"{format_bytes(mean_size)} per message"
+        if mean_size >= SHORTEST
         else "sent between hosts; most messages were local"
     )
-    pace = f"{a_second:{',.0f' if a_second >= 10 else '.2g'}} {unit}s/s" if a_second else ""
+    pace = (
+        f"{rounds_per_second:{',.0f' if rounds_per_second >= 10 else '.2g'}} {unit}s/s"
+        if rounds_per_second
+        else ""
+    )
     stop_text = getattr(result.family, "stop_text", "converged")
-    rest = (
+    convergence = (
         f"{result.stopped_unsatisfied} agents not converged"
         if result.stopped_unsatisfied
         else f"all {stop_text}"
@@ -311,11 +315,11 @@ def _communication_rows(result: Result) -> list[ResultRow]:
     return [
         ResultRow("agents", f"{result.agents}", f"diameter {result.diameter}"),
         *_membership_rows(result),
-        ResultRow(f"{unit}s", f"{result.rounds}", of_these),
+        ResultRow(f"{unit}s", f"{result.rounds}", rounds_remark),
         ResultRow(
             "stopped in round",
             f"{result.stopped_in_round}",
-            f"{rest}{'; counted in rounds of the stopping rule' if free else ''}",
+            f"{convergence}{'; counted in rounds of the stopping rule' if is_asynchronous else ''}",
             not result.stopped_unsatisfied,
         ),
         *([ResultRow("stalled", "no progress", stall, False)] if (stall := result.explain_stall()) else []),
@@ -332,7 +336,9 @@ def _communication_rows(result: Result) -> list[ResultRow]:
         ResultRow(
             "virtual time" if virtual else "wall time",
             format_duration(result.seconds),
-            pace if virtual or first is None else f"first round complete after {format_duration(first)}",
+            pace
+            if virtual or first_round_seconds is None
+            else f"first round complete after {format_duration(first_round_seconds)}",
         ),
     ]
 
@@ -340,10 +346,10 @@ def _communication_rows(result: Result) -> list[ResultRow]:
 def _async_agent_rows(result: Result) -> list[ResultRow]:
     """Return the rows on the network of a run of async agents, which has seconds in place of rounds."""
     seconds, returned = result.numbers["ended_at"], len(result.numbers["returned"])
-    down = [agent for part in result.components for agent in part.unheard]
+    down = [agent for component in result.components for agent in component.unheard]
     names = ", ".join(down[:5]) + (" ..." if len(down) > 5 else "")
     rate = f"{result.messages / seconds:,.1f} per second" if seconds else ""
-    each = f"{format_bytes(result.bytes / result.messages)} per message" if result.messages else ""
+    size_remark = f"{format_bytes(result.bytes / result.messages)} per message" if result.messages else ""
     return [
         ResultRow("agents", f"{result.agents + len(down)}", f"diameter {result.diameter}"),
         *([ResultRow("down at the end", f"{len(down)}", names)] if down else []),
@@ -353,7 +359,7 @@ def _async_agent_rows(result: Result) -> list[ResultRow]:
             f"{returned} of the agents returned" if returned else "",
         ),
         ResultRow("messages", f"{result.messages:,}", rate),
-        ResultRow("bytes", format_bytes(result.bytes), each),
+        ResultRow("bytes", format_bytes(result.bytes), size_remark),
     ]
 
 
@@ -362,21 +368,25 @@ def _membership_rows(result: Result) -> list[ResultRow]:
     connected components.
     """
     rows = []
-    for name, what in (("left", result.left), ("died", result.died), ("joined late", result.joined)):
-        if what:
-            shown = ", ".join(list(what)[:5]) + (" ..." if len(what) > 5 else "")
-            rows.append(ResultRow(name, f"{len(what)}", shown))
-    parts = result.components
-    if rows or len(parts) > 1 or any(part.epoch for part in parts):
-        sizes = ", ".join(str(part.size) for part in parts[:8]) + (" ..." if len(parts) > 8 else "")
-        epochs = ", ".join(str(part.epoch) for part in parts[:8])
-        rows.append(ResultRow("components", f"{len(parts)}", f"with {sizes} agents, in epoch {epochs}"))
-    for part in parts:
-        if part.stranded is not None:
-            rows.append(ResultRow("no result", ", ".join(part.reported[:5]), part.stranded, False))
-        if part.unheard:
+    for name, agents in (("left", result.left), ("died", result.died), ("joined late", result.joined)):
+        if agents:
+            names = ", ".join(list(agents)[:5]) + (" ..." if len(agents) > 5 else "")
+            rows.append(ResultRow(name, f"{len(agents)}", names))
+    components = result.components
+    if rows or len(components) > 1 or any(component.epoch for component in components):
+        sizes = ", ".join(str(component.size) for component in components[:8]) + (
+            " ..." if len(components) > 8 else ""
+        )
+        epochs = ", ".join(str(component.epoch) for component in components[:8])
+        rows.append(ResultRow("components", f"{len(components)}", f"with {sizes} agents, in epoch {epochs}"))
+    for component in components:
+        if component.stranded is not None:
+            rows.append(ResultRow("no result", ", ".join(component.reported[:5]), component.stranded, False))
+        if component.unheard:
             rows.append(
-                ResultRow("result unknown", ", ".join(part.unheard[:5]), "exited before reporting a result")
+                ResultRow(
+                    "result unknown", ", ".join(component.unheard[:5]), "exited before reporting a result"
+                )
             )
     return rows
 

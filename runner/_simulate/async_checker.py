@@ -30,8 +30,8 @@ class AsyncInvariantChecker(InvariantChecker):
     stops before the stopping condition holds.
 
     Each convergence report is stored with its tag, the round of the stopping rule in which it was sent. When
-    an agent stops, the watch verifies that in the deciding rounds all agents had converged, or all estimates
-    were within the tolerance.
+    an agent stops, the checker verifies that in the deciding rounds all agents had converged, or all
+    estimates were within the tolerance.
     """
 
     expected_drops = frozenset(
@@ -44,11 +44,11 @@ class AsyncInvariantChecker(InvariantChecker):
             # With storage that loses state, agents may legitimately drop messages as unparsable. An agent
             # cannot parse a reply if it has forgotten the message that it sent.
             self.expected_drops = self.expected_drops | {"body"}
-        self._parts, self._promises = case.instance.parts, case.instance.guarantee_check
+        self._configs, self._check_guarantees = case.instance.parts, case.instance.guarantee_check
         self._diameter = case.instance.reference_run().diameter
-        self._rules = next(iter(self._parts.values())).contract
+        self._rules = next(iter(self._configs.values())).contract
         workload = case.instance.workload
-        self._hops = self._diameter if workload.hops is None else workload.hops(self._parts)
+        self._hops = self._diameter if workload.hops is None else workload.hops(self._configs)
         self._extra, self._windows = workload.extra, workload.windows(dict(self._rules))
         self._invariant, self._unwrap = workload.invariant, workload.unwrap
         # The epochs (attempts at the computation) in which convergence data could not be extracted from the
@@ -60,28 +60,30 @@ class AsyncInvariantChecker(InvariantChecker):
         self._reports: dict[tuple[int, AgentId], list[tuple[int, int, Any]]] = defaultdict(list)
 
     def _check_step(self, agent: AgentDriver, before: AgentProgress | None, where: str) -> None:
-        say = agent.protocol_instance.current_message
+        message = agent.protocol_instance.current_message
         if before is not None and before[1:3] == (agent.incarnation, agent.epoch) and before[3] > agent.round:
             self.record_violation(f"{where}: was in tick {before[3]} before")
         if len(agent.protocol_instance.recent_messages) > 1:
             self.record_violation(f"{where}: keeps {len(agent.protocol_instance.recent_messages)} messages")
-        if say is None:
+        if message is None:
             return
         # A user's protocol need not have a stopping rule that runs in rounds beside it.
-        if (say := self._unwrap(self._parts[agent.id], say)) is None or "+rounds(" not in say.kind:
+        if (
+            message := self._unwrap(self._configs[agent.id], message)
+        ) is None or "+rounds(" not in message.kind:
             self._opaque.add(agent.epoch)
             return
-        noted = self._reports[agent.epoch, agent.id]
+        history = self._reports[agent.epoch, agent.id]
         # A restarted agent repeats the steps it lost, possibly with different values. Discard the entries
         # that were recorded for those steps before the restart.
-        while noted and noted[-1][0] >= agent.round:
-            noted.pop()
-        tag = say.body[1][0]
-        if noted and not noted[-1][1] <= tag <= noted[-1][1] + 1:
-            self.record_violation(f"{where}: goes from round {noted[-1][1]} of the stopping rule to {tag}")
-        noted.append((agent.round, tag, None if say.snapshot is None else say.snapshot[2]))
-        if self._invariant is not None and (wrong := self._invariant(self._parts[agent.id], say)):
-            self.record_violation(f"{where}: {wrong}")
+        while history and history[-1][0] >= agent.round:
+            history.pop()
+        tag = message.body[1][0]
+        if history and not history[-1][1] <= tag <= history[-1][1] + 1:
+            self.record_violation(f"{where}: goes from round {history[-1][1]} of the stopping rule to {tag}")
+        history.append((agent.round, tag, None if message.snapshot is None else message.snapshot[2]))
+        if self._invariant is not None and (problem := self._invariant(self._configs[agent.id], message)):
+            self.record_violation(f"{where}: {problem}")
 
     def _check_result(self, agent: AgentDriver, where: str) -> None:
         result = agent.result
@@ -101,21 +103,21 @@ class AsyncInvariantChecker(InvariantChecker):
         if self._windows:
             limit = stopping["tolerance"]
             if stopping.get("relative"):
-                inputs = [part.utility["value"][0] for part in self._parts.values()]
+                inputs = [config.utility["value"][0] for config in self._configs.values()]
                 limit *= max(inputs) - min(inputs)
             # Agents need D rounds to learn whether their estimates agree, where D is the graph's diameter. So
             # check the estimates from D rounds before the stop, on which the decision to stop was based.
             start = stopped - max(1, self._diameter)
-            newest = {i: self._of(epoch, i, start)[-1:] for i in self._parts}
+            newest = {i: self._of(epoch, i, start)[-1:] for i in self._configs}
             estimates = [e for (e,) in newest.values() if type(e) is float and np.isfinite(e)]
-            if len(estimates) < len(self._parts):
+            if len(estimates) < len(self._configs):
                 self.record_violation(
                     f"{where}: early stop: in round {start} of the stopping rule an agent had no estimate"
                 )
             elif max(estimates) - min(estimates) > limit:
-                apart = max(estimates) - min(estimates)
+                spread = max(estimates) - min(estimates)
                 self.record_violation(
-                    f"{where}: early stop: in round {start} estimates were {apart:.3g} apart"
+                    f"{where}: early stop: in round {start} estimates were {spread:.3g} apart"
                 )
             return
         # Check that all agents had converged in the rounds that justified the stop. Termination detection
@@ -125,7 +127,7 @@ class AsyncInvariantChecker(InvariantChecker):
         # effect another `delay` rounds later.
         first = stopped - 2 * (self._hops + self._extra)
         for round_ in range(first, first + self._extra + 1):
-            late = [i for i in self._parts if not all(self._of(epoch, i, round_) or [False])]
+            late = [i for i in self._configs if not all(self._of(epoch, i, round_) or [False])]
             if late:
                 self.record_violation(
                     f"{where}: early stop: in round {round_} of the stopping rule {late[0]} had not converged"
@@ -139,5 +141,7 @@ class AsyncInvariantChecker(InvariantChecker):
         the mechanism's guarantees.
         """
         super().check_final_state(world)
-        for broken in self._promises(self._parts, {i: a.result for i, a in world.agents.items()}, []):
-            self.record_violation(f"at the end: {broken}")
+        for violation in self._check_guarantees(
+            self._configs, {i: a.result for i, a in world.agents.items()}, []
+        ):
+            self.record_violation(f"at the end: {violation}")

@@ -77,8 +77,8 @@ LINKED = 0.6
 SLOW_ONE_IN = 5
 # These constants limit how long agents may wrongly suspect a neighbour of having died. After the last fault,
 # the agents must recover within the time for SUSPICIONS failure detections and EPOCHS restarts of the
-# computation. One failure detection takes the agents' configured grace time plus PATIENCE seconds. PATIENCE
-# is the longest timeout for a silent neighbour in ``vicinal.node._driver.failure_detector``.
+# computation. One failure detection takes the agents' configured grace time plus MAX_SILENCE_TIMEOUT
+# seconds, the longest timeout for a silent neighbour in ``vicinal.node._driver.failure_detector``.
 SUSPICIONS = 10
 MAX_SILENCE_TIMEOUT = 16.0
 EPOCHS = 8
@@ -132,29 +132,33 @@ class SimulationCase:
         Args:
             finale_at: the time at which the ``finale`` events began, or None if they have not.
         """
-        reference, free = self.instance.reference_run(), self.instance.is_asynchronous
-        slowest = build_delivery_model(self.faults, self.events, free=free).slowest
-        quiet = (
+        reference, asynchronous = self.instance.reference_run(), self.instance.is_asynchronous
+        slowest = build_delivery_model(self.faults, self.events, free=asynchronous).slowest
+        faults_end = (
             self.last_fault_end
             if finale_at is None
             else max(self.last_fault_end, finale_at + _last_event_end(self.finale))
         )
-        playing = 2 * reference.rounds * slowest
-        if free:
-            playing = ASYNC_RESTART_FACTOR * reference.seconds * max(self.faults.slow.values(), default=1.0)
+        running_time = 2 * reference.rounds * slowest
+        if asynchronous:
+            running_time = (
+                ASYNC_RESTART_FACTOR * reference.seconds * max(self.faults.slow.values(), default=1.0)
+            )
         if self.members:
             grace = next(iter(self.instance.parts.values())).grace
-            quiet += SUSPICIONS * (grace + MAX_SILENCE_TIMEOUT)
-            playing = EPOCHS * (playing + RECOVERY_PHASES * (MAX_RESEND_SECONDS + 2 * slowest))
+            faults_end += SUSPICIONS * (grace + MAX_SILENCE_TIMEOUT)
+            running_time = EPOCHS * (running_time + RECOVERY_PHASES * (MAX_RESEND_SECONDS + 2 * slowest))
         if self.slow is not None:
             slowest += self.slow[1]
-            playing += (
+            running_time += (
                 CPU_WORK_MARGIN
                 * reference.rounds
                 * cpu_steps_per_round(self.instance)
                 * SimulatedCpu(self.seed, *self.slow).mean
             )
-        return quiet + RECOVERY_PHASES * (MAX_RESEND_SECONDS + 2 * slowest) + LINGER_SECONDS + playing
+        return (
+            faults_end + RECOVERY_PHASES * (MAX_RESEND_SECONDS + 2 * slowest) + LINGER_SECONDS + running_time
+        )
 
     def create_cpu_model(self) -> SimulatedCpu | None:
         """Create the model of the slow machine that the agents share, or return None if computing takes no
@@ -171,7 +175,7 @@ class SimulationCase:
 
     def describe(self) -> dict[str, object]:
         """Return the case's parameters as JSON-serialisable data."""
-        part = next(iter(self.instance.parts.values()))
+        config = next(iter(self.instance.parts.values()))
         return {
             "seed": self.seed,
             "instance": self.instance.name,
@@ -181,7 +185,7 @@ class SimulationCase:
             "exits": self.exits,
             "prompt": self.prompt,
             **({"machine": self.slow} if self.slow is not None else {}),
-            **({"on_down": part.on_down, "grace": part.grace} if self.members else {}),
+            **({"on_down": config.on_down, "grace": config.grace} if self.members else {}),
             "faults": self.faults.model_dump(
                 mode="json", exclude={"event", "storm"}, exclude_defaults=True, exclude_none=True
             ),
@@ -191,13 +195,13 @@ class SimulationCase:
 
     def format_parameters(self) -> str:
         """Format the case's parameters as readable lines."""
-        drawn = self.describe()
-        del drawn["events"], drawn["finale"]
+        parameters = self.describe()
+        del parameters["events"], parameters["finale"]
         schedules = {"events": self.events, "finale": self.finale}
         timed = [
             (key, event.model_dump(mode="json")) for key, events in schedules.items() for event in events
         ]
-        return "\n".join(f"  {key}: {json.dumps(value)}" for key, value in [*drawn.items(), *timed])
+        return "\n".join(f"  {key}: {json.dumps(value)}" for key, value in [*parameters.items(), *timed])
 
 
 def generate_case(seed: int, scenarios: Sequence[LoadedScenario] = ()) -> SimulationCase:
@@ -213,44 +217,44 @@ def generate_case(seed: int, scenarios: Sequence[LoadedScenario] = ()) -> Simula
         return _generate_membership_case(seed)
     if scenarios:
         loaded = scenarios[seed % len(scenarios)]
-        chosen = instance_from_scenario(loaded)
-        given_faults = loaded.spec.faults
+        instance = instance_from_scenario(loaded)
+        scenario_faults = loaded.spec.faults
     else:
-        chosen = _draw_instance(rng, seed)
-        given_faults = None
+        instance = _draw_instance(rng, seed)
+        scenario_faults = None
     finale = None
-    if given_faults is None:
-        faults = _generate_faults(rng, chosen, seed)
+    if scenario_faults is None:
+        faults = _generate_faults(rng, instance, seed)
         if rng.random() < 0.5:
             finale = _generate_final_faults(rng, seed)
     else:
-        faults = given_faults.model_copy(update={"seed": seed})
-    store = _draw_store(rng, len(chosen.parts))
-    events = _schedule_on(chosen, faults, seed)
+        faults = scenario_faults.model_copy(update={"seed": seed})
+    store = _draw_store(rng, len(instance.parts))
+    events = _schedule_on(instance, faults, seed)
     snapshot_every = 64 if store == "disk" else rng.choice((1, 3, 16, 64, 1000))
-    exits = rng.random() < 0.5 and not _may_need_finished_agents(chosen, events, store)
-    members = _membership_can_change(chosen, events)
+    exits = rng.random() < 0.5 and not _may_need_finished_agents(instance, events, store)
+    members = _membership_can_change(instance, events)
     case = SimulationCase(
         seed,
-        chosen,
+        instance,
         faults.model_copy(update={"event": (), "storm": None}),
         events,
-        [] if finale is None else _schedule_on(chosen, finale, seed),
+        [] if finale is None else _schedule_on(instance, finale, seed),
         store,
         snapshot_every,
         exits,
-        prompt=_draw_prompt_timers(rng, len(chosen.parts)),
+        prompt=_draw_prompt_timers(rng, len(instance.parts)),
         spares=not members,
         members=members,
     )
-    return case if scenarios or chosen.is_asynchronous else _maybe_add_slow_machine(case)
+    return case if scenarios or instance.is_asynchronous else _maybe_add_slow_machine(case)
 
 
 def _draw_instance(rng: random.Random, seed: int) -> SimulationInstance:
     topology = _weighted_choice(rng, TOPOLOGY_WEIGHTS)
-    free = topology in ASYNC_TOPOLOGIES and random.Random(f"free {seed}").randrange(ASYNC_ONE_IN) == 0
-    mechanism = choose_by_seed(seed, mechanisms_for_topology(topology, free=free))
-    return build_instance(topology, mechanism, rng.randrange(INSTANCES_PER_TOPOLOGY), free)
+    asynchronous = topology in ASYNC_TOPOLOGIES and random.Random(f"free {seed}").randrange(ASYNC_ONE_IN) == 0
+    mechanism = choose_by_seed(seed, mechanisms_for_topology(topology, free=asynchronous))
+    return build_instance(topology, mechanism, rng.randrange(INSTANCES_PER_TOPOLOGY), asynchronous)
 
 
 def _draw_store(rng: random.Random, agents: int) -> str:
@@ -277,24 +281,24 @@ def _schedule_on(instance: SimulationInstance, faults: FaultsSection, seed: int)
     return schedule(faults, agents, edges, seed)
 
 
-def _may_need_finished_agents(chosen: SimulationInstance, events: Sequence[AnyEvent], store: str) -> bool:
+def _may_need_finished_agents(instance: SimulationInstance, events: Sequence[AnyEvent], store: str) -> bool:
     """Return whether finished agents must stay alive, because they may have to repeat the computation.
 
     A repeat is needed when an agent joins late or is wrongly presumed dead. It is also needed when an agent
     loses its state just before an asynchronous run ends; the simulator cannot predict that end, so it cannot
     avoid such timing.
     """
-    if _membership_can_change(chosen, events):
+    if _membership_can_change(instance, events):
         return True
-    has_amnesia = any(isinstance(event, StateLossEvent) for event in events)
-    return chosen.is_asynchronous and (has_amnesia or store not in RELIABLE_STORE_KINDS)
+    has_state_loss = any(isinstance(event, StateLossEvent) for event in events)
+    return instance.is_asynchronous and (has_state_loss or store not in RELIABLE_STORE_KINDS)
 
 
-def _membership_can_change(chosen: SimulationInstance, events: Sequence[AnyEvent]) -> bool:
+def _membership_can_change(instance: SimulationInstance, events: Sequence[AnyEvent]) -> bool:
     """Return whether the set of participating agents can change. It can if an agent leaves, joins or crashes
     permanently, or if agents are configured to continue without silent neighbours.
     """
-    return any(part.on_down == "continue" for part in chosen.parts.values()) or any(
+    return any(config.on_down == "continue" for config in instance.parts.values()) or any(
         isinstance(event, LeaveEvent | JoinEvent)
         or (isinstance(event, CrashEvent) and event.downtime == math.inf)
         for event in events
@@ -305,7 +309,7 @@ def cpu_steps_per_round(instance: SimulationInstance) -> int:
     """Estimate the CPU work of one round, in processing steps. Each agent takes one step of its own and one
     for each neighbour.
     """
-    return sum(1 + len({*part.hears, *part.heard_by}) for part in instance.parts.values())
+    return sum(1 + len({*config.hears, *config.heard_by}) for config in instance.parts.values())
 
 
 def _maybe_add_slow_machine(case: SimulationCase) -> SimulationCase:
@@ -328,34 +332,40 @@ def _maybe_add_slow_machine(case: SimulationCase) -> SimulationCase:
     )
 
 
-def _tolerates_agent_loss(drawn: SimulationInstance) -> bool:
+def _tolerates_agent_loss(instance: SimulationInstance) -> bool:
     """Return whether the agents of this problem instance can still finish if one of them is
     permanently lost.
     """
-    return drawn.workload.may_lose(dict(next(iter(drawn.parts.values())).contract))
+    return instance.workload.may_lose(dict(next(iter(instance.parts.values())).contract))
 
 
 def _generate_membership_case(seed: int) -> SimulationCase:
     """Generate a case in which agents leave, die permanently or join late."""
     rng = random.Random(f"who is there {seed}")
     topology = _weighted_choice(rng, MEMBERS_WEIGHTS)
-    free = rng.random() < 0.2
-    chosen = _draw_instance_that_tolerates_loss(rng, seed, topology, free=free)
-    goes_on = rng.random() < 0.8  # whether agents continue without a silent neighbour
+    asynchronous = rng.random() < 0.2
+    base_instance = _draw_instance_that_tolerates_loss(rng, seed, topology, asynchronous=asynchronous)
+    continues = rng.random() < 0.8  # whether agents continue without a silent neighbour
     grace = rng.choice((2.5, 4.0, 8.0))
-    if not goes_on and not free:
-        chosen = _maybe_draw_instance_that_needs_notice(seed, topology) or chosen
-    on_down = "continue" if goes_on else "wait"
-    parts = {i: replace(chosen.parts[i], on_down=on_down, grace=grace) for i in sorted(chosen.parts)}
+    if not continues and not asynchronous:
+        base_instance = _maybe_draw_instance_that_needs_notice(seed, topology) or base_instance
+    on_down = "continue" if continues else "wait"
+    configs = {
+        i: replace(base_instance.parts[i], on_down=on_down, grace=grace) for i in sorted(base_instance.parts)
+    }
     instance = SimulationInstance(
-        f"{chosen.name}/members", parts, chosen.workload, chosen.protocol, chosen.reference_run()
+        f"{base_instance.name}/members",
+        configs,
+        base_instance.workload,
+        base_instance.protocol,
+        base_instance.reference_run(),
     )
-    faults = _generate_membership_faults(rng, chosen, seed, grace=grace, goes_on=goes_on)
+    faults = _generate_membership_faults(rng, base_instance, seed, grace=grace, continues=continues)
     store = rng.choice(("memory", "memory", "none", "torn"))
     final_faults = _generate_final_faults(rng, seed) if rng.random() < 0.3 else FaultsSection()
     events = _schedule_on(instance, faults, seed)
     finale = _schedule_on(instance, final_faults, seed)
-    if not goes_on:
+    if not continues:
         # Agents that wait for silent neighbours learn only from the broker that a neighbour has left, so
         # after a broker crash they might wait forever.
         events = [event for event in events if not isinstance(event, BrokerRestartEvent)]
@@ -369,23 +379,23 @@ def _generate_membership_case(seed: int) -> SimulationCase:
         store,
         rng.choice((1, 3, 16, 64)),
         exits=False,  # finished agents must stay available in case the computation restarts
-        prompt=_draw_prompt_timers(rng, len(parts)),
+        prompt=_draw_prompt_timers(rng, len(configs)),
         spares=False,
         members=True,
     )
 
 
 def _draw_instance_that_tolerates_loss(
-    rng: random.Random, seed: int, topology: str, *, free: bool
+    rng: random.Random, seed: int, topology: str, *, asynchronous: bool
 ) -> SimulationInstance:
     """Draw an instance that can lose an agent. On some graphs a mechanism has none, and the next is tried."""
     mechanisms = [
         name
-        for name in mechanisms_for_topology(topology, free=free)
+        for name in mechanisms_for_topology(topology, free=asynchronous)
         if "silence" in plugins.load_mechanism(name).leaving
     ]
     instances = (
-        build_instance(topology, name, number, free)
+        build_instance(topology, name, number, asynchronous)
         for name in shuffle_by_seed(seed, mechanisms)
         for number in rng.sample(range(INSTANCES_PER_TOPOLOGY), INSTANCES_PER_TOPOLOGY)
     )
@@ -407,10 +417,10 @@ def _maybe_draw_instance_that_needs_notice(seed: int, topology: str) -> Simulati
 
 
 def _generate_membership_faults(
-    rng: random.Random, chosen: SimulationInstance, seed: int, *, grace: float, goes_on: bool
+    rng: random.Random, instance: SimulationInstance, seed: int, *, grace: float, continues: bool
 ) -> FaultsSection:
     """Generate random faults that may outlast the agents' grace period, and add changes of membership."""
-    faults = _generate_faults(rng, chosen, seed)
+    faults = _generate_faults(rng, instance, seed)
     assert faults.storm is not None
     end = max(faults.until or 0.0, rng.choice((1.0, 10.0, 3.0 * grace)))
     lasts = rng.choice(((0.01, 0.5), (0.1, 3.0), (1.0, 3.0 * grace)))
@@ -418,18 +428,20 @@ def _generate_membership_faults(
         update={
             "until": end,
             "storm": faults.storm.model_copy(update={"between": (0.0, end), "lasts": lasts}),
-            "event": tuple(_generate_membership_events(rng, sorted(chosen.parts), end, goes_on=goes_on)),
+            "event": tuple(
+                _generate_membership_events(rng, sorted(instance.parts), end, continues=continues)
+            ),
         }
     )
 
 
 def _generate_membership_events(
-    rng: random.Random, agents: Sequence[str], end: float, *, goes_on: bool
+    rng: random.Random, agents: Sequence[str], end: float, *, continues: bool
 ) -> Iterator[AnyEvent]:
     """Yield events in which up to half of the agents leave, die or join late. Some join and then leave."""
     for name in rng.sample(agents, rng.randint(1, max(1, min(6, len(agents) // 2)))):
         at = round(rng.uniform(0.0, end), 3)
-        kind = rng.choice(("leave", "join", "crash") if goes_on else ("leave", "join"))
+        kind = rng.choice(("leave", "join", "crash") if continues else ("leave", "join"))
         if kind == "join":
             yield JoinEvent(kind="join", at=at, agents=(name,))
             if rng.random() < 0.7:
@@ -448,11 +460,11 @@ def instance_from_scenario(loaded: LoadedScenario) -> SimulationInstance:
     reason = "it expects repeatable messages; inject faults with [faults] and vicinal run --virtual"
     refuse_masked_sums(loaded, "vicinal simulate", reason)
     if loaded.hash not in _INSTANCE_CACHE:
-        parts = loaded.parts("sim")
+        configs = loaded.parts("sim")
         # A mechanism's ``Workload`` generates random problems and checks their results. It is optional here:
         # the scenario supplies the problem, and the mechanism's ordinary checks can test the results.
         workload = loaded.family.workloads().get(loaded.spec.synchrony.mode, Workload(_undrawn))
-        _INSTANCE_CACHE[loaded.hash] = SimulationInstance(str(loaded.spec.name), parts, workload)
+        _INSTANCE_CACHE[loaded.hash] = SimulationInstance(str(loaded.spec.name), configs, workload)
     return _INSTANCE_CACHE[loaded.hash]
 
 
@@ -466,7 +478,7 @@ def _last_event_end(events: Sequence[AnyEvent]) -> float:
 
 
 def _generate_final_faults(rng: random.Random, seed: int) -> FaultsSection:
-    """Generate faults that strike at the end of a run, when some agents may have exited while their
+    """Generate faults that occur at the end of a run, when some agents may have exited while their
     neighbours are still finishing.
     """
     storm = {
@@ -486,20 +498,22 @@ def _weighted_choice(rng: random.Random, weights: dict[str, int]) -> str:
     return rng.choices(list(weights), list(weights.values()))[0]
 
 
-def _generate_faults(rng: random.Random, chosen: SimulationInstance, seed: int) -> FaultsSection:
+def _generate_faults(rng: random.Random, instance: SimulationInstance, seed: int) -> FaultsSection:
     """Generate random faults. They are spread over roughly the run's expected duration, so that they can hit
     every phase of the protocol.
     """
     loss = rng.choice((0.0, 0.0, 0.05, 0.1, 0.3))
     # Estimate a round's duration as the longest message delay, plus one or two retransmissions if messages
     # can be lost.
-    reference = chosen.reference_run()
+    reference = instance.reference_run()
     expected = (
-        reference.seconds * (1.0 + loss) if chosen.is_asynchronous else reference.rounds * (0.02 + 0.3 * loss)
+        reference.seconds * (1.0 + loss)
+        if instance.is_asynchronous
+        else reference.rounds * (0.02 + 0.3 * loss)
     )
     end = round(expected * rng.uniform(0.3, 2.0), 3)
     maybe: Callable[..., Any] = lambda *choices: rng.choice(choices)  # noqa: E731
-    agents = sorted(chosen.parts)
+    agents = sorted(instance.parts)
     return FaultsSection.model_validate(
         {
             "seed": seed,

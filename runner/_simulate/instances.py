@@ -78,7 +78,7 @@ class SimulationInstance:
     workload: Workload
     protocol: Callable[..., Any] = protocol_of
     _reference: ReferenceRun | None = field(default=None, repr=False)
-    _words: dict[int, Mapping[AgentId, list[int]]] = field(default_factory=dict, repr=False)
+    _hashes_by_epoch: dict[int, Mapping[AgentId, list[int]]] = field(default_factory=dict, repr=False)
 
     @property
     def guarantee_check(self) -> simulated_run.GuaranteeCheck:
@@ -90,7 +90,7 @@ class SimulationInstance:
     @property
     def is_asynchronous(self) -> bool:
         """Whether the agents run asynchronously."""
-        return any(part.free for part in self.parts.values())
+        return any(config.free for config in self.parts.values())
 
     def reference_run(self) -> ReferenceRun:
         """Return the fault-free reference run, computing it on first use."""
@@ -106,36 +106,38 @@ class SimulationInstance:
         The messages may depend on ``epoch``, which increases each time the agents restart the computation.
         The result is cached.
         """
-        if epoch not in self._words:
-            parts = {i: replace(part, epoch=epoch) for i, part in self.parts.items()}
-            self._words[epoch] = replace(self, parts=parts, _reference=None, _words={}).reference_run().words
-        return self._words[epoch]
+        if epoch not in self._hashes_by_epoch:
+            configs = {i: replace(config, epoch=epoch) for i, config in self.parts.items()}
+            self._hashes_by_epoch[epoch] = (
+                replace(self, parts=configs, _reference=None, _hashes_by_epoch={}).reference_run().words
+            )
+        return self._hashes_by_epoch[epoch]
 
     def _run_lockstep_reference(self) -> ReferenceRun:
-        words: dict[AgentId, list[int]] = {i: [] for i in self.parts}
+        hashes: dict[AgentId, list[int]] = {i: [] for i in self.parts}
         records: list[dict[AgentId, Mapping[str, float]]] = []
 
         def observe(round_: int, messages: BlockMessages) -> None:
-            says = messages.says
-            for i, say in says.items():
-                words[i].append(hash_message(say))
-            records.append({i: say.record for i, say in says.items() if say.record is not None})
+            sent = messages.says
+            for i, message in sent.items():
+                hashes[i].append(hash_message(message))
+            records.append({i: message.record for i, message in sent.items() if message.record is not None})
 
-        protocols = {i: self.protocol(part, None) for i, part in self.parts.items()}
-        hears = {i: part.hears for i, part in self.parts.items()}
+        protocols = {i: self.protocol(config, None) for i, config in self.parts.items()}
+        in_neighbours = {i: config.hears for i, config in self.parts.items()}
         # The runs that are compared with this one get decoded messages.
-        is_user_protocol = any(part._is_user_protocol for part in self.parts.values())
+        is_user_protocol = any(config._is_user_protocol for config in self.parts.values())
         wire = LockstepWire(self.parts, exact=True) if is_user_protocol else None
         try:
             end = lockstep.run_block(
-                step_protocols_in_turn(protocols, hears, validate=True, _codec=wire), observe
+                step_protocols_in_turn(protocols, in_neighbours, validate=True, _codec=wire), observe
             )
             broken = list(self.guarantee_check(self.parts, end.results, records))
             results, rounds = end.results, end.rounds
         except Exception as error:  # report any exception in the fault-free run as a violated guarantee
             results, rounds = {}, len(records)
             broken = [f"{type(error).__name__}: {error}"]
-        return ReferenceRun(results, rounds, words, broken, simulated_run.graph_diameter(self.parts))
+        return ReferenceRun(results, rounds, hashes, broken, simulated_run.graph_diameter(self.parts))
 
     def _run_async_reference(self) -> ReferenceRun:
         world = SimulatedWorld(self.parts, self.protocol, seed=0)
@@ -202,9 +204,11 @@ def workloads_by_mechanism(*, free: bool = False) -> Mapping[str, Workload]:
     """Return each mechanism's workload (its generator of random problems), by mechanism name. ``free``
     selects the workloads for asynchronous mode instead of those for synchronous rounds.
     """
-    every = {name: plugins.load_mechanism(name).workloads() for name in sorted(plugins.mechanism_names())}
+    by_mechanism = {
+        name: plugins.load_mechanism(name).workloads() for name in sorted(plugins.mechanism_names())
+    }
     mode = "free" if free else "rounds"
-    return {name: found[mode] for name, found in every.items() if mode in found}
+    return {name: workloads[mode] for name, workloads in by_mechanism.items() if mode in workloads}
 
 
 # The topologies for asynchronous runs. The ring of 100 agents is omitted, because an asynchronous run on it
@@ -235,8 +239,8 @@ def mechanisms_for_topology(topology: str, *, free: bool = False) -> list[str]:
     """
     return [
         name
-        for name, one in workloads_by_mechanism(free=free).items()
-        if one.directed or topology not in DIRECTED_TOPOLOGIES
+        for name, workload in workloads_by_mechanism(free=free).items()
+        if workload.directed or topology not in DIRECTED_TOPOLOGIES
     ]
 
 
@@ -246,9 +250,9 @@ def build_instance(topology: str, workload: str, number: int, free: bool = False
     arguments always give the same instance.
     """
     rng = random.Random(f"instance {topology} {workload} {number}{' free' if free else ''}")
-    chosen = workloads_by_mechanism(free=free)[workload]
-    graph = chosen.graph(TOPOLOGIES[topology](rng))
-    rules, utilities = chosen.draw(graph, rng)
-    parts = Game(rules, utilities, graph).parts(RUN_ID, record_every=0, tick=chosen.tick)
-    what = f"{'free-' if free else ''}{rules.get('primitive', workload)}"
-    return SimulationInstance(f"{topology}/{what}/{number}", parts, chosen)
+    selected_workload = workloads_by_mechanism(free=free)[workload]
+    graph = selected_workload.graph(TOPOLOGIES[topology](rng))
+    rules, utilities = selected_workload.draw(graph, rng)
+    configs = Game(rules, utilities, graph).parts(RUN_ID, record_every=0, tick=selected_workload.tick)
+    label = f"{'free-' if free else ''}{rules.get('primitive', workload)}"
+    return SimulationInstance(f"{topology}/{label}/{number}", configs, selected_workload)

@@ -56,11 +56,11 @@ class InvariantChecker(abc.ABC):
         self.violations: list[str] = []
         self.steps = 0
         self.finished_at: float | None = None
-        self._forgetful = case.store == "none"
+        self._loses_state_on_crash = case.store == "none"
         self._hash = hashlib.sha256()
         self._trace = trace
         self._world: SimulatedWorld | None = None
-        self._at: dict[AgentId, AgentProgress] = {}
+        self._progress: dict[AgentId, AgentProgress] = {}
 
     def attach(self, world: SimulatedWorld) -> None:
         """Set the simulated world to check."""
@@ -81,16 +81,16 @@ class InvariantChecker(abc.ABC):
     def stepped(self, now: float, agent: AgentDriver) -> None:
         """Count an agent's step. If its state changed, trace the change and check the invariants."""
         self.steps += 1
-        at = (agent.state, agent.incarnation, agent.epoch, agent.round)
-        before = self._at.get(agent.id)
-        if at == before:
+        progress = (agent.state, agent.incarnation, agent.epoch, agent.round)
+        before = self._progress.get(agent.id)
+        if progress == before:
             return
-        self._at[agent.id] = at
-        line = f"{now!r} {agent.id} {at[0]} life {at[1]} epoch {at[2]} round {at[3]}"
+        self._progress[agent.id] = progress
+        line = f"{now!r} {agent.id} {progress[0]} life {progress[1]} epoch {progress[2]} round {progress[3]}"
         self._hash.update(line.encode())
         if self._trace is not None:
             self._trace(line)
-        where = f"{now:.3f} s, agent {agent.id}, epoch {at[2]}, round {at[3]}"
+        where = f"{now:.3f} s, agent {agent.id}, epoch {progress[2]}, round {progress[3]}"
         self._check_step(agent, before, where)
         if agent.state in (LINGERING, GONE) and agent.protocol_instance.finished:
             self._check_result(agent, where)
@@ -103,9 +103,9 @@ class InvariantChecker(abc.ABC):
         if self._trace is not None:
             self._trace(f"{now:.6f} {what}")
         kind, _, rest = what.partition(" ")
-        if kind == "amnesia" or (kind == "crash" and self._forgetful):
+        if kind == "amnesia" or (kind == "crash" and self._loses_state_on_crash):
             # An agent that lost its state may return to an earlier round, so forget how far it had come.
-            self._at.pop(rest.split(" ")[0], None)
+            self._progress.pop(rest.split(" ")[0], None)
 
     # -- Invariants --
 
@@ -133,8 +133,8 @@ class InvariantChecker(abc.ABC):
         if len(epochs) != 1:
             self.record_violation(f"the agents stopped in epochs {sorted(epochs)}")
         for name, agent in world.agents.items():
-            if odd := set(agent.rejected) - self.expected_drops:
-                self.record_violation(f"agent {name} dropped messages as {', '.join(sorted(odd))}")
+            if unexpected := set(agent.rejected) - self.expected_drops:
+                self.record_violation(f"agent {name} dropped messages as {', '.join(sorted(unexpected))}")
 
 
 class SyncInvariantChecker(InvariantChecker):
@@ -152,16 +152,18 @@ class SyncInvariantChecker(InvariantChecker):
         self._peers = {i: sorted({*p.hears, *p.heard_by}) for i, p in case.instance.parts.items()}
 
     def _check_step(self, agent: AgentDriver, before: AgentProgress | None, where: str) -> None:
-        words, instance = self._reference.words[agent.id], agent.protocol_instance
-        if agent.round >= len(words):
-            self.record_violation(f"{where}: continues after the last round, {len(words) - 1}")
-        elif (say := instance.current_message) is not None and not self._due(agent, hash_message(say)):
+        hashes, instance = self._reference.words[agent.id], agent.protocol_instance
+        if agent.round >= len(hashes):
+            self.record_violation(f"{where}: continues after the last round, {len(hashes) - 1}")
+        elif (message := instance.current_message) is not None and not self._due(
+            agent, hash_message(message)
+        ):
             self.record_violation(f"{where}: sends a different message than in lockstep")
         if len(instance.recent_messages) > 2:
             self.record_violation(f"{where}: keeps the messages of {len(instance.recent_messages)} rounds")
         if before is not None:
-            same_life = before[1] == agent.incarnation
-            if (same_life or (self._exact and before[2] == agent.epoch)) and before[2:] > (
+            same_incarnation = before[1] == agent.incarnation
+            if (same_incarnation or (self._exact and before[2] == agent.epoch)) and before[2:] > (
                 agent.epoch,
                 agent.round,
             ):
@@ -169,13 +171,16 @@ class SyncInvariantChecker(InvariantChecker):
         if agent.state is not JOINING:
             self._check_neighbour_rounds(agent, where)
 
-    def _due(self, agent: AgentDriver, said: int) -> bool:
-        if said == self._reference.words[agent.id][agent.round]:
+    def _due(self, agent: AgentDriver, message_hash: int) -> bool:
+        if message_hash == self._reference.words[agent.id][agent.round]:
             return True
         # A message may legitimately change after the computation restarts, because cryptographic commitments
         # then use new nonces. So compare the message with the one from a fault-free run that uses the same
         # restart number (epoch).
-        return agent.epoch > 0 and said == self._instance.message_hashes(agent.epoch)[agent.id][agent.round]
+        return (
+            agent.epoch > 0
+            and message_hash == self._instance.message_hashes(agent.epoch)[agent.id][agent.round]
+        )
 
     def _check_neighbour_rounds(self, agent: AgentDriver, where: str) -> None:
         assert self._world is not None
@@ -184,11 +189,15 @@ class SyncInvariantChecker(InvariantChecker):
             # computation restarts.
             return
         for j in self._peers[agent.id]:
-            life = self._world.lives.get(j)
-            if life is None or life.agent.state is JOINING or life.agent.epoch != agent.epoch:
+            incarnation = self._world.lives.get(j)
+            if (
+                incarnation is None
+                or incarnation.agent.state is JOINING
+                or incarnation.agent.epoch != agent.epoch
+            ):
                 continue
-            if abs(life.agent.round - agent.round) > 1:
-                self.record_violation(f"{where}: neighbour {j} is in round {life.agent.round}")
+            if abs(incarnation.agent.round - agent.round) > 1:
+                self.record_violation(f"{where}: neighbour {j} is in round {incarnation.agent.round}")
 
     def _check_result(self, agent: AgentDriver, where: str) -> None:
         if agent.round + 1 != self._reference.rounds:

@@ -45,57 +45,61 @@ class MembershipInvariantChecker(InvariantChecker):
         if case.store in ("torn", "full"):
             self.expected_drops = self.expected_drops | {"body"}
         self._instance = case.instance
-        self._free = case.instance.is_asynchronous
+        self._is_asynchronous = case.instance.is_asynchronous
         # This records which neighbours each agent considers present, separately for each attempt at the
         # computation (epoch).
         self._peers: dict[int, dict[AgentId, tuple[AgentId, ...]]] = {}
         self._references: dict[tuple[Any, ...], SimulationInstance] = {}
-        self._accounts: dict[AgentId, dict[str, Any]] = {}  # final reports of the finished agents
-        self._forgot: set[AgentId] = set() if case.store in RELIABLE_STORE_KINDS else set(case.instance.parts)
+        self._final_reports: dict[AgentId, dict[str, Any]] = {}  # final reports of the finished agents
+        self._lost_state: set[AgentId] = (
+            set() if case.store in RELIABLE_STORE_KINDS else set(case.instance.parts)
+        )
 
     def happened(self, now: float, what: str) -> None:
         """Trace a fault event and note agents that lose their state."""
         super().happened(now, what)
         kind, name, *_ = *what.split(" "), ""
         if kind == "amnesia":
-            self._forgot.add(name)
+            self._lost_state.add(name)
 
     def _check_step(self, agent: AgentDriver, before: AgentProgress | None, where: str) -> None:
         if not agent.protocol_instance.finished:
-            self._accounts.pop(agent.id, None)  # the agent resumed, so its final report is outdated
+            self._final_reports.pop(agent.id, None)  # the agent resumed, so its final report is outdated
         if agent.state is JOINING or agent.protocol_instance.current_message is None:
             return
-        noted = self._peers.setdefault(agent.epoch, {})
-        peers = noted.setdefault(agent.id, agent.peers)
+        peers_by_agent = self._peers.setdefault(agent.epoch, {})
+        peers = peers_by_agent.setdefault(agent.id, agent.peers)
         if peers != agent.peers:
-            if agent.id not in self._forgot:
+            if agent.id not in self._lost_state:
                 self.record_violation(
                     f"{where}: its peers changed from {peers} to {agent.peers} within one epoch"
                 )
             # Record the agent's new neighbours. Within one attempt at the computation (epoch), an agent's
             # neighbours may change only if the agent lost its state and rejoined.
-            noted[agent.id] = agent.peers
+            peers_by_agent[agent.id] = agent.peers
         if before is not None and before[1] == agent.incarnation and before[2] > agent.epoch:
             self.record_violation(f"{where}: was in epoch {before[2]} before")
 
     def _check_result(self, agent: AgentDriver, where: str) -> None:
-        self._accounts[agent.id] = dict(build_final_report(agent))
-        if self._free:
-            return  # the method at_the_end checks the results of asynchronous runs
+        self._final_reports[agent.id] = dict(build_final_report(agent))
+        if self._is_asynchronous:
+            return  # check_final_state checks the results of asynchronous runs
         reference = self._of(self._component_configs(agent, where)).reference_run()
         if not reference.results:
-            why, stranded = reference.broken[0], agent.protocol_instance.stranded
+            reason, stranded = reference.broken[0], agent.protocol_instance.stranded
             if (
-                not why.startswith("ComponentTooSmall: ")
-                or stranded != f"agent {agent.id}: {why.partition(': ')[2]}"
+                not reason.startswith("ComponentTooSmall: ")
+                or stranded != f"agent {agent.id}: {reason.partition(': ')[2]}"
             ):
-                self.record_violation(f"{where}: ended with {stranded or 'a result'}, but in lockstep {why}")
+                self.record_violation(
+                    f"{where}: ended with {stranded or 'a result'}, but in lockstep {reason}"
+                )
             return
         if agent.protocol_instance.stranded is not None:
             self.record_violation(f"{where}: ended without a result: {agent.protocol_instance.stranded}")
             return
-        for broken in reference.broken:
-            self.record_violation(f"{where}: its component fails even in lockstep: {broken}")
+        for violation in reference.broken:
+            self.record_violation(f"{where}: its component fails even in lockstep: {violation}")
         if agent.round + 1 != reference.rounds:
             self.record_violation(f"{where}: stopped; in lockstep all stop in round {reference.rounds - 1}")
         expected = reference.results[agent.id]
@@ -108,32 +112,32 @@ class MembershipInvariantChecker(InvariantChecker):
         The search follows the neighbours that each agent considers present. It uses the attempt at the
         computation (epoch) that ``agent`` is in now.
         """
-        noted = self._peers.get(agent.epoch, {})
+        peers_by_agent = self._peers.get(agent.epoch, {})
         group: dict[AgentId, AgentConfig] = {}
         fringe = [agent.id]
         while fringe:
             i = fringe.pop()
             if i in group:
                 continue
-            peers = noted.get(i)
+            peers = peers_by_agent.get(i)
             if peers is None:
                 self.record_violation(f"{where}: has a result, but {i} never took part in that epoch")
                 peers = ()
             group[i] = restrict_neighbours(self._instance.parts[i], peers)
             for j in peers:
-                if i not in noted.get(j, (i,)):
+                if i not in peers_by_agent.get(j, (i,)):
                     self.record_violation(
                         f"{where}: {i} counted {j} as present, but {j} counted {i} as absent"
                     )
                 fringe.append(j)
         return dict(sorted(group.items()))
 
-    def _of(self, parts: Mapping[AgentId, AgentConfig]) -> SimulationInstance:
-        key = tuple((i, part.hears) for i, part in parts.items())
+    def _of(self, configs: Mapping[AgentId, AgentConfig]) -> SimulationInstance:
+        key = tuple((i, config.hears) for i, config in configs.items())
         if key not in self._references:
             instance = self._instance
             self._references[key] = SimulationInstance(
-                instance.name, dict(parts), instance.workload, instance.protocol
+                instance.name, dict(configs), instance.workload, instance.protocol
             )
         return self._references[key]
 
@@ -148,23 +152,27 @@ class MembershipInvariantChecker(InvariantChecker):
     def check_final_state(self, world: SimulatedWorld) -> None:
         """Check that all agents finished and that their final reports are consistent."""
         for name, agent in world.agents.items():
-            if odd := set(agent.rejected) - self.expected_drops:
-                self.record_violation(f"agent {name} dropped messages as {', '.join(sorted(odd))}")
+            if unexpected := set(agent.rejected) - self.expected_drops:
+                self.record_violation(f"agent {name} dropped messages as {', '.join(sorted(unexpected))}")
             if not agent.protocol_instance.finished:
                 self.record_violation(f"agent {name} has left without having finished")
-        if (wrong := world.describe_disagreement()) is not None:
-            self.record_violation(f"at the end: {wrong}")
-        links = {(i, j) for i, part in self._instance.parts.items() for j in part.hears}
+        if (problem := world.describe_disagreement()) is not None:
+            self.record_violation(f"at the end: {problem}")
+        links = {(i, j) for i, config in self._instance.parts.items() for j in config.hears}
         try:
-            components_from_reports(valid_reports(self._accounts, world.lost), links, free=self._free)
+            components_from_reports(
+                valid_reports(self._final_reports, world.lost), links, free=self._is_asynchronous
+            )
         except RunFailed as error:
             self.record_violation(f"at the end, according to the final reports: {error}")
-        if self._free:
+        if self._is_asynchronous:
             for group in surviving_components(world):
                 self._check_guarantees({i: world.agents[i] for i in group})
 
     def _check_guarantees(self, agents: Mapping[AgentId, AgentDriver]) -> None:
-        parts = {i: restrict_neighbours(self._instance.parts[i], agent.peers) for i, agent in agents.items()}
+        configs = {
+            i: restrict_neighbours(self._instance.parts[i], agent.peers) for i, agent in agents.items()
+        }
         stranded = [i for i, agent in agents.items() if agent.protocol_instance.stranded is not None]
         if stranded:
             if len(stranded) < len(agents) or len(agents) > 2:
@@ -173,8 +181,10 @@ class MembershipInvariantChecker(InvariantChecker):
         if set().union(*(agent.peers for agent in agents.values())) - set(agents):
             # The component's outcome cannot be checked, because some agents that computed it are gone.
             return
-        for broken in self._instance.guarantee_check(parts, {i: a.result for i, a in agents.items()}, []):
-            self.record_violation(f"at the end, in the component of {', '.join(agents)}: {broken}")
+        for violation in self._instance.guarantee_check(
+            configs, {i: a.result for i, a in agents.items()}, []
+        ):
+            self.record_violation(f"at the end, in the component of {', '.join(agents)}: {violation}")
 
 
 def restrict_neighbours(part: AgentConfig, peers: tuple[AgentId, ...]) -> AgentConfig:
@@ -187,9 +197,9 @@ def surviving_components(world: SimulatedWorld) -> Iterable[list[AgentId]]:
     """Yield the connected components of the agents that remain in the simulation. Each agent is linked to the
     neighbours that it counts as present.
     """
-    agents, seen = world.agents, set[str]()
+    agents, visited = world.agents, set[str]()
     for start in agents:
-        if start in seen:
+        if start in visited:
             continue
         group, fringe = set[str](), [start]
         while fringe:
@@ -197,5 +207,5 @@ def surviving_components(world: SimulatedWorld) -> Iterable[list[AgentId]]:
             if i in agents and i not in group:
                 group.add(i)
                 fringe.extend(agents[i].peers)
-        seen |= group
+        visited |= group
         yield sorted(group)

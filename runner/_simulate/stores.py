@@ -42,13 +42,13 @@ class FullStore(MemoryStore):
 
     def __init__(self, room: int) -> None:
         super().__init__()
-        self._room = room
+        self._free_entries = room
 
     def append(self, heard: Sequence[bytes]) -> None:
         """Append an entry, or raise ``OSError`` if the store is full."""
-        if not self._room:
+        if not self._free_entries:
             raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
-        self._room -= 1
+        self._free_entries -= 1
         super().append(heard)
 
 
@@ -67,20 +67,20 @@ class SimulatedStoreFactory:
         self.make: Callable[[str], Store] | None = self._make if kind != "none" else None
         self._kind = kind
         self._seed = seed
-        self._made = 0
+        self._created = 0
         self._directory: str | None = None
 
     def _make(self, name: str) -> Store:
-        self._made += 1
+        self._created += 1
         match self._kind:
             case "torn":
-                return TornStore(f"torn {self._seed} {name} {self._made}")
+                return TornStore(f"torn {self._seed} {name} {self._created}")
             case "full":
-                return FullStore(random.Random(f"full {self._seed} {name} {self._made}").randint(0, 200))
+                return FullStore(random.Random(f"full {self._seed} {name} {self._created}").randint(0, 200))
             case "disk":
                 if self._directory is None:
                     self._directory = tempfile.mkdtemp(prefix="vicinal-simulate-")
-                return DiskStore(Path(self._directory) / f"{name}-{self._made}", name, sync=False)
+                return DiskStore(Path(self._directory) / f"{name}-{self._created}", name, sync=False)
             case _:
                 return MemoryStore()
 

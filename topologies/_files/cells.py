@@ -38,9 +38,9 @@ def split_into_rows(text: str, *, blanks: bool) -> tuple[Rows, str]:
         for k, line in enumerate(text.split("\n"), 1)
         if line.strip() and not line.lstrip().startswith(("#", "%"))
     ]
-    stated = _SEPARATOR_DECLARATION.match(lines[0][1]) if lines else None
-    if stated is not None:
-        separator, lines = stated[1], lines[1:]
+    declaration = _SEPARATOR_DECLARATION.match(lines[0][1]) if lines else None
+    if declaration is not None:
+        separator, lines = declaration[1], lines[1:]
     else:
         separator = _detect_separator([line for _, line in lines], blanks=blanks)
     if separator == " ":

@@ -37,22 +37,22 @@ def read_dot(text: str) -> GraphData:
 
 
 def _tokenise(text: str) -> Iterator[_DotToken]:
-    at, line = 0, 1
-    while at < len(text):
-        match = _TOKEN.match(text, at)
+    position, line = 0, 1
+    while position < len(text):
+        match = _TOKEN.match(text, position)
         if match is None:
-            raise UnreadableFile(f"line {line}: unexpected {text[at : at + 20]!r}")
+            raise UnreadableFile(f"line {line}: unexpected {text[position : position + 20]!r}")
         word, end = match[0], match.end()
         if word == "<":
-            end = _find_html_end(text, at, line)
-            yield _DotToken("name", re.sub("<[^<>]*>", "", text[at + 1 : end - 1]), line)
+            end = _find_html_end(text, position, line)
+            yield _DotToken("name", re.sub("<[^<>]*>", "", text[position + 1 : end - 1]), line)
         elif match["quoted"] is not None:
             yield _DotToken("name", match["quoted"].replace('\\"', '"').replace("\\\n", ""), line)
         elif not match["skip"]:
             yield _DotToken(
                 word.lower() if match["sign"] or word.lower() in _KEYWORDS else "name", word, line
             )
-        at, line = end, line + text.count("\n", at, end)
+        position, line = end, line + text.count("\n", position, end)
     yield from itertools.repeat(_DotToken("end", "end of file", line))
 
 
@@ -109,13 +109,13 @@ class _DotParser:
         return name
 
     def read_attributes(self) -> dict[str, str]:
-        found = {}
+        attributes = {}
         while self.accept("["):
             while not self.accept("]"):
                 key = self.read_name()
-                found[key] = self.read_name() if self.accept("=") else "true"
+                attributes[key] = self.read_name() if self.accept("=") else "true"
                 self.accept(",", ";")
-        return found
+        return attributes
 
     def read_block(self, defaults: dict[str, str], depth: int) -> list[str]:
         """Read the statements between braces, and return the nodes that they mention."""
@@ -132,11 +132,11 @@ class _DotParser:
                 line, groups = self.next.line, [self.read_nodes(defaults, depth)]
                 while self.accept("->" if self.graph.directed else "--"):
                     groups.append(self.read_nodes(defaults, depth))
-                own = self.read_attributes()
-                if len(groups) == 1 and own.get("label", r"\N") != r"\N":
-                    self.graph.nodes.update(dict.fromkeys(groups[0], own["label"] or None))
-                for tails, heads in itertools.pairwise(groups):
-                    self.connect(tails, heads, defaults | own, line)
+                attributes = self.read_attributes()
+                if len(groups) == 1 and attributes.get("label", r"\N") != r"\N":
+                    self.graph.nodes.update(dict.fromkeys(groups[0], attributes["label"] or None))
+                for tails, headings in itertools.pairwise(groups):
+                    self.connect(tails, headings, defaults | attributes, line)
                 nodes.update(dict.fromkeys(itertools.chain(*groups)))
         return list(nodes)
 
@@ -160,11 +160,11 @@ class _DotParser:
             names.append(name)
         return names
 
-    def connect(self, tails: list[str], heads: list[str], attributes: dict[str, str], line: int) -> None:
-        if len(self.graph.links) + len(tails) * len(heads) > MAX_EDGES:
+    def connect(self, tails: list[str], headings: list[str], attributes: dict[str, str], line: int) -> None:
+        if len(self.graph.links) + len(tails) * len(headings) > MAX_EDGES:
             raise UnreadableFile(f"more than {MAX_EDGES} edges")
         if attributes.get("dir") == "back":
-            tails, heads = heads, tails
+            tails, headings = headings, tails
         one_way = False if attributes.get("dir") in ("both", "none") else None
         capacity = attributes.get("capacity")
-        self.graph.links += [FileEdge(a, b, capacity, one_way, line) for a in tails for b in heads]
+        self.graph.links += [FileEdge(a, b, capacity, one_way, line) for a in tails for b in headings]

@@ -71,10 +71,10 @@ def detect_edge_columns(rows: Rows) -> EdgeListColumns:
         UnreadableFile: if it does not identify both ends of an edge.
     """
     for k, (_, cells) in enumerate(rows[:_MAX_HEADER_SEARCH_ROWS]):
-        heads = [normalise_column_name(cell) for cell in cells]
-        for one, other in _ENDPOINT_HEADERS:
-            if one in heads and other in heads:
-                a, b = heads.index(one), heads.index(other)
+        headings = [normalise_column_name(cell) for cell in cells]
+        for source_heading, target_heading in _ENDPOINT_HEADERS:
+            if source_heading in headings and target_heading in headings:
+                a, b = headings.index(source_heading), headings.index(target_heading)
                 below = {cell for _, others in rows[k + 1 :] if others != cells for cell in others}
                 # Words such as "from" and "to" could be headings or node names. Treat them as headings only
                 # if they do not appear again in later rows.
@@ -85,42 +85,44 @@ def detect_edge_columns(rows: Rows) -> EdgeListColumns:
         return EdgeListColumns()
     line, cells = rows[first]
     others = [others for _, others in rows[first + 1 :]]
-    heads = [normalise_column_name(cell) for cell in cells]
-    telling = _HEADER_WORDS & set(heads)
-    if telling and not set(heads[:2]) & {normalise_column_name(cell) for row in others for cell in row}:
-        got = f"a column {min(telling)!r}, and none for the other end of an edge"
-        raise UnreadableFile(f"line {line}: {got}; {_COLUMNS_HINT}")
+    headings = [normalise_column_name(cell) for cell in cells]
+    header_words = _HEADER_WORDS & set(headings)
+    if header_words and not set(headings[:2]) & {
+        normalise_column_name(cell) for row in others for cell in row
+    }:
+        problem = f"a column {min(header_words)!r}, and none for the other end of an edge"
+        raise UnreadableFile(f"line {line}: {problem}; {_COLUMNS_HINT}")
     if not _is_header(cells, others):
         return EdgeListColumns()
-    if _first_column_may_name_edges(heads, others):
+    if _first_column_may_name_edges(headings, others):
         raise UnreadableFile(f"line {line}: unknown header {format_name_list(cells)}; {_COLUMNS_HINT}")
     # The headings are not recognised, but the table has two columns of nodes followed by numbers. Take those
     # two columns as the edges' endpoints.
-    return _columns_from_header(first, heads, 0, 1)
+    return _columns_from_header(first, headings, 0, 1)
 
 
-def _first_column_may_name_edges(heads: Sequence[str], rows: Sequence[Sequence[str]]) -> bool:
+def _first_column_may_name_edges(headings: Sequence[str], rows: Sequence[Sequence[str]]) -> bool:
     """Return whether the first column of a table with an unknown header may hold the edges' own names or
     numbers, as in "line,p,q". Then the first two columns cannot be taken as the endpoints.
     """
     first, second, third = ({row[k] for row in rows} for k in range(3))
-    if len(first) < len(rows) or _are_paired_headings(heads[0], heads[1]):
+    if len(first) < len(rows) or _are_paired_headings(headings[0], headings[1]):
         return False
-    if len(heads) > 3 and not first & second:
+    if len(headings) > 3 and not first & second:
         return True
-    if _WEIGHT_HEADER_PATTERN.fullmatch(heads[2]) or _CAPACITY_HEADER_PATTERN.fullmatch(heads[2]):
+    if _WEIGHT_HEADER_PATTERN.fullmatch(headings[2]) or _CAPACITY_HEADER_PATTERN.fullmatch(headings[2]):
         return False
     if not all(cell.isdecimal() or _FLOAT_ID.fullmatch(cell) for cell in second | third):
         return False
-    return _are_paired_headings(heads[1], heads[2]) or (
+    return _are_paired_headings(headings[1], headings[2]) or (
         bool(second & third) and all(row[1] != row[2] for row in rows)
     )
 
 
-def _are_paired_headings(one: str, other: str) -> bool:
+def _are_paired_headings(first: str, second: str) -> bool:
     """Return whether two headings differ only in successive letters or digits, as "towna" and "townb" do."""
-    return len(one) == len(other) and [
-        ord(b) - ord(a) for a, b in zip(one, other, strict=True) if a != b
+    return len(first) == len(second) and [
+        ord(b) - ord(a) for a, b in zip(first, second, strict=True) if a != b
     ] == [1]
 
 
@@ -132,9 +134,9 @@ def find_named_columns(rows: Rows, names: Sequence[str]) -> EdgeListColumns:
     if len(set(wanted)) < len(wanted):
         raise UnreadableFile(f"columns names a column twice: {format_name_list(names)}")
     for k, (_, cells) in enumerate(rows[:_MAX_HEADER_SEARCH_ROWS]):
-        heads = [normalise_name(cell) for cell in cells]
-        if all(heads.count(name) == 1 for name in wanted):
-            a, b, *capacity = map(heads.index, wanted)
+        headings = [normalise_name(cell) for cell in cells]
+        if all(headings.count(name) == 1 for name in wanted):
+            a, b, *capacity = map(headings.index, wanted)
             return _columns_from_header(k, _merge_headers(rows, k, a, b), a, b, *capacity)
     raise UnreadableFile(
         f"no header has each of {format_name_list(names)} once; "
@@ -148,16 +150,16 @@ def _merge_headers(rows: Rows, row: int, a: int, b: int) -> list[str]:
     If the row ``row`` names no capacity column, take that name from the other row, as in "Capacity" above
     "MW".
     """
-    heads = [normalise_column_name(cell) for cell in rows[row][1]]
-    if any(map(_CAPACITY_HEADER_PATTERN.fullmatch, heads)):
-        return heads
+    headings = [normalise_column_name(cell) for cell in rows[row][1]]
+    if any(map(_CAPACITY_HEADER_PATTERN.fullmatch, headings)):
+        return headings
     above = rows[row - 1][1] if row else []
     below = rows[row + 1][1] if _has_subheader(rows, row, a, b) else []
-    for k, head in enumerate(heads):
+    for k, heading in enumerate(headings):
         upper, lower = (normalise_column_name(_cell_or_empty(cells, k) or "") for cells in (above, below))
-        if k not in (a, b) and (k or head):
-            heads[k] = next(filter(_CAPACITY_HEADER_PATTERN.fullmatch, (upper + head, lower)), head)
-    return heads
+        if k not in (a, b) and (k or heading):
+            headings[k] = next(filter(_CAPACITY_HEADER_PATTERN.fullmatch, (upper + heading, lower)), heading)
+    return headings
 
 
 def _has_subheader(rows: Rows, row: int, a: int, b: int) -> bool:
@@ -176,15 +178,15 @@ def _has_subheader(rows: Rows, row: int, a: int, b: int) -> bool:
 
 
 def _columns_from_header(
-    row: int, heads: Sequence[str], a: int, b: int, capacity: int | None = None
+    row: int, headings: Sequence[str], a: int, b: int, capacity: int | None = None
 ) -> EdgeListColumns:
     if capacity is None:
-        found = [k for k, head in enumerate(heads) if _CAPACITY_HEADER_PATTERN.fullmatch(head)]
-        capacity = min(found, key=lambda k: (not heads[k].startswith("c"), heads[k]), default=None)
+        candidates = [k for k, heading in enumerate(headings) if _CAPACITY_HEADER_PATTERN.fullmatch(heading)]
+        capacity = min(candidates, key=lambda k: (not headings[k].startswith("c"), headings[k]), default=None)
         for k in (a, b, capacity):
-            if k is not None and heads.count(heads[k]) > 1:
-                raise UnreadableFile(f"the header has the column {heads[k]!r} twice")
-    return EdgeListColumns(row, a, b, capacity, heads.index("type") if "type" in heads else None)
+            if k is not None and headings.count(headings[k]) > 1:
+                raise UnreadableFile(f"the header has the column {headings[k]!r} twice")
+    return EdgeListColumns(row, a, b, capacity, headings.index("type") if "type" in headings else None)
 
 
 def _is_header(cells: Sequence[str], below: Sequence[Sequence[str]]) -> bool:
@@ -213,16 +215,16 @@ def read_edges(rows: Rows, columns: EdgeListColumns) -> GraphData:
     Raises:
         UnreadableFile: if a row below a header has only one endpoint, naming the line.
     """
-    sheet = GraphData()
-    alone: dict[str, int] = {}
+    graph = GraphData()
+    lone_nodes: dict[str, int] = {}
     line_with_text = 0
     line_with_fourth_cell = 0
-    for k, cells in _select_data_rows(rows, columns, sheet.notes):
+    for k, cells in _select_data_rows(rows, columns, graph.notes):
         a, b = (_cell_or_empty(cells, column) or "" for column in (columns.a, columns.b))
         if not a or not b:
             if columns.row >= 0:
                 raise UnreadableFile(f"line {k}: an edge of {a or b!r} that has no other end")
-            alone.setdefault(a or b, k)
+            lone_nodes.setdefault(a or b, k)
             continue
         capacity = _cell_or_empty(cells, columns.capacity)
         if columns.row < 0 and capacity is not None:
@@ -233,32 +235,32 @@ def read_edges(rows: Rows, columns: EdgeListColumns) -> GraphData:
             elif len(cells) > 3:
                 line_with_fourth_cell = line_with_fourth_cell or k
         kind = (_cell_or_empty(cells, columns.kind) or "").casefold()
-        sheet.links.append(FileEdge(a, b, capacity, {"directed": True, "undirected": False}.get(kind), k))
-    _merge_float_ids(sheet)
+        graph.links.append(FileEdge(a, b, capacity, {"directed": True, "undirected": False}.get(kind), k))
+    _merge_float_ids(graph)
     if line_with_text:
-        sheet.notes.append(f"text after the first two names is ignored, first in line {line_with_text}")
+        graph.notes.append(f"text after the first two names is ignored, first in line {line_with_text}")
     if line_with_fourth_cell:
         note = f"columns after the third are ignored, first in line {line_with_fourth_cell}"
-        sheet.capacity_notes.append(note)
-    if alone:
-        _add_lone_nodes(sheet, alone)
-    return sheet
+        graph.capacity_notes.append(note)
+    if lone_nodes:
+        _add_lone_nodes(graph, lone_nodes)
+    return graph
 
 
 def _find_capacity_attribute(cells: Sequence[str]) -> str | None:
     """Return the capacity in the dict of edge attributes that networkx writes after the two nodes."""
-    stated = _CAPACITY.search(" ".join(cells))
-    return stated[1].split(" ")[0] if stated else None
+    match = _CAPACITY.search(" ".join(cells))
+    return match[1].split(" ")[0] if match else None
 
 
-def _add_lone_nodes(sheet: GraphData, lines: dict[str, int]) -> None:
+def _add_lone_nodes(graph: GraphData, lines: dict[str, int]) -> None:
     """Add the nodes that stand alone in a line. Note those that also have edges, as an end may be missing."""
-    sheet.validate_endpoints()
+    graph.validate_endpoints()
     for node, line in lines.items():
-        if node in sheet.nodes:
-            sheet.notes.append(f"line {line}: {node!r} has no other end, and edges in other lines")
+        if node in graph.nodes:
+            graph.notes.append(f"line {line}: {node!r} has no other end, and edges in other lines")
         else:
-            sheet.add_node(node)
+            graph.add_node(node)
 
 
 def _select_data_rows(rows: Rows, columns: EdgeListColumns, notes: list[str]) -> Rows:
@@ -328,14 +330,14 @@ def select_edges_in_service(
         UnreadableFile: if a cell is neither true nor false, or no edge is in service.
     """
     kept, dropped = [], []
-    for k, (place, cell, _) in enumerate(edges):
+    for k, (location, cell, _) in enumerate(edges):
         state = _IN_SERVICE.get("" if cell is None else str(cell).casefold())
         if state is None:
-            raise UnreadableFile(f"{place}: in_service is {cell!r}; write true or false")
+            raise UnreadableFile(f"{location}: in_service is {cell!r}; write true or false")
         if state:
             kept.append(k)
         else:
-            dropped.append(place)
+            dropped.append(location)
     if dropped:
         if not kept:
             raise UnreadableFile("in_service is false in every row")
@@ -348,15 +350,17 @@ def select_edges_in_service(
     return kept
 
 
-def _merge_float_ids(sheet: GraphData) -> None:
+def _merge_float_ids(graph: GraphData) -> None:
     """Rename nodes such as "2.0" to "2" if the file's other node names are all integers. Such a mix arises
     when pandas has converted one endpoint column to floats.
     """
-    names = {end for link in sheet.links for end in link[:2]}
-    whole = {name: match[1] for name in names if (match := _FLOAT_ID.fullmatch(name))}
-    if whole and (rest := names - whole.keys()) and all(map(str.isdecimal, rest)):
-        sheet.links = [e._replace(a=whole.get(e.a, e.a), b=whole.get(e.b, e.b)) for e in sheet.links]
-        sheet.notes.append(f"node names such as {min(whole)} are read as whole numbers")
+    names = {end for link in graph.links for end in link[:2]}
+    integer_names = {name: match[1] for name in names if (match := _FLOAT_ID.fullmatch(name))}
+    if integer_names and (rest := names - integer_names.keys()) and all(map(str.isdecimal, rest)):
+        graph.links = [
+            e._replace(a=integer_names.get(e.a, e.a), b=integer_names.get(e.b, e.b)) for e in graph.links
+        ]
+        graph.notes.append(f"node names such as {min(integer_names)} are read as whole numbers")
 
 
 def _cell_or_empty(cells: Sequence[str], column: int | None) -> str | None:

@@ -28,20 +28,20 @@ def read_gml(text: str) -> GraphData:
         raise UnreadableFile("no graph [ ... ] in it")
     if len(graphs) > 1:
         raise UnreadableFile(f"{len(graphs)} graphs in it, not one")
-    graph, groups = graphs[0], set[str]()
-    sheet = GraphData(directed=_optional_value(graph, "directed") == "1", by_label=True)
-    for node in graph.get("node", []):
+    block, groups = graphs[0], set[str]()
+    graph = GraphData(directed=_optional_value(block, "directed") == "1", by_label=True)
+    for node in block.get("node", []):
         name = _required_value(node, "id", "a node")
-        sheet.add_node(name, _optional_value(node, "label"))
+        graph.add_node(name, _optional_value(node, "label"))
         if _optional_value(node, "isGroup") == "1":
             groups.add(name)
-    for edge in graph.get("edge", []):
+    for edge in block.get("edge", []):
         a, b = _required_value(edge, "source", "an edge"), _required_value(edge, "target", "an edge")
-        sheet.links.append(FileEdge(a, b, _optional_value(edge, "capacity")))
-    if not sheet.nodes and sheet.links:
+        graph.links.append(FileEdge(a, b, _optional_value(edge, "capacity")))
+    if not graph.nodes and graph.links:
         raise UnreadableFile("it has edges and no nodes")
-    sheet.remove_group_nodes(groups)
-    return sheet
+    graph.remove_group_nodes(groups)
+    return graph
 
 
 def _parse_blocks(text: str) -> GmlBlock:
@@ -101,8 +101,8 @@ def _optional_value(table: object, key: str) -> str | None:
     return next((value for value in reversed(values) if isinstance(value, str)), None)
 
 
-def _required_value(table: object, key: str, what: str) -> str:
+def _required_value(table: object, key: str, element: str) -> str:
     value = _optional_value(table, key)
     if value is None:
-        raise UnreadableFile(f"{what} without {key}")
+        raise UnreadableFile(f"{element} without {key}")
     return value

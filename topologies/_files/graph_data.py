@@ -101,18 +101,18 @@ class GraphData:
         ends = ((link.a, link.b) for link in self.links)
         for a, b in (*ends, *((demand.source, demand.target) for demand in self.demands.values())):
             if a not in self.nodes or b not in self.nodes:
-                stranger = b if a in self.nodes else a
-                raise UnreadableFile(f"the edge {a} -- {b} ends at {stranger!r}, which is not a node")
+                unknown = b if a in self.nodes else a
+                raise UnreadableFile(f"the edge {a} -- {b} ends at {unknown!r}, which is not a node")
 
     def remove_group_nodes(self, groups: set[str]) -> None:
         """Remove the nodes that the graph file uses only to group other nodes. These are the nodes in
         ``groups`` that have no edges.
         """
         touched = {end for link in self.links for end in (link.a, link.b)}
-        if idle := [node for node in self.nodes if node in groups and node not in touched]:
-            for node in idle:
+        if isolated := [node for node in self.nodes if node in groups and node not in touched]:
+            for node in isolated:
                 del self.nodes[node]
-            self.notes.append(f"{format_count(len(idle), 'group')} that no edge touches left out")
+            self.notes.append(f"{format_count(len(isolated), 'group')} that no edge touches left out")
 
 
 def format_count(n: int, what: str) -> str:

@@ -68,15 +68,15 @@ def read_graph_table(
     if columns.row < 0 and form is None:
         form = _detect_headerless_form(rows)
     if form == "adjacency":
-        sheet = _read_adjacency_list(rows)
+        graph = _read_adjacency_list(rows)
     elif form == "matrix":
-        sheet = read_adjacency_matrix(rows)
+        graph = read_adjacency_matrix(rows)
     else:
-        sheet = read_edges(rows, columns)
-    sheet.separator = separator
+        graph = read_edges(rows, columns)
+    graph.separator = separator
     if separator not in (" ", "\t", ","):
-        sheet.notes.append(f"its cells are separated by {SEPARATOR_NAMES.get(separator, separator)}")
-    return sheet
+        graph.notes.append(f"its cells are separated by {SEPARATOR_NAMES.get(separator, separator)}")
+    return graph
 
 
 def _is_too_dense(text: str) -> bool:
@@ -94,14 +94,14 @@ def _read_arrows(rows: Rows, separator: str) -> GraphData:
     """Read an edge list with lines such as ``a -- b``, or ``a -> b 10`` for a directed edge of
     capacity 10.
     """
-    sheet = GraphData(separator=separator)
+    graph = GraphData(separator=separator)
     if any(_ARROWS[cells[1]] for _, cells in rows):
-        sheet.directed = False  # lines without an arrow head go both ways
+        graph.directed = False  # lines without an arrow head go both ways
     for line, (a, arrow, b, *rest) in rows:
         if not a or not b.rstrip(";") or len(rest) > 1 or not all(map(NUMBER_PATTERN.match, rest)):
             raise UnreadableFile(f"line {line}: not of the form NAME {arrow} NAME [CAPACITY]")
-        sheet.links.append(FileEdge(a, b.rstrip(";"), rest[0] if rest else None, _ARROWS[arrow], line))
-    return sheet
+        graph.links.append(FileEdge(a, b.rstrip(";"), rest[0] if rest else None, _ARROWS[arrow], line))
+    return graph
 
 
 def _detect_headerless_form(rows: Rows) -> Form:
@@ -143,14 +143,14 @@ def _are_mutual_neighbours(rows: Sequence[Sequence[str]]) -> bool:
 
 def _read_adjacency_list(rows: Rows) -> GraphData:
     """Read an adjacency list, in which each row holds a node and its neighbours."""
-    sheet, nodes = GraphData(both_named=True), dict[str, None]()
+    graph, nodes = GraphData(both_named=True), dict[str, None]()
     for k, cells in rows:
         names = [cell for cell in cells if cell]
         nodes.update(dict.fromkeys(names))
-        sheet.links += [FileEdge(names[0], other, None, None, k) for other in names[1:]]
+        graph.links += [FileEdge(names[0], other, None, None, k) for other in names[1:]]
     for node in nodes:
-        sheet.add_node(node)
-    return sheet
+        graph.add_node(node)
+    return graph
 
 
 _MAX_EXTRA_MATRIX_ROWS = 20  # extra rows allowed in a matrix, for titles, totals and remarks
@@ -168,27 +168,27 @@ def read_adjacency_matrix(rows: Rows) -> GraphData:
     Raises:
         UnreadableFile: if rows and columns do not match, or a cell is not a number, naming the line.
     """
-    head = _find_matrix_header(rows)
-    if head is None:
+    header_row = _find_matrix_header(rows)
+    if header_row is None:
         names = [str(k) for k in range(1, len(rows) + 1)]
         columns, body = names, [(k, name, cells) for name, (k, cells) in zip(names, rows, strict=True)]
     else:
-        line, (_, *columns) = rows[head]
+        line, (_, *columns) = rows[header_row]
         while columns and not columns[-1]:
             columns.pop()
-        body = [(k, cells[0], cells[1:]) for k, cells in rows[head + 1 :]]
+        body = [(k, cells[0], cells[1:]) for k, cells in rows[header_row + 1 :]]
         names = [name for _, name, _ in body]
         if "" in names:
             raise UnreadableFile(f"line {body[names.index('')][0]}: a row of a matrix without a name")
-        if strangers := sorted(set(names) ^ set(columns)):
+        if unmatched := sorted(set(names) ^ set(columns)):
             raise UnreadableFile(
-                f"line {line}: {strangers[0]!r} is not both a row and a column of the matrix"
+                f"line {line}: {unmatched[0]!r} is not both a row and a column of the matrix"
             )
-    sheet = GraphData()
+    graph = GraphData()
     for name in names:
-        sheet.add_node(name)
+        graph.add_node(name)
     for k, a, cells in body:
-        if len(sheet.links) > MAX_EDGES:
+        if len(graph.links) > MAX_EDGES:
             raise UnreadableFile(f"more than {MAX_EDGES} edges")
         if any(cells[len(columns) :]):
             raise UnreadableFile(f"line {k}: {len(cells)} columns, and {len(names)} rows")
@@ -196,10 +196,10 @@ def read_adjacency_matrix(rows: Rows) -> GraphData:
             if cell not in _MATRIX_MARKS and not NUMBER_PATTERN.match(cell):
                 raise UnreadableFile(f"line {k}: {cell!r} between {a!r} and {b!r} is not a number")
             if _is_nonzero_cell(cell):
-                sheet.links.append(FileEdge(a, b, cell, None, k))
-    sheet.both_named = has_all_reverse_edges(sheet.links)
-    sheet.directed = not sheet.both_named
-    return sheet
+                graph.links.append(FileEdge(a, b, cell, None, k))
+    graph.both_named = has_all_reverse_edges(graph.links)
+    graph.directed = not graph.both_named
+    return graph
 
 
 def _find_matrix_header(rows: Rows) -> int | None:
@@ -243,8 +243,8 @@ def _is_headerless_matrix(rows: Rows) -> bool:
         return False
     square = [cells for _, cells in rows]
     symmetric = all(square[i][j] == square[j][i] for i in range(n) for j in range(i))
-    small = all(cell in ("0", "1") for cells in square for cell in cells)
-    return (symmetric or small) and not any(_is_nonzero_cell(square[i][i]) for i in range(n))
+    is_binary = all(cell in ("0", "1") for cells in square for cell in cells)
+    return (symmetric or is_binary) and not any(_is_nonzero_cell(square[i][i]) for i in range(n))
 
 
 def _is_nonzero_cell(cell: str) -> bool:

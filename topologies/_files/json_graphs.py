@@ -47,19 +47,19 @@ def _read_node_link(data: Mapping[str, object], directed: bool | None) -> GraphD
     if not isinstance(nodes, list) or not isinstance(links, list):
         missing = "nodes" if not isinstance(nodes, list) else "links or edges"
         raise UnreadableFile(f"no list of {missing} in it")
-    sheet = GraphData(directed=directed)
+    graph = GraphData(directed=directed)
     for k, node in enumerate(nodes):
-        given = node if isinstance(node, dict) else {"id": node}
-        key = next((key for key in ("id", "name") if key in given), None)
-        sheet.add_node(str(k) if key is None else _scalar_to_text(given[key]), _node_label(given))
+        fields = node if isinstance(node, dict) else {"id": node}
+        key = next((key for key in ("id", "name") if key in fields), None)
+        graph.add_node(str(k) if key is None else _scalar_to_text(fields[key]), _node_label(fields))
     ends = [(_read_endpoint(link, "source", 0), _read_endpoint(link, "target", 1)) for link in links]
-    ends = _replace_indices_with_names(ends, list(sheet.nodes))
+    ends = _replace_indices_with_names(ends, list(graph.nodes))
     for link, (a, b) in zip(links, ends, strict=True):
-        if a not in sheet.nodes or b not in sheet.nodes:
-            stranger = a if a not in sheet.nodes else b
-            raise UnreadableFile(f"edge {(a, b)} ends at {stranger!r}, which is not a node")
-        sheet.links.append(FileEdge(a, b, _link_capacity(link)))
-    return sheet
+        if a not in graph.nodes or b not in graph.nodes:
+            unknown = a if a not in graph.nodes else b
+            raise UnreadableFile(f"edge {(a, b)} ends at {unknown!r}, which is not a node")
+        graph.links.append(FileEdge(a, b, _link_capacity(link)))
+    return graph
 
 
 def _replace_indices_with_names(ends: list[tuple[str, str]], nodes: list[str]) -> list[tuple[str, str]]:
@@ -84,16 +84,16 @@ def _read_adjacency(data: Mapping[str, object], directed: bool | None) -> GraphD
     nodes, rows = data.get("nodes"), data["adjacency"]
     if not isinstance(nodes, list) or not isinstance(rows, list) or len(nodes) != len(rows):
         raise UnreadableFile("adjacency is not as long as the list of nodes")
-    sheet = GraphData(directed=directed, both_named=not directed)
+    graph = GraphData(directed=directed, both_named=not directed)
     for node in nodes:
-        sheet.add_node(_scalar_to_text(_required_value(node, "id")), _node_label(node))
-    for a, row in zip(sheet.nodes, rows, strict=True):
+        graph.add_node(_scalar_to_text(_required_value(node, "id")), _node_label(node))
+    for a, row in zip(graph.nodes, rows, strict=True):
         if not isinstance(row, list):
             raise UnreadableFile(f"the neighbours of {a!r} are not a list")
-        sheet.links += [
+        graph.links += [
             FileEdge(a, _scalar_to_text(_required_value(other, "id")), _link_capacity(other)) for other in row
         ]
-    return sheet
+    return graph
 
 
 def _read_cytoscape(elements: object, directed: bool | None) -> GraphData:
@@ -102,39 +102,39 @@ def _read_cytoscape(elements: object, directed: bool | None) -> GraphData:
         elements = [*nodes, *edges] if isinstance(nodes, list) and isinstance(edges, list) else None
     if not isinstance(elements, list):
         raise UnreadableFile("elements are neither a list nor a table of nodes and edges")
-    sheet, groups = GraphData(directed=directed), set[str]()
+    graph, groups = GraphData(directed=directed), set[str]()
     for element in elements:
         data = _required_value(element, "data")
         if isinstance(data, dict) and "source" in data:
             ends = _scalar_to_text(data["source"]), _scalar_to_text(_required_value(data, "target"))
-            sheet.links.append(FileEdge(*ends, _link_capacity(data)))
+            graph.links.append(FileEdge(*ends, _link_capacity(data)))
         else:
-            sheet.add_node(_scalar_to_text(_required_value(data, "id")), _node_label(data))
+            graph.add_node(_scalar_to_text(_required_value(data, "id")), _node_label(data))
             if data.get("parent") is not None:
                 groups.add(_scalar_to_text(data["parent"]))
-    sheet.remove_group_nodes(groups)
-    return sheet
+    graph.remove_group_nodes(groups)
+    return graph
 
 
 def _read_tree(data: Mapping[str, object]) -> GraphData:
     """Read a tree from nested JSON objects that list their ``children``. Nodes without ids, as in d3
     hierarchies, are numbered.
     """
-    sheet = GraphData(directed=False)
+    graph = GraphData(directed=False)
     waiting: list[tuple[str | None, Mapping[str, Any]]] = [(None, data)]
     while waiting:
         parent, node = waiting.pop()
         name = (
-            _scalar_to_text(node["id"]) if isinstance(node, dict) and "id" in node else str(len(sheet.nodes))
+            _scalar_to_text(node["id"]) if isinstance(node, dict) and "id" in node else str(len(graph.nodes))
         )
-        sheet.add_node(name, _node_label(node))
+        graph.add_node(name, _node_label(node))
         if parent is not None:
-            sheet.links.append(FileEdge(parent, name))
+            graph.links.append(FileEdge(parent, name))
         children = node.get("children") or []
         if not isinstance(children, list) or not all(isinstance(child, dict) for child in children):
             raise UnreadableFile(f"the children of {name!r} are not a list of objects")
         waiting += [(name, child) for child in reversed(children)]
-    return sheet
+    return graph
 
 
 def _required_value(table: Any, key: str) -> Any:

@@ -41,16 +41,16 @@ def read_matrix_market(text: str) -> GraphData:
         raise UnreadableFile(
             f"line {size_line}: the file declares {declared} entries but contains {len(entries)}"
         )
-    half = symmetry != "general"
+    is_triangular = symmetry != "general"
     if layout == "array":
-        places = _column_major_positions(n, half, symmetry == "skew-symmetric")
-        entries = [(k, [*place, *words]) for place, (k, words) in zip(places, entries, strict=False)]
-    sheet = GraphData(nodes=dict.fromkeys(map(str, range(1, n + 1))))
+        positions = _column_major_positions(n, is_triangular, symmetry == "skew-symmetric")
+        entries = [(k, [*position, *words]) for position, (k, words) in zip(positions, entries, strict=False)]
+    graph = GraphData(nodes=dict.fromkeys(map(str, range(1, n + 1))))
     for k, words in entries:
-        _add_entry(sheet, k, words)
-    sheet.both_named = not half and has_all_reverse_edges(sheet.links)
-    sheet.directed = not half and not sheet.both_named
-    return sheet
+        _add_entry(graph, k, words)
+    graph.both_named = not is_triangular and has_all_reverse_edges(graph.links)
+    graph.directed = not is_triangular and not graph.both_named
+    return graph
 
 
 def _read_banner(line: str) -> tuple[str, str]:
@@ -82,16 +82,16 @@ def _count_array_entries(n: int, symmetry: str) -> int:
     return n * (n - 1) // 2 if symmetry == "skew-symmetric" else n * (n + 1) // 2
 
 
-def _add_entry(sheet: GraphData, line: int, words: list[str]) -> None:
+def _add_entry(graph: GraphData, line: int, words: list[str]) -> None:
     """Add the edge of an entry, unless its value is zero."""
-    if len(words) < 2 or words[0] not in sheet.nodes or words[1] not in sheet.nodes:
+    if len(words) < 2 or words[0] not in graph.nodes or words[1] not in graph.nodes:
         raise UnreadableFile(f"line {line}: {' '.join(words)[:40]!r} is not an entry of this matrix")
     a, b, *values = words
     if not values or any(value.strip("+-0.eE") for value in values):
-        sheet.links.append(FileEdge(a, b, values[0] if values else None, None, line))
+        graph.links.append(FileEdge(a, b, values[0] if values else None, None, line))
 
 
-def _column_major_positions(n: int, half: bool, skew: bool) -> Iterator[tuple[str, str]]:
+def _column_major_positions(n: int, is_triangular: bool, skew: bool) -> Iterator[tuple[str, str]]:
     for j in range(1, n + 1):
-        for i in range(j + skew if half else 1, n + 1):
+        for i in range(j + skew if is_triangular else 1, n + 1):
             yield str(i), str(j)

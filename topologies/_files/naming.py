@@ -39,14 +39,14 @@ def unique_node_names(sheet: GraphData, names: Names | None) -> dict[str, str]:
     """
     if names == "ids" or (names is None and not sheet.by_label):
         return {node: node for node in sheet.nodes}
-    called = {node: label or node for node, label in sheet.nodes.items()}
-    times = Counter(called.values())
-    called = {node: name if times[name] == 1 else f"{name} {node}" for node, name in called.items()}
+    name_of = {node: label or node for node, label in sheet.nodes.items()}
+    counts = Counter(name_of.values())
+    name_of = {node: name if counts[name] == 1 else f"{name} {node}" for node, name in name_of.items()}
     # Nodes that share a label have had their ids appended. If names still collide, name all nodes by their
     # ids alone.
-    if len(set(called.values())) < len(called):
+    if len(set(name_of.values())) < len(name_of):
         return {node: node for node in sheet.nodes}
-    return called
+    return name_of
 
 
 def assign_agent_ids(names: Iterable[str]) -> dict[str, str]:
@@ -55,23 +55,23 @@ def assign_agent_ids(names: Iterable[str]) -> dict[str, str]:
     Valid names are unchanged. In other names, accents are removed and invalid characters become ``_``. A
     collision gets a numeric suffix.
     """
-    every = list(names)
-    taken = {name for name in every if LEVEL.match(name)}
+    all_names = list(names)
+    taken = {name for name in all_names if LEVEL.match(name)}
     ids, numbers = dict[str, str](), Counter[str]()
-    for k, name in enumerate(every, 1):
+    for k, name in enumerate(all_names, 1):
         if name in taken and LEVEL.match(name):
             ids[name] = name
             continue
-        plain = unicodedata.normalize("NFKD", name.translate(ASCII_REPLACEMENTS))
-        plain = "".join(c for c in plain if not unicodedata.combining(c))
-        stem = _INVALID_ID_CHARS.sub("_", plain).strip("_")[:_MAX_ID_LENGTH] or f"node-{k}"
-        made = stem
-        while made in taken:
+        unaccented = unicodedata.normalize("NFKD", name.translate(ASCII_REPLACEMENTS))
+        unaccented = "".join(c for c in unaccented if not unicodedata.combining(c))
+        stem = _INVALID_ID_CHARS.sub("_", unaccented).strip("_")[:_MAX_ID_LENGTH] or f"node-{k}"
+        agent_id = stem
+        while agent_id in taken:
             numbers[stem] += 1
             number = f"-{numbers[stem] + 1}"
-            made = f"{stem[: _MAX_ID_LENGTH - len(number)]}{number}"
-        taken.add(made)
-        ids[name] = made
+            agent_id = f"{stem[: _MAX_ID_LENGTH - len(number)]}{number}"
+        taken.add(agent_id)
+        ids[name] = agent_id
     return ids
 
 
@@ -95,19 +95,19 @@ def group_edges_by_pair(sheet: GraphData, directed: bool | None) -> tuple[Pairs,
     pairs: Pairs = {}
     loops = 0
     parallel = 0
-    both = 0
+    bidirectional = 0
     for link in sheet.links:
         a, b = link.a, link.b
         if a == b:
             loops += 1
             continue
         if not one_way:
-            before = pairs.setdefault((b, a) if (b, a) in pairs else (a, b), [])
-            if any((other.a, other.b) == (a, b) for other in before):
+            earlier_edges = pairs.setdefault((b, a) if (b, a) in pairs else (a, b), [])
+            if any((other.a, other.b) == (a, b) for other in earlier_edges):
                 parallel += 1
-            elif before:
-                both += 1
-            before.append(link)
+            elif earlier_edges:
+                bidirectional += 1
+            earlier_edges.append(link)
             continue
         pairs.setdefault((a, b), []).append(link)
         parallel += len(pairs[a, b]) > 1
@@ -117,12 +117,12 @@ def group_edges_by_pair(sheet: GraphData, directed: bool | None) -> tuple[Pairs,
     notes = []
     if parallel:
         notes.append(f"{format_count(parallel, 'parallel edge')} merged with the first one")
-    if both and not sheet.both_named and not sheet.directed:
-        notes.append(f"{format_count(both, 'edge')} given in both directions taken as one")
+    if bidirectional and not sheet.both_named and not sheet.directed:
+        notes.append(f"{format_count(bidirectional, 'edge')} given in both directions taken as one")
     if loops:
         notes.append(f"{format_count(loops, 'self-loop')} dropped")
     return pairs, one_way, notes
 
 
-def _is_directed_edge(sheet: GraphData, link: FileEdge) -> bool:
-    return bool(sheet.directed) if link.one_way is None else link.one_way
+def _is_directed_edge(graph: GraphData, link: FileEdge) -> bool:
+    return bool(graph.directed) if link.one_way is None else link.one_way

@@ -14,11 +14,11 @@ if TYPE_CHECKING:
 # This maps each decimal mark to the pattern of a number written with it. Digits may be grouped in threes, or
 # as in India (12,34,567).
 _SYNTAX = {
-    point: re.compile(
+    decimal_mark: re.compile(
         rf"[-+]?(([1-9]\d{{0,2}}([{group} ']\d{{3}})+|[1-9]\d?({group}\d\d)+{group}\d{{3}}|\d+)"
-        rf"([{point}]\d*)?|[{point}]\d+)([eE][-+]?\d+)?"
+        rf"([{decimal_mark}]\d*)?|[{decimal_mark}]\d+)([eE][-+]?\d+)?"
     )
-    for point, group in ((".", ","), (",", r"\."))
+    for decimal_mark, group in ((".", ","), (",", r"\."))
 }
 _TYPOGRAPHY = str.maketrans("\u2212\u2013\u2019\xa0\u202f\u2009\uff0e\uff0c\uff0d", "--'   .,-")
 
@@ -35,7 +35,7 @@ def possible_decimal_marks(text: str) -> str:
     The result is "." or "," if only one works, ".," if both work, and "" if the text is not a number.
     """
     text = _normalise_typography(text)
-    return "".join(point for point, syntax in _SYNTAX.items() if syntax.fullmatch(text))
+    return "".join(decimal_mark for decimal_mark, syntax in _SYNTAX.items() if syntax.fullmatch(text))
 
 
 def detect_table_decimal_mark(cells: Iterable[tuple[str, str]], separator: str = "") -> str:
@@ -48,14 +48,14 @@ def detect_table_decimal_mark(cells: Iterable[tuple[str, str]], separator: str =
         UnreadableFile: naming the cells that contradict each other, or the first ambiguous one.
     """
     first: dict[str, str] = {}
-    for place, text in cells:
+    for location, text in cells:
         if "," in text or "." in text:
             marks = possible_decimal_marks(text)
             if marks == "," and "(" in text and "." not in text and separator != ";":
                 # Text such as "(10,12)" may be a pair of integers, so allow either decimal mark.
                 marks = ".,"
             if len(marks) == 1 or "," in text or separator == ";":
-                first.setdefault(marks, f"{text} ({place})" if place else text)
+                first.setdefault(marks, f"{text} ({location})" if location else text)
     if "." in first and "," in first:
         raise UnreadableFile(f"{first['.']} and {first[',']} have different decimal marks")
     if ".," in first and not first.keys() & {".", ","}:
@@ -78,9 +78,9 @@ def parse_number(text: str, point: str) -> float:
     Raises:
         ValueError: if the text is not a finite number with that mark.
     """
-    plain = _normalise_typography(text)
-    if _SYNTAX[point].fullmatch(plain):
-        value = float(re.sub("[, ']" if point == "." else "[. ']", "", plain).replace(",", "."))
+    normalised = _normalise_typography(text)
+    if _SYNTAX[point].fullmatch(normalised):
+        value = float(re.sub("[, ']" if point == "." else "[. ']", "", normalised).replace(",", "."))
         if math.isfinite(value):
             return value
     raise ValueError(text)

@@ -24,36 +24,36 @@ def read_pajek(text: str) -> GraphData:
     Raises:
         UnreadableFile: naming the line.
     """
-    sheet = GraphData(by_label=True)
+    graph = GraphData(by_label=True)
     for section, head, line, rows in _split_sections(text):
         match section:
             case "network" | "partition" | "vector" | "permutation":
                 continue
             case "vertices":
-                if sheet.nodes:
+                if graph.nodes:
                     raise UnreadableFile(f"line {line}: a second *Vertices; only one network is read")
-                _add_vertices(sheet, head, line, rows)
+                _add_vertices(graph, head, line, rows)
                 continue
             case "arcs" | "arcslist":
                 one_way = True
             case "edges" | "edgeslist":
                 one_way = False
             case "matrix":
-                one_way, rows = True, _add_matrix_arcs(sheet, rows, line)
+                one_way, rows = True, _add_matrix_arcs(graph, rows, line)
             case _:
                 raise UnreadableFile(f"line {line}: unsupported section *{section}")
         for k, words in rows:
             if len(words) < 2:
                 raise UnreadableFile(f"line {k}: one vertex, where an edge needs two")
             if section.endswith("list"):
-                sheet.links += [FileEdge(words[0], other, None, one_way, k) for other in words[1:]]
+                graph.links += [FileEdge(words[0], other, None, one_way, k) for other in words[1:]]
             else:
-                sheet.links.append(
+                graph.links.append(
                     FileEdge(words[0], words[1], words[2] if len(words) > 2 else None, one_way, k)
                 )
-    if not sheet.nodes:
+    if not graph.nodes:
         raise UnreadableFile("no *Vertices in it")
-    return sheet
+    return graph
 
 
 def _split_sections(text: str) -> Iterator[tuple[str, list[str], int, Lines]]:
@@ -81,7 +81,7 @@ def _split_sections(text: str) -> Iterator[tuple[str, list[str], int, Lines]]:
         yield name, head, start, rows
 
 
-def _add_vertices(sheet: GraphData, head: list[str], line: int, rows: Lines) -> None:
+def _add_vertices(graph: GraphData, head: list[str], line: int, rows: Lines) -> None:
     """Add the nodes of a Pajek ``*Vertices N`` section to the graph. Any of the N vertices that the section
     does not list are named by their numbers.
     """
@@ -93,17 +93,17 @@ def _add_vertices(sheet: GraphData, head: list[str], line: int, rows: Lines) -> 
     if len(rows) > count:
         raise UnreadableFile(f"line {line}: {len(rows)} vertices below *Vertices {count}")
     for _, words in rows:
-        sheet.add_node(words[0], words[1] if len(words) > 1 else None)
+        graph.add_node(words[0], words[1] if len(words) > 1 else None)
     for number in map(str, range(1, count + 1) if len(rows) < count else ()):
-        if number not in sheet.nodes:
-            sheet.add_node(number)
-    if len(sheet.nodes) != count:
+        if number not in graph.nodes:
+            graph.add_node(number)
+    if len(graph.nodes) != count:
         raise UnreadableFile(f"line {line}: vertices with numbers beyond *Vertices {count}")
 
 
-def _add_matrix_arcs(sheet: GraphData, rows: Lines, line: int) -> Lines:
+def _add_matrix_arcs(graph: GraphData, rows: Lines, line: int) -> Lines:
     """Convert the nonzero entries of an adjacency matrix to arcs."""
-    nodes = list(sheet.nodes)
+    nodes = list(graph.nodes)
     if len(rows) != len(nodes) or any(len(words) != len(nodes) for _, words in rows):
         raise UnreadableFile(f"line {line}: *Matrix is not {len(nodes)} x {len(nodes)}")
     return [

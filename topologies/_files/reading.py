@@ -106,19 +106,19 @@ def read_graph_file(
     Raises:
         Invalid: naming the file and the error.
     """
-    path, where = folder / name, f"{key}.file"
+    path, file_key = folder / name, f"{key}.file"
     suffix = path.suffix.lower()
     if kind is None and suffix not in READERS_BY_SUFFIX:
         expected = f"a suffix out of {', '.join(sorted(READERS_BY_SUFFIX))}, or {key}.format"
-        raise invalid(where, f"got {format_for_error(name)}", expected)
+        raise invalid(file_key, f"got {format_for_error(name)}", expected)
     if not path.is_file():
-        raise invalid(where, f"got {format_for_error(name)}; there is no file {path}", "a graph file")
-    what = f"a graph in {kind or suffix} format"
+        raise invalid(file_key, f"got {format_for_error(name)}; there is no file {path}", "a graph file")
+    expected_content = f"a graph in {kind or suffix} format"
     try:
         size = path.stat().st_size
         if size > MAX_FILE_BYTES:
-            got = f"{format_for_error(name)} has {size / 2**20:.0f} MiB"
-            raise invalid(where, got, f"{MAX_FILE_BYTES // 2**20} MiB at most")
+            problem = f"{format_for_error(name)} has {size / 2**20:.0f} MiB"
+            raise invalid(file_key, problem, f"{MAX_FILE_BYTES // 2**20} MiB at most")
         notes: list[str] = []
         text = table_loading.load_table_text(
             path, notes, encoding or _declared_xml_encoding(path.read_bytes()), worksheet
@@ -132,22 +132,24 @@ def read_graph_file(
             raise invalid(
                 f"{key}.columns", f"given for {format_for_error(name)}", "it only with a table of edges"
             )
-        sheet = graph_tables.read_graph_table(text, "edges", names=columns) if columns else reader(text)
-        sheet.notes += notes
-        if idle := [flow for flow, demand in sheet.demands.items() if not demand.value]:
-            sheet.demands = {flow: demand for flow, demand in sheet.demands.items() if demand.value}
-            sheet.capacity_notes.append(f"{format_count(len(idle), 'demand')} of 0 left out")
-        sheet.validate_endpoints()
+        graph = graph_tables.read_graph_table(text, "edges", names=columns) if columns else reader(text)
+        graph.notes += notes
+        if zero_demands := [flow for flow, demand in graph.demands.items() if not demand.value]:
+            graph.demands = {flow: demand for flow, demand in graph.demands.items() if demand.value}
+            graph.capacity_notes.append(f"{format_count(len(zero_demands), 'demand')} of 0 left out")
+        graph.validate_endpoints()
     except TextDecodingError as error:
         expected = f'UTF-8, or its encoding as {key}.encoding, such as "cp1252" or "cp1250"'
-        raise invalid(where, f"{format_for_error(name)} could not be read ({error})", expected) from None
+        raise invalid(file_key, f"{format_for_error(name)} could not be read ({error})", expected) from None
     except LookupError as error:
         raise invalid(
             f"{key}.encoding", f"got {format_for_error(encoding)}", "an encoding that Python knows"
         ) from error
     except (OSError, UnreadableFile) as error:
-        raise invalid(where, f"{format_for_error(name)} could not be read ({error})", what) from None
-    return sheet
+        raise invalid(
+            file_key, f"{format_for_error(name)} could not be read ({error})", expected_content
+        ) from None
+    return graph
 
 
 def _declared_xml_encoding(data: bytes) -> str | None:

@@ -27,10 +27,10 @@ def read_sndlib(text: str) -> GraphData:
     Raises:
         UnreadableFile: naming the line.
     """
-    sheet, section = GraphData(), ""
-    carries, depth = SndlibCapacityReader(), 0
-    for k, whole in enumerate(text.split("\n"), 1):
-        line = whole.partition("#")[0].strip()
+    graph, section = GraphData(), ""
+    capacities, depth = SndlibCapacityReader(), 0
+    for k, raw_line in enumerate(text.split("\n"), 1):
+        line = raw_line.partition("#")[0].strip()
         if not line or line.startswith("?"):
             continue
         if not section:
@@ -43,24 +43,24 @@ def read_sndlib(text: str) -> GraphData:
         elif section == "ADMISSIBLE_PATHS":
             depth += line.count("(") - line.count(")")
         elif section == "NODES":
-            sheet.add_node(line.split()[0])
+            graph.add_node(line.split()[0])
         elif section in ("LINKS", "DEMANDS"):
             # Parse one link or one traffic demand. SNDlib writes them in these formats:
             # LINKS: id ( source target ) installed cost cost cost ( {capacity cost}* )
             # DEMANDS: id ( source target ) routing unit, value, longest path
             match _WORD.findall(line):
                 case [_, "(", a, b, ")", installed, _, _, _, "(", *modules, ")"] if section == "LINKS":
-                    sheet.links.append(
-                        FileEdge(a, b, carries.link_capacity([installed], modules[::2]), None, k)
+                    graph.links.append(
+                        FileEdge(a, b, capacities.link_capacity([installed], modules[::2]), None, k)
                     )
                 case [name, "(", a, b, ")", unit, value, *_] if section == "DEMANDS":
-                    sheet.demands[name] = parse_demand(a, b, value, unit)
+                    graph.demands[name] = parse_demand(a, b, value, unit)
                 case _:
                     raise UnreadableFile(f"line {k}: {line[:40]!r} is not a valid line of {section}")
     if section:
         raise UnreadableFile(f"it ends in the middle of {section}")
-    carries.add_notice(sheet)
-    return sheet
+    capacities.add_notice(graph)
+    return graph
 
 
 def parse_demand(source: str, target: str, value: str, unit: str) -> TrafficDemand:
@@ -96,13 +96,13 @@ class SndlibCapacityReader:
             UnreadableFile: if a capacity is not a number.
         """
         try:
-            there = [capacity for capacity in installed if float(capacity) > 0]
+            positive_installed = [capacity for capacity in installed if float(capacity) > 0]
             offered = sorted((c for c in modules if float(c) > 0), key=float)
         except ValueError as error:
             raise UnreadableFile(f"a capacity is not a number: {error}") from None
-        if not there and offered:
+        if not positive_installed and offered:
             self._bought += 1
-        return next(iter([*there, *offered]), None)
+        return next(iter([*positive_installed, *offered]), None)
 
     def add_notice(self, sheet: GraphData) -> None:
         """Add a notice to the graph that says how many links have no installed capacity and were given their

@@ -56,8 +56,8 @@ def normalise_name(name: str) -> str:
     """Normalise a name for comparison, ignoring case, accents and the way in which words are separated."""
     if name.isascii() and name.isalnum():
         return name.lower()
-    plain = unicodedata.normalize("NFKD", name.translate(ASCII_REPLACEMENTS)).casefold()
-    return " ".join(re.sub("[\u0300-\u036f]", "", plain).replace("_", " ").split())
+    decomposed = unicodedata.normalize("NFKD", name.translate(ASCII_REPLACEMENTS)).casefold()
+    return " ".join(re.sub("[\u0300-\u036f]", "", decomposed).replace("_", " ").split())
 
 
 def normalise_column_name(name: str) -> str:
@@ -72,10 +72,10 @@ def index_by_normalised_name(pairs: Iterable[tuple[str, str]]) -> dict[str, str]
 
     Names are normalised by ``normalise_name``. A normalised name with several different values is omitted.
     """
-    found: dict[str, set[str]] = {}
+    values_by_name: dict[str, set[str]] = {}
     for name, value in pairs:
-        found.setdefault(normalise_name(name), set()).add(value)
-    return {name: values.pop() for name, values in found.items() if len(values) == 1}
+        values_by_name.setdefault(normalise_name(name), set()).add(value)
+    return {name: values.pop() for name, values in values_by_name.items() if len(values) == 1}
 
 
 def load_table_text(
@@ -122,7 +122,7 @@ def _convert_workbook(data: bytes, sheet: str | None, notes: list[str]) -> str:
                 openpyxl.load_workbook(io.BytesIO(data), read_only=True, data_only=only)
                 for only in (True, False)
             )
-            names = [page.title for page in values.worksheets if page.sheet_state == "visible"]
+            names = [worksheet.title for worksheet in values.worksheets if worksheet.sheet_state == "visible"]
             if sheet is not None and sheet not in values.sheetnames:
                 raise UnreadableFile(f"no sheet {format_for_error(sheet)} among {format_name_list(names)}")
             if sheet is None and len(names) > 1:
@@ -145,9 +145,9 @@ def _require_few_cells(data: bytes, sheet: str | None) -> None:
     reader.read_workbook()
     parts = (
         relation.target
-        for page, relation in reader.parser.find_sheets()
+        for worksheet, relation in reader.parser.find_sheets()
         if relation.target in reader.valid_files and "chartsheet" not in relation.Type
-        if (page.state == "visible" if sheet is None else page.name == sheet)
+        if (worksheet.state == "visible" if sheet is None else worksheet.name == sheet)
     )
     if (part := next(parts, None)) is None:
         return
@@ -257,7 +257,7 @@ def _find_row_with_heading(rows: Rows, candidates: list[int], heading: str) -> i
 
 
 def _guess_header_row(rows: Rows, candidates: list[int], first_numeric: int) -> int:
-    """Return the index of the fullest row above the numbers, for a sheet with titles above its header.
+    """Return the index of the fullest row above the numbers, for a worksheet with titles above its header.
 
     If the first candidate starts with an empty cell, it is the header of a table with an unnamed index
     column, as pandas and Doodle write it.
@@ -322,7 +322,7 @@ def _repeats_header(cells: list[str], header: list[str]) -> bool:
 
 
 def _is_row_of_units(cells: list[str], data_cells: list[str]) -> bool:
-    """Does this row lack the name that rows of data start with, like ",kW,kWh" below a sheet's header?"""
+    """Does this row lack the name that rows of data start with, like ",kW,kWh" below a table's header?"""
     return not cells[0] and bool(data_cells[0])
 
 

@@ -38,11 +38,11 @@ def decode_text(data: bytes, encoding: str | None = None) -> str:
         TextDecodingError: naming the first invalid byte.
         LookupError: if the encoding is unknown.
     """
-    mark, usual = next(
+    mark, detected = next(
         (pair for pair in _BYTE_ORDER_MARKS if data.startswith(pair[0])),
         (b"", _guess_unmarked_encoding(data)),
     )
-    used = usual if encoding is None else encoding
+    used = detected if encoding is None else encoding
     try:
         text = data[len(mark) if encoding is None else 0 :].decode(used)
     except UnicodeDecodeError as error:

@@ -73,7 +73,7 @@ def _read_graphml(events: Iterator[tuple[str, Element, list[Element]]]) -> Graph
 
     yEd marks every drawing as directed, so for its files the arrowheads decide.
     """
-    sheet = GraphData(directed=False)
+    graph = GraphData(directed=False)
     groups = set[str]()
     keys = dict[tuple[str, str], str]()
     arrows, graphs = list[bool](), 0
@@ -81,22 +81,22 @@ def _read_graphml(events: Iterator[tuple[str, Element, list[Element]]]) -> Graph
         name = _local_tag_name(element)
         if event == "start":
             if name == "graph":
-                holders = [outer for outer in path if _local_tag_name(outer) == "node"]
-                if holders:
-                    groups.add(_required_attribute(holders[-1], "id"))
+                parents = [outer for outer in path if _local_tag_name(outer) == "node"]
+                if parents:
+                    groups.add(_required_attribute(parents[-1], "id"))
                 else:
                     graphs += 1
-                    sheet.directed = element.get("edgedefault") == "directed"
+                    graph.directed = element.get("edgedefault") == "directed"
             continue
         if name == "key":
             keys[element.get("for", "all"), element.get("id", "")] = element.get("attr.name", "")
         elif name == "node":
-            sheet.add_node(_required_attribute(element, "id"), _graphml_node_label(element, keys))
+            graph.add_node(_required_attribute(element, "id"), _graphml_node_label(element, keys))
             element.clear()
         elif name == "edge":
             ends = _required_attribute(element, "source"), _required_attribute(element, "target")
-            way = {"true": True, "false": False}.get(element.get("directed", ""))
-            sheet.links.append(FileEdge(*ends, _graphml_attribute(element, keys, "capacity"), way))
+            one_way = {"true": True, "false": False}.get(element.get("directed", ""))
+            graph.links.append(FileEdge(*ends, _graphml_attribute(element, keys, "capacity"), one_way))
             arrows += [
                 any(head.get(end, "none") != "none" for end in ("source", "target"))
                 for head in element.iter()
@@ -107,11 +107,11 @@ def _read_graphml(events: Iterator[tuple[str, Element, list[Element]]]) -> Graph
             raise UnreadableFile("a hyperedge, which joins more than two nodes")
     if graphs != 1:
         raise UnreadableFile(f"{graphs or 'no'} graphs in it, not one")
-    if sheet.directed and len(arrows) == len(sheet.links) > 0 and not any(arrows):
-        sheet.directed = False
-        sheet.notes.append("its lines are drawn without arrow heads, so edges go both ways")
-    sheet.remove_group_nodes(groups)
-    return sheet
+    if graph.directed and len(arrows) == len(graph.links) > 0 and not any(arrows):
+        graph.directed = False
+        graph.notes.append("its lines are drawn without arrow heads, so edges go both ways")
+    graph.remove_group_nodes(groups)
+    return graph
 
 
 def _graphml_attribute(element: Element, keys: dict[tuple[str, str], str], wanted: str) -> str | None:
@@ -129,15 +129,17 @@ def _graphml_node_label(node: Element, keys: dict[tuple[str, str], str]) -> str 
     """Return a GraphML node's label, or None. Try its ``label`` attribute (networkx, Gephi), then ``name``
     (igraph), then a ``NodeLabel`` element (yEd).
     """
-    drawn = (part.text for part in node.iter() if _local_tag_name(part) == "NodeLabel" and part.text)
+    yed_labels = (child.text for child in node.iter() if _local_tag_name(child) == "NodeLabel" and child.text)
     return (
-        _graphml_attribute(node, keys, "label") or _graphml_attribute(node, keys, "name") or next(drawn, None)
+        _graphml_attribute(node, keys, "label")
+        or _graphml_attribute(node, keys, "name")
+        or next(yed_labels, None)
     )
 
 
 def _read_gexf(events: Iterator[tuple[str, Element, list[Element]]]) -> GraphData:
     """Read GEXF, including nested nodes. By default, nodes are named by their ids."""
-    sheet = GraphData(directed=False)
+    graph = GraphData(directed=False)
     groups = set[str]()
     counts = dict[str, str]()
     titles: dict[str, str] = {}
@@ -145,23 +147,23 @@ def _read_gexf(events: Iterator[tuple[str, Element, list[Element]]]) -> GraphDat
         name = _local_tag_name(element)
         if event == "start":
             if name == "graph":
-                sheet.directed = element.get("defaultedgetype", "undirected") == "directed"
+                graph.directed = element.get("defaultedgetype", "undirected") == "directed"
             elif name in ("nodes", "edges") and len(path) == 2 and "count" in element.attrib:
                 counts[name] = element.attrib["count"]
             elif name == "node":
-                if holders := [outer for outer in path if _local_tag_name(outer) == "node"]:
-                    groups.add(_required_attribute(holders[-1], "id"))
+                if parents := [outer for outer in path if _local_tag_name(outer) == "node"]:
+                    groups.add(_required_attribute(parents[-1], "id"))
                 if "pid" in element.attrib:
                     groups.add(element.attrib["pid"])
         elif name == "attribute" and path[-1].get("class") == "edge":
             titles[element.get("id", "")] = element.get("title", "")
         elif name == "node":
-            sheet.add_node(_required_attribute(element, "id"), element.get("label"))
+            graph.add_node(_required_attribute(element, "id"), element.get("label"))
             element.clear()
         elif name == "edge":
             ends = _required_attribute(element, "source"), _required_attribute(element, "target")
-            way = {"directed": True, "undirected": False, "mutual": False}.get(element.get("type", ""))
-            carries = next(
+            one_way = {"directed": True, "undirected": False, "mutual": False}.get(element.get("type", ""))
+            capacity = next(
                 (
                     value.get("value")
                     for value in element.iter()
@@ -170,41 +172,42 @@ def _read_gexf(events: Iterator[tuple[str, Element, list[Element]]]) -> GraphDat
                 ),
                 None,
             )
-            sheet.links.append(FileEdge(*ends, carries, way))
+            graph.links.append(FileEdge(*ends, capacity, one_way))
             element.clear()
-    for what, seen in (("nodes", len(sheet.nodes)), ("edges", len(sheet.links))):
-        if counts.get(what, str(seen)) != str(seen) and not groups:
-            sheet.notes.append(f"the file declares {counts[what]} {what} but contains {seen}")
-    sheet.remove_group_nodes(groups)
-    return sheet
+    for kind, count in (("nodes", len(graph.nodes)), ("edges", len(graph.links))):
+        if counts.get(kind, str(count)) != str(count) and not groups:
+            graph.notes.append(f"the file declares {counts[kind]} {kind} but contains {count}")
+    graph.remove_group_nodes(groups)
+    return graph
 
 
 def _read_sndlib_xml(events: Iterator[tuple[str, Element, list[Element]]]) -> GraphData:
     """Read the nodes, links and demands of an SNDlib XML file."""
-    sheet, carries = GraphData(), SndlibCapacityReader()
+    graph, capacities = GraphData(), SndlibCapacityReader()
     for event, element, _ in events:
         if event == "start":
             continue
         name = _local_tag_name(element)
-        parts = {_local_tag_name(part): (part.text or "").strip() for part in element}
+        fields = {_local_tag_name(child): (child.text or "").strip() for child in element}
         if name == "node":
-            sheet.add_node(_required_attribute(element, "id"))
+            graph.add_node(_required_attribute(element, "id"))
         elif name in ("link", "demand"):
-            missing = [part for part in ("source", "target") if not parts.get(part)]
+            missing = [child for child in ("source", "target") if not fields.get(child)]
             if missing:
                 raise UnreadableFile(f"<{name}> without {missing[0]}")
         if name == "link":
-            installed = [part.text or "" for part in element.iterfind("{*}preInstalledModule/{*}capacity")]
-            more = [
-                part.text or "" for part in element.iterfind("{*}additionalModules/{*}addModule/{*}capacity")
+            installed = [child.text or "" for child in element.iterfind("{*}preInstalledModule/{*}capacity")]
+            modules = [
+                child.text or ""
+                for child in element.iterfind("{*}additionalModules/{*}addModule/{*}capacity")
             ]
-            sheet.links.append(
-                FileEdge(parts["source"], parts["target"], carries.link_capacity(installed, more))
+            graph.links.append(
+                FileEdge(fields["source"], fields["target"], capacities.link_capacity(installed, modules))
             )
         elif name == "demand":
-            numbers = parts.get("demandValue", "1"), parts.get("routingUnit", "1")
-            sheet.demands[_required_attribute(element, "id")] = parse_demand(
-                parts["source"], parts["target"], *numbers
+            numbers = fields.get("demandValue", "1"), fields.get("routingUnit", "1")
+            graph.demands[_required_attribute(element, "id")] = parse_demand(
+                fields["source"], fields["target"], *numbers
             )
-    carries.add_notice(sheet)
-    return sheet
+    capacities.add_notice(graph)
+    return graph

@@ -18,21 +18,23 @@ _DOTS = ((0, 0), (0, 1), (0, 2), (1, 0), (1, 1), (1, 2), (0, 3), (1, 3))
 
 def replace_unencodable(text: str, encoding: str) -> str:
     """Replace the characters of ``text`` that ``encoding`` cannot represent."""
-    return "".join(sign if _can_encode(encoding, sign) else _ascii_substitute(sign) for sign in text)
+    return "".join(
+        character if _can_encode(encoding, character) else _ascii_substitute(character) for character in text
+    )
 
 
-def _can_encode(encoding: str, sign: str) -> bool:
+def _can_encode(encoding: str, character: str) -> bool:
     try:
-        sign.encode(encoding)
+        character.encode(encoding)
     except UnicodeEncodeError:
         return False
     return True
 
 
-def _ascii_substitute(sign: str) -> str:
-    if ord(sign) in _BRAILLE:
-        return _braille_to_ascii([dot for bit, dot in enumerate(_DOTS) if ord(sign) >> bit & 1])
-    return _ASCII_SUBSTITUTES.get(sign) or sign.encode("ascii", "backslashreplace").decode()
+def _ascii_substitute(character: str) -> str:
+    if ord(character) in _BRAILLE:
+        return _braille_to_ascii([dot for bit, dot in enumerate(_DOTS) if ord(character) >> bit & 1])
+    return _ASCII_SUBSTITUTES.get(character) or character.encode("ascii", "backslashreplace").decode()
 
 
 def _braille_to_ascii(dots: list[tuple[int, int]]) -> str:

@@ -90,34 +90,34 @@ def main(arguments: argparse.Namespace) -> int:
     from vicinal.runner._judge.recorded_run import load_recorded_run
     from vicinal.runner._record.stored_code import verify_archived_files
 
-    evidence = load_recorded_run(arguments.run, code=not getattr(arguments, "no_code", False))
+    recorded_run = load_recorded_run(arguments.run, code=not getattr(arguments, "no_code", False))
     verify_archived_files(arguments.run)
-    lines = run_all_checks(evidence)
+    checks = run_all_checks(recorded_run)
     if arguments.probe:
-        lines.append(asyncio.run(_run_permission_probe(evidence, arguments)))
-    found = build_check_report(
-        evidence, lines, parse_tolerances(arguments.tolerances, [line.name for line in lines])
+        checks.append(asyncio.run(_run_permission_probe(recorded_run, arguments)))
+    report = build_check_report(
+        recorded_run, checks, parse_tolerances(arguments.tolerances, [check.name for check in checks])
     )
     if arguments.json:
-        sys.stdout.write(json.dumps(found.as_dict(), allow_nan=False) + "\n")
+        sys.stdout.write(json.dumps(report.as_dict(), allow_nan=False) + "\n")
     else:
         from rich.console import Console
 
-        print_checks(found, Console(emoji=False))
-    return 1 if found.failed else 0
+        print_checks(report, Console(emoji=False))
+    return 1 if report.failed else 0
 
 
-async def _run_permission_probe(evidence: RecordedRun, arguments: argparse.Namespace) -> Line:
+async def _run_permission_probe(recorded_run: RecordedRun, arguments: argparse.Namespace) -> Line:
     from vicinal.runner._check import permission_probe
 
     if arguments.broker is None:
-        return await permission_probe.probe_embedded_broker(evidence.loaded, evidence.run)
+        return await permission_probe.probe_embedded_broker(recorded_run.loaded, recorded_run.run)
     try:
         address = parse_url(arguments.broker, ca=arguments.ca)
     except ValueError as error:
         raise UserError(str(error)) from None
     return await permission_probe.probe_running_broker(
-        evidence.loaded, address, [_read_access_file(path) for path in arguments.access]
+        recorded_run.loaded, address, [_read_access_file(path) for path in arguments.access]
     )
 
 
@@ -127,15 +127,15 @@ def _read_access_file(path: Path) -> dict[str, Any]:
     Raises:
         UserError: if the file is unreadable or is not an access file.
     """
-    told = read_json(path, "access file")
-    if not isinstance(told, dict) or not (
-        {"agents", "shared", "client", "run"} <= set(told) or "recorder" in told
+    access = read_json(path, "access file")
+    if not isinstance(access, dict) or not (
+        {"agents", "shared", "client", "run"} <= set(access) or "recorder" in access
     ):
         raise UserError(
             f"access file {path}: expected the JSON file that `vicinal compose` writes for an agent, a "
             "host or the recorder"
         )
-    return told
+    return access
 
 
 def parse_tolerances(given: Sequence[str], own: Sequence[str] = ()) -> dict[str, float]:
@@ -149,13 +149,13 @@ def parse_tolerances(given: Sequence[str], own: Sequence[str] = ()) -> dict[str,
     from vicinal.runner._check.run_checks import CHECK_ORDER, FORMER_CHECK_NAMES
 
     own = [*dict.fromkeys([*own, *(FORMER_CHECK_NAMES.get(name, name) for name in own)])]
-    names, found = (*CHECK_ORDER, *(name for name in own if name not in CHECK_ORDER)), {}
+    names, tolerances = (*CHECK_ORDER, *(name for name in own if name not in CHECK_ORDER)), {}
     for text in given:
         name, _, value = text.partition("=")
         if name not in names:
-            meant = did_you_mean(name, names)
+            hint = did_you_mean(name, names)
             raise UserError(
-                f"--tolerance {text}: no check {name!r}; expected one of {', '.join(names)}{meant}"
+                f"--tolerance {text}: no check {name!r}; expected one of {', '.join(names)}{hint}"
             )
         try:
             number = float(value)
@@ -163,8 +163,8 @@ def parse_tolerances(given: Sequence[str], own: Sequence[str] = ()) -> dict[str,
             number = math.nan
         if not 0.0 <= number < math.inf:
             raise UserError(f"--tolerance {text}: expected {name}=VALUE with a number >= 0")
-        found[name] = number
-    return found
+        tolerances[name] = number
+    return tolerances
 
 
 def print_checks(found: CheckReport, console: Console) -> None:
@@ -172,20 +172,22 @@ def print_checks(found: CheckReport, console: Console) -> None:
     from rich.table import Table
     from rich.text import Text
 
-    plain = console.options.ascii_only
+    ascii_only = console.options.ascii_only
     table = Table(box=None, pad_edge=False, padding=(0, 2, 0, 0), header_style="dim")
     for title in ("", "check", "value", "tolerance", "reason"):
         table.add_column(title, no_wrap=title not in ("reason", ""), min_width=2 if not title else None)
-    for line in found.lines:
+    for check in found.lines:
         reason = (
-            line.reason if line.flaw is None else f"{line.flaw}. {line.reason[:1].upper()}{line.reason[1:]}"
+            check.reason
+            if check.flaw is None
+            else f"{check.flaw}. {check.reason[:1].upper()}{check.reason[1:]}"
         )
         table.add_row(
-            _verdict_mark(line, plain),
-            Text(line.name),
-            Text(_format_number(line.number)),
-            Text(_format_number(line.tolerance)),
-            Text(reason if line.verdict in ("pass", "fail") else f"{line.verdict}: {reason}", style="dim"),
+            _verdict_mark(check, ascii_only),
+            Text(check.name),
+            Text(_format_number(check.number)),
+            Text(_format_number(check.tolerance)),
+            Text(reason if check.verdict in ("pass", "fail") else f"{check.verdict}: {reason}", style="dim"),
         )
     console.print(
         f"\n{found.scenario}: checks of run {found.run}", style="bold", markup=False, highlight=False
@@ -193,15 +195,17 @@ def print_checks(found: CheckReport, console: Console) -> None:
     console.print(table)
     if found.measurements:
         console.print("\nmeasurements (no tolerance applies)", style="dim")
-    for line in found.measurements:
-        console.print(Text.assemble(f"    {line.name}: {line.text}  ", (line.reason, "dim")))
-    held = sum(line.verdict == "pass" for line in found.lines)
-    rest = len(found.lines) - held - len(found.failed)
-    words = f"\n{held} checks pass, {rest} without a verdict"
-    if rest:
-        words += f" ({', '.join(line.name for line in found.lines if line.verdict not in ('pass', 'fail'))})"
-    words += f", {len(found.failed)} FAIL: {', '.join(found.failed)}" if found.failed else ""
-    console.print(words, markup=False, highlight=False)
+    for check in found.measurements:
+        console.print(Text.assemble(f"    {check.name}: {check.text}  ", (check.reason, "dim")))
+    passed = sum(check.verdict == "pass" for check in found.lines)
+    undecided = len(found.lines) - passed - len(found.failed)
+    summary = f"\n{passed} checks pass, {undecided} without a verdict"
+    if undecided:
+        summary += (
+            f" ({', '.join(check.name for check in found.lines if check.verdict not in ('pass', 'fail'))})"
+        )
+    summary += f", {len(found.failed)} FAIL: {', '.join(found.failed)}" if found.failed else ""
+    console.print(summary, markup=False, highlight=False)
 
 
 def _format_number(value: float | None) -> str:
@@ -210,14 +214,14 @@ def _format_number(value: float | None) -> str:
     return f"{value:g}" if value in (0.0, 1.0) or 0.1 <= abs(value) < 1.0 else f"{value:.2e}"
 
 
-def _verdict_mark(line: Line, plain: bool) -> Text:
+def _verdict_mark(check: Line, ascii_only: bool) -> Text:
     from rich.text import Text
 
-    match line.verdict:
+    match check.verdict:
         case "pass":
-            return Text("ok" if plain else "✓", style="green")
+            return Text("ok" if ascii_only else "✓", style="green")
         case "fail":
-            return Text("NO" if plain else "✗", style="bold red")
+            return Text("NO" if ascii_only else "✗", style="bold red")
         case "not checked":
             return Text("?", style="yellow")
     return Text("-", style="dim")

@@ -48,20 +48,20 @@ def main(arguments: argparse.Namespace, parser: Callable[[], argparse.ArgumentPa
         import shtab
     except ImportError:
         raise UserError(f"no completion: shtab is missing; {install_command('shtab')}") from None
-    whole = parser()
-    words = _completion_candidates()
-    for action in _walk_arguments(whole):
-        kind = _completion_kind(action, words)
+    main_parser = parser()
+    candidates = _completion_candidates()
+    for action in _walk_arguments(main_parser):
+        kind = _completion_kind(action, candidates)
         if kind is not None:
             action.complete = {  # type: ignore[attr-defined]
                 "file": shtab.FILE,
                 "folder": shtab.DIRECTORY,
             }.get(kind) or dict.fromkeys(SHELLS, f"_vicinal_{kind}")
     preamble: Any = {
-        "bash": _bash_functions(words),
-        "zsh": _zsh_functions(words),
+        "bash": _bash_functions(candidates),
+        "zsh": _zsh_functions(candidates),
     }  # shtab's annotations omit the dict form
-    script = shtab.complete(whole, arguments.shell, preamble=preamble)
+    script = shtab.complete(main_parser, arguments.shell, preamble=preamble)
     sys.stdout.write(script)
     return 0
 
@@ -87,10 +87,10 @@ def _completion_candidates() -> dict[str, Sequence[str]]:
     }
 
 
-def _completion_kind(action: argparse.Action, words: Mapping[str, Sequence[str]]) -> str | None:
+def _completion_kind(action: argparse.Action, candidates: Mapping[str, Sequence[str]]) -> str | None:
     """Decide what the shell should offer as completions for an argument's value.
 
-    Return ``"file"``, ``"folder"``, the key of a list of candidates in ``words``, or None if none applies.
+    Return ``"file"``, ``"folder"``, a key of ``candidates``, or None if none applies.
     """
     if action.metavar == "SCENARIO":
         return "scenario"
@@ -119,32 +119,32 @@ def _walk_arguments(parser: argparse.ArgumentParser) -> Iterator[argparse.Action
                 yield from _walk_arguments(command)
 
 
-def _bash_functions(words: Mapping[str, Sequence[str]]) -> str:
+def _bash_functions(candidates: Mapping[str, Sequence[str]]) -> str:
     """Return bash functions that complete the word $1, or the last item of a comma-separated list."""
     functions = []
-    for kind, known in words.items():
-        lines = [f'  compgen -W "{" ".join(known)}" -- "$1"']
+    for kind, names in candidates.items():
+        lines = [f'  compgen -W "{" ".join(names)}" -- "$1"']
         if kind == "scenario":
             lines += ['  compgen -f -X "!*.toml" -- "$1"', '  compgen -d -- "$1"']
         if kind == "metric":
             lines = [
                 '  local done=""',
                 '  [[ "$1" == *,* ]] && done="${1%,*},"',
-                f'  compgen -P "$done" -W "{" ".join(known)}" -- "${{1##*,}}"',
+                f'  compgen -P "$done" -W "{" ".join(names)}" -- "${{1##*,}}"',
             ]
         functions.append("\n".join([f"_vicinal_{kind}() {{", *lines, "}"]))
     return "\n".join(functions)
 
 
-def _zsh_functions(words: Mapping[str, Sequence[str]]) -> str:
+def _zsh_functions(candidates: Mapping[str, Sequence[str]]) -> str:
     functions = []
-    for kind, known in words.items():
-        line = f"  compadd -- {' '.join(known)}"
+    for kind, names in candidates.items():
+        line = f"  compadd -- {' '.join(names)}"
         if kind == "scenario":
-            line = f"  compadd -- {' '.join(known)}\n  _files -g '*.(toml|json)'"
+            line = f"  compadd -- {' '.join(names)}\n  _files -g '*.(toml|json)'"
         if kind == "metric":
-            line = f"  _values -s , {kind} {' '.join(known)}"
+            line = f"  _values -s , {kind} {' '.join(names)}"
         if kind == "key":
-            line = f"  compadd -S = -- {' '.join(known)}"
+            line = f"  compadd -S = -- {' '.join(names)}"
         functions.append(f"_vicinal_{kind}() {{\n{line}\n}}")
     return "\n".join(functions)

@@ -143,12 +143,12 @@ def write_compose_project(loaded: LoadedScenario, arguments: argparse.Namespace)
         plan = project.plan
         run = f"; run {project.run}"
         start = f"sh {shlex.quote(str(project.out / 'play.sh'))}"
-    carried = f"{len(loaded.agents)} agents in {len(plan.seats)} containers"
+    placement = f"{len(loaded.agents)} agents in {len(plan.seats)} containers"
     others = ", a broker, a recorder and a page" if arguments.page else ", a broker and a recorder"
     width = shutil.get_terminal_size((100, 24)).columns
     sys.stdout.write(
         f"{draw(loaded.graph, loaded.directed, width=width)}\n\n"
-        f"{options.out}: {carried}{others}{run}\n    {start}\n"
+        f"{options.out}: {placement}{others}{run}\n    {start}\n"
     )
     if arguments.page:
         sys.stdout.write(f"    http://127.0.0.1:{PAGE_PORT}/ shows the run live\n")

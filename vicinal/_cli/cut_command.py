@@ -49,11 +49,11 @@ def heal_links(arguments: argparse.Namespace) -> int:
     return _change_cut_links(arguments.run, arguments.agents, severed=False)
 
 
-def _change_cut_links(place: Path, agents: list[str], *, severed: bool) -> int:
+def _change_cut_links(path: Path, agents: list[str], *, severed: bool) -> int:
     if len(set(agents)) != 2 and (agents or severed):
         raise UserError(f"got {' '.join(agents) or 'no agents'}; expected two neighbouring agents")
-    is_project = (place / "compose.yaml").exists()
-    folder = place if is_project else _find_live_run(place)
+    is_project = (path / "compose.yaml").exists()
+    folder = path if is_project else _find_live_run(path)
     neighbours = _read_neighbours(folder, is_project)
     if agents:
         _require_neighbours(folder, agents, neighbours)
@@ -93,13 +93,13 @@ def _require_neighbours(folder: Path, agents: list[str], neighbours: Mapping[str
         )
 
 
-def _find_live_run(place: Path) -> Path:
+def _find_live_run(path: Path) -> Path:
     from vicinal.runner._record.run_folder import resolve_newest_run
     from vicinal.runner._show.page.scene import read_live_info
 
-    run = resolve_newest_run(place)
+    run = resolve_newest_run(path)
     if not (run / "meta.json").exists():
-        raise UserError(f"{place}: contains no run; pass the directory of an active run with --run")
+        raise UserError(f"{path}: contains no run; pass the directory of an active run with --run")
     if any((run / name).exists() for name in ("result.json", "failed.json")):
         raise UserError(f"{run}: has ended; links can be changed only in an active run")
     if read_live_info(run) is None:
@@ -107,15 +107,15 @@ def _find_live_run(place: Path) -> Path:
     return run
 
 
-def _read_neighbours(where: Path, project: bool) -> dict[str, set[str]]:
+def _read_neighbours(folder: Path, is_project: bool) -> dict[str, set[str]]:
     """Return each agent's neighbours, ignoring edge direction."""
     from vicinal.runner._deploy.compose import setup_settings
     from vicinal.topologies import load_scenario
 
-    if project and (where / setup_settings.SETUP_FILE).exists():
-        loaded, _ = setup_settings.SetupSettings.read(where).load_scenario_and_plan(where)
+    if is_project and (folder / setup_settings.SETUP_FILE).exists():
+        loaded, _ = setup_settings.SetupSettings.read(folder).load_scenario_and_plan(folder)
     else:
-        loaded = load_scenario(where / ("secrets/scenario.json" if project else "resolved.json"))
+        loaded = load_scenario(folder / ("secrets/scenario.json" if is_project else "resolved.json"))
     graph = loaded.graph
     return {i: {*graph.successors(i), *graph.predecessors(i)} for i in loaded.agents}
 
@@ -126,16 +126,17 @@ def _write_cuts_to_containers(project: Path, agents: set[str], links: link_cuts.
 
     command = ["docker", "compose", "--project-directory", str(project), "exec", "-T"]
     for service in sorted({_service_of_agent(project, agent) for agent in agents}):
-        ended = subprocess.run(
+        process = subprocess.run(
             [*command, service, "sh", "-c", f"cat > {CUTS_FILE}"],
             input=json.dumps(links).encode(),
             capture_output=True,
             check=False,
         )
-        if ended.returncode:
-            said = ended.stderr.decode(errors="replace").strip().splitlines() or ["no reason given"]
+        if process.returncode:
+            error_lines = process.stderr.decode(errors="replace").strip().splitlines() or ["no reason given"]
             raise UserError(
-                f"{service}: cannot update the container ({said[-1]}); check that the project is running"
+                f"{service}: cannot update the container ({error_lines[-1]}); "
+                "check that the project is running"
             )
 
 
@@ -145,9 +146,9 @@ def _service_of_agent(project: Path, agent: str) -> str:
 
     if (project / setup_settings.SETUP_FILE).exists():
         _, plan = setup_settings.SetupSettings.read(project).load_scenario_and_plan(project)
-        for seat in plan.seats:
-            if agent in seat.agents:
-                return seat.service
+        for host in plan.seats:
+            if agent in host.agents:
+                return host.service
     if (project / "secrets" / f"agent-{agent}.json").exists():
         return f"agent-{agent}"
     for path in (project / "secrets").glob("host-*.json"):

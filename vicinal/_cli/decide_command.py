@@ -125,8 +125,10 @@ def main(arguments: argparse.Namespace) -> int:
     run_command.add_arguments(parser)
     options = parser.parse_args(["--lockstep", "--agents"], arguments)
     # On the star of agents, a decision takes two message rounds, and the start and the end a few more.
-    known = arguments.rule != "total" and not any(text.startswith("topology") for text in arguments.overrides)
-    rounds = 2 * loaded.spec.mechanism.rounds + 10 if known else None
+    are_rounds_known = arguments.rule != "total" and not any(
+        text.startswith("topology") for text in arguments.overrides
+    )
+    rounds = 2 * loaded.spec.mechanism.rounds + 10 if are_rounds_known else None
     return run_command.run_scenario(loaded, options, total=rounds, every=_PROGRESS_SECONDS)
 
 
@@ -150,9 +152,9 @@ def build_scenario(arguments: argparse.Namespace) -> LoadedScenario:
             raise UserError(f"--{option.replace('_', '-')} does not apply to decide {decision}")
     if decision == "match" and arguments.capacity and arguments.rule != "total":
         raise UserError("--capacity does not apply to decide match, unless you give --rule total")
-    place, notes = Path(f"decide {decision}"), list[str]()
+    label, notes = Path(f"decide {decision}"), list[str]()
     try:
-        with as_scenario_errors(place, {}, {}):
+        with as_scenario_errors(label, {}, {}):
             data = plugins.load_decision_builder(decision)(arguments, notes)
         if arguments.rule == "total":
             data["mechanism"]["rule"] = "total"
@@ -161,7 +163,7 @@ def build_scenario(arguments: argparse.Namespace) -> LoadedScenario:
         if arguments.seed is not None:
             data["seed"] = arguments.seed
         origin = apply_overrides(data, arguments.overrides)
-        loaded = resolve_scenario(place, json.dumps(data, default=str), data, origin)
+        loaded = resolve_scenario(label, json.dumps(data, default=str), data, origin)
     except ScenarioError as error:
         # The error names keys of a scenario file, but the user gave command-line options. Replace each key
         # with the corresponding option.

@@ -52,7 +52,7 @@ def write_kubernetes_manifests(loaded: LoadedScenario, arguments: argparse.Names
     """Write the Kubernetes manifests and print how to start the deployment."""
     from vicinal.runner._deploy.kubernetes.project import DeployOptions, write_deployment
 
-    made = write_deployment(
+    deployment = write_deployment(
         loaded,
         DeployOptions(
             arguments.out,
@@ -67,9 +67,9 @@ def write_kubernetes_manifests(loaded: LoadedScenario, arguments: argparse.Names
         print_warning,
     )
     sys.stdout.write(
-        f"{made.out}: {len(loaded.agents)} agents in {len(made.plan.seats)} pods, a broker and a recorder; "
-        f"run {made.run}\n"
-        f"{made.describe_reserved_memory()}\n"
-        f"    sh {shlex.quote(str(made.out / 'play.sh'))}\n"
+        f"{deployment.out}: {len(loaded.agents)} agents in {len(deployment.plan.seats)} pods, "
+        f"a broker and a recorder; run {deployment.run}\n"
+        f"{deployment.describe_reserved_memory()}\n"
+        f"    sh {shlex.quote(str(deployment.out / 'play.sh'))}\n"
     )
     return 0

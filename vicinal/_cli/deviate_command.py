@@ -70,10 +70,14 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         dest="agents",
         help="the deviating agent (repeatable; default: those with most at stake, or all with --equilibrium)",
     )
-    how = parser.add_mutually_exclusive_group(required=True)
-    how.add_argument("--search", action="store_true", help="search for the most profitable false input")
-    how.add_argument("--equilibrium", action="store_true", help="find where play settles if everybody lies")
-    how.add_argument("--strategy", metavar="NAME", help="a strategy listed below, or module:Class")
+    mode_group = parser.add_mutually_exclusive_group(required=True)
+    mode_group.add_argument(
+        "--search", action="store_true", help="search for the most profitable false input"
+    )
+    mode_group.add_argument(
+        "--equilibrium", action="store_true", help="find where play settles if everybody lies"
+    )
+    mode_group.add_argument("--strategy", metavar="NAME", help="a strategy listed below, or module:Class")
     parser.add_argument(
         "--runs",
         type=int,
@@ -95,11 +99,11 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--any-sign", action="store_true", help="let --equilibrium try signs that no true input has"
     )
-    which = parser.add_mutually_exclusive_group()
-    which.add_argument(
+    size_group = parser.add_mutually_exclusive_group()
+    size_group.add_argument(
         "--size", type=float, metavar="X", help="one size of deviation to compare with honesty"
     )
-    which.add_argument("--sizes", metavar="A:B:K", help="K sizes from A to B, or a list A,B,C")
+    size_group.add_argument("--sizes", metavar="A:B:K", help="K sizes from A to B, or a list A,B,C")
     parser.add_argument(
         "--draw", type=int, default=0, metavar="S", help="seed for randomised strategies (default: 0)"
     )
@@ -134,13 +138,13 @@ class StrategyHelpFormatter(argparse.RawDescriptionHelpFormatter):
         from vicinal.interface import plugins
         from vicinal.interface.strategies import STRATEGIES
 
-        lines, every = [], dict(STRATEGIES)
-        for family in map(plugins.load_mechanism, plugins.mechanism_names()):
-            if (model := family.plugin_hooks.deviations) is not None:
-                every |= model.strategies
-        for name, kind in every.items():
-            what = " ".join((kind.__doc__ or "").split("\n\n")[0].split()).replace("``", "")
-            filled = argparse.HelpFormatter._fill_text(self, f"{name}: {what}", self._width, "  ")
+        lines, strategies = [], dict(STRATEGIES)
+        for mechanism in map(plugins.load_mechanism, plugins.mechanism_names()):
+            if (model := mechanism.plugin_hooks.deviations) is not None:
+                strategies |= model.strategies
+        for name, strategy_type in strategies.items():
+            summary = " ".join((strategy_type.__doc__ or "").split("\n\n")[0].split()).replace("``", "")
+            filled = argparse.HelpFormatter._fill_text(self, f"{name}: {summary}", self._width, "  ")
             lines.append(filled)
         return text + "\n".join(lines) + "\n"
 
@@ -193,27 +197,27 @@ def _run_strategy(loaded: LoadedScenario, arguments: argparse.Namespace) -> int:
 
     if not arguments.agents:
         raise UserError("--agent: missing; --strategy needs the agent that deviates")
-    wish = options_from_arguments(loaded, arguments)
-    errors = Console(stderr=True, emoji=False)
-    drawn = loaded.spec.record.plot and warn_unless_matplotlib(errors)
+    options = options_from_arguments(loaded, arguments)
+    error_console = Console(stderr=True, emoji=False)
+    should_plot = loaded.spec.record.plot and warn_unless_matplotlib(error_console)
     run = directory.new_run_id(f"deviate-{loaded.spec.name}")
     out = directory.create_run_directory(arguments.out, run)
     directory.write_scenario_and_metadata(
-        out, loaded, run, {"deviate": wish.strategy, "agents": list(wish.agents)}
+        out, loaded, run, {"deviate": options.strategy, "agents": list(options.agents)}
     )
-    stage = ExperimentSetup.of(loaded, arguments.over, out if arguments.over == "broker" else None)
-    told = (lambda text: None) if arguments.quiet or arguments.json else _line(errors)
+    setup = ExperimentSetup.of(loaded, arguments.over, out if arguments.over == "broker" else None)
+    print_progress = (lambda text: None) if arguments.quiet or arguments.json else _line(error_console)
     try:
-        report = measure_deviation_gains(stage, wish, told)
+        report = measure_deviation_gains(setup, options, print_progress)
     except RunFailed as error:
         directory.write_json(out / "failed.json", {"error": str(error)})
         raise
     directory.write_json(out / "deviation.json", report.as_dict())
-    if drawn:
+    if should_plot:
         figure.plot_deviation_gains(report, out / "deviation.png")
     if arguments.json:
-        plain = {**report.as_dict(), "directory": str(out)}
-        sys.stdout.write(json.dumps(plain, allow_nan=False, ensure_ascii=False) + "\n")
+        data = {**report.as_dict(), "directory": str(out)}
+        sys.stdout.write(json.dumps(data, allow_nan=False, ensure_ascii=False) + "\n")
     else:
         print_deviation_report(report, out, Console(emoji=False))
     if not report.honesty_is_best_response:
@@ -224,8 +228,8 @@ def _run_strategy(loaded: LoadedScenario, arguments: argparse.Namespace) -> int:
     return 0
 
 
-def _line(errors: Console) -> Callable[[str], None]:
-    return lambda text: errors.print(text, style="dim", markup=False, highlight=False)
+def _line(error_console: Console) -> Callable[[str], None]:
+    return lambda text: error_console.print(text, style="dim", markup=False, highlight=False)
 
 
 def options_from_arguments(loaded: LoadedScenario, arguments: argparse.Namespace) -> DeviateOptions:
@@ -238,18 +242,18 @@ def options_from_arguments(loaded: LoadedScenario, arguments: argparse.Namespace
     from vicinal.runner._deviate.experiment import DeviateOptions
     from vicinal.runner._masked_runs import refuse_masked_sums
 
-    lies = loaded.family.plugin_hooks.deviations
-    if lies is None and (rule := loaded.contract().get("payments")) in VCG_RULES:
+    deviation_model = loaded.family.plugin_hooks.deviations
+    if deviation_model is None and (rule := loaded.contract().get("payments")) in VCG_RULES:
         raise UserError(
             f'{loaded.path}: mechanism.payments = "{rule}"; expected "market", because strategies change the '
             "market's messages. VCG payments protect against false inputs, which --search tries"
         )
-    if lies is None:
+    if deviation_model is None:
         raise UserError(
             f"{loaded.path}: {loaded.spec.mechanism.name} has no payoffs; expected a scenario that allocates"
         )
     refuse_masked_sums(loaded, "--strategy", "strategies change plain messages; the incentives are the same")
-    kind = resolve_strategy_class(arguments.strategy, lies.strategies)
+    strategy_type = resolve_strategy_class(arguments.strategy, deviation_model.strategies)
     agents = _resolve_agents(loaded, arguments.agents)
     if loaded.spec.synchrony.mode == "free":
         raise UserError(f'{loaded.path}: synchrony.mode = "free"; expected "rounds" for deviators')
@@ -257,10 +261,10 @@ def options_from_arguments(loaded: LoadedScenario, arguments: argparse.Namespace
         raise UserError(f"--rounds {arguments.rounds}: expected a whole number >= 1")
     if arguments.over == "broker" and loaded.spec.broker.url is not None:
         raise UserError("--over broker: starts an embedded broker; remove broker.url from the scenario")
-    sizes = parse_deviation_sizes(arguments, kind)
+    sizes = parse_deviation_sizes(arguments, strategy_type)
     for size in sizes:
         try:
-            kind(size, arguments.draw)
+            strategy_type(size, arguments.draw)
         except ValueError as error:
             raise UserError(f"--strategy {arguments.strategy}: {error}") from None
     refine = arguments.size is None and arguments.sizes is None
@@ -275,8 +279,8 @@ def _resolve_agents(loaded: LoadedScenario, names: list[str]) -> list[str]:
     ids = {label: agent for agent, label in loaded.labels.items()} | {i: i for i in loaded.agents}
     for name in names:
         if name not in ids:
-            near = format_name_list(loaded.agents) + did_you_mean(name, loaded.agents)
-            raise UserError(f"--agent {name}: no such agent in {loaded.path}; expected one of {near}")
+            choices = format_name_list(loaded.agents) + did_you_mean(name, loaded.agents)
+            raise UserError(f"--agent {name}: no such agent in {loaded.path}; expected one of {choices}")
     return sorted({ids[name] for name in names})
 
 
@@ -293,8 +297,8 @@ def resolve_strategy_class(name: str, known: Mapping[str, type[Strategy]] | None
     if name in known:
         return known[name]
     if ":" not in name:
-        near = f"one of {', '.join(known)} or module:Class{did_you_mean(name, known)}"
-        raise UserError(f"--strategy {name}: no such strategy; expected {near}")
+        choices = f"one of {', '.join(known)} or module:Class{did_you_mean(name, known)}"
+        raise UserError(f"--strategy {name}: no such strategy; expected {choices}")
     try:
         return strategy_class(name)
     except ValueError as error:
@@ -326,8 +330,10 @@ def parse_deviation_sizes(arguments: argparse.Namespace, kind: type[Strategy]) -
     # Avoid testing honest behaviour twice. One deviation size corresponds to honest behaviour, and a
     # ``--sizes`` range may contain that size with a rounding error. Drop such near-duplicates.
     rounding = 1e-9 * max(map(abs, sizes)) if text is not None and ":" in text else 0.0
-    near = [s for s in sizes if kind.honest is None or s == kind.honest or abs(s - kind.honest) > rounding]
-    return tuple(sorted(set(near)))
+    distinct = [
+        s for s in sizes if kind.honest is None or s == kind.honest or abs(s - kind.honest) > rounding
+    ]
+    return tuple(sorted(set(distinct)))
 
 
 def _parse_range(text: str) -> list[float]:
@@ -346,9 +352,9 @@ def print_deviation_report(report: DeviationReport, out: Path, console: Console)
     from vicinal.runner._deviate.experiment import abbreviate_agent_ids
     from vicinal.runner._show.result_table import create_titled_table
 
-    who = abbreviate_agent_ids(report.agents)
+    deviators = abbreviate_agent_ids(report.agents)
     table = create_titled_table(
-        f"{report.scenario}: {who} plays {report.strategy} ({report.mechanism})", console
+        f"{report.scenario}: {deviators} plays {report.strategy} ({report.mechanism})", console
     )
     for name in _columns(report):
         # In a narrow terminal, wrap the allocation instead of cutting digits off every column.
@@ -360,19 +366,19 @@ def print_deviation_report(report: DeviationReport, out: Path, console: Console)
     paid = any(tax for point in report.points for tax in point.learning.taxes.values())
     money = ", in money" if paid else ""
     console.print(
-        f"fixed, learning: gain of {who} over honesty{money}, with the others fixed at the equilibrium "
+        f"fixed, learning: gain of {deviators} over honesty{money}, with the others fixed at the equilibrium "
         f"or still learning{'; naive: under naive price iteration' if report.naive else ''}.\nThe "
         "remaining columns describe the learning run: total gain of the others, allocation and "
-        f"payment of {who}, welfare, and {report.honest.unit} run. The honest payoff is {honest:.6g}.",
+        f"payment of {deviators}, welfare, and {report.honest.unit} run. The honest payoff is {honest:.6g}.",
         style="dim",
         highlight=False,
     )
-    for how in dict.fromkeys(p.learning.how for p in report.points if not p.learning.rest):
-        console.print(f"* {how}", style="dim", highlight=False, markup=False)
+    for ending in dict.fromkeys(p.learning.how for p in report.points if not p.learning.rest):
+        console.print(f"* {ending}", style="dim", highlight=False, markup=False)
     for line in format_conclusions(report):
         console.print(line, highlight=False, markup=False, soft_wrap=True)
-    drawn = "figure and numbers" if (out / "deviation.png").exists() else "numbers"
-    console.print(f"{drawn}: {out}", soft_wrap=True, highlight=False, markup=False)
+    contents = "figure and numbers" if (out / "deviation.png").exists() else "numbers"
+    console.print(f"{contents}: {out}", soft_wrap=True, highlight=False, markup=False)
 
 
 def _columns(report: DeviationReport) -> list[str]:
@@ -381,20 +387,22 @@ def _columns(report: DeviationReport) -> list[str]:
 
 
 def _row(report: DeviationReport, point: DeviationPoint) -> list[str]:
-    ended = point.learning
+    outcome = point.learning
     naive = [_format_signed(sum(point.naive.values()))] if report.naive else []
-    got = [x for i in report.agents for x in ended.allocation.get(i, [])]
-    paid = [ended.taxes[i] for i in report.agents if i in ended.taxes]
+    allocation = [x for i in report.agents for x in outcome.allocation.get(i, [])]
+    paid = [outcome.taxes[i] for i in report.agents if i in outcome.taxes]
     return [
         f"{point.size:g}",
         _format_signed(sum(point.held.values())),
         _format_signed(report.total_gain(point.gains)),
         *naive,
         _format_signed(report.total_gain(point.gains, deviators=False)),
-        ",".join(f"{x:.3g}" for x in got[:3]) + (",..." if len(got) > 3 else "") if got else "-",
+        ",".join(f"{x:.3g}" for x in allocation[:3]) + (",..." if len(allocation) > 3 else "")
+        if allocation
+        else "-",
         f"{sum(paid):.3g}" if paid else "-",
-        "-" if ended.welfare is None else f"{ended.welfare:.5g}",
-        "diverges" if ended.welfare is None else f"{ended.rounds}{'' if ended.rest else ' *'}",
+        "-" if outcome.welfare is None else f"{outcome.welfare:.5g}",
+        "diverges" if outcome.welfare is None else f"{outcome.rounds}{'' if outcome.rest else ' *'}",
     ]
 
 
@@ -411,23 +419,24 @@ def format_conclusions(report: DeviationReport) -> list[str]:
         return [*lines, "no verdict:   every run was honest; try another size, strategy or agent"]
     gain, agent, size = report.best_unilateral_deviation
     if not report.honesty_is_best_response:
-        held = f"{agent} gains {gain:.4g} at size {size:g}: this is not an equilibrium"
+        conclusion = f"{agent} gains {gain:.4g} at size {size:g}: this is not an equilibrium"
     elif report.honest_size is None:
         gain, size = max((p.held[i], p.size) for p in report.effective_deviations for i in report.agents)
-        held = f"no deviator gains; the smallest loss is {-gain:.4g}, at size {size:g}"
+        conclusion = f"no deviator gains; the smallest loss is {-gain:.4g}, at size {size:g}"
     else:
-        held = f"no deviator gains at any of {'the other' if idle else 'these'} sizes; honesty is best"
-    lines.append(f"others fixed: {held}")
-    known = [(total, p) for p in report.points if (total := report.total_gain(p.gains)) is not None]
-    if known:
-        total, best = max(known, key=lambda pair: pair[0])
+        conclusion = f"no deviator gains at any of {'the other' if idle else 'these'} sizes; honesty is best"
+    lines.append(f"others fixed: {conclusion}")
+    gains = [(total, p) for p in report.points if (total := report.total_gain(p.gains)) is not None]
+    if gains:
+        total, best = max(gains, key=lambda pair: pair[0])
         lines.append(f"others learn: {_describe_best_gain(report, total, best)}")
     if report.naive:
         best = max(report.points, key=lambda p: sum(p.naive.values()))
-        of = sum(report.naive.values())
+        honest_payoff = sum(report.naive.values())
         total = sum(best.naive.values())
         lines.append(
-            f"naive:        size {best.size:g} gains {total:.4g}{_format_percentage(total, of, report.scale)}"
+            f"naive:        size {best.size:g} gains {total:.4g}"
+            f"{_format_percentage(total, honest_payoff, report.scale)}"
         )
     return lines
 
@@ -438,13 +447,13 @@ def _describe_best_gain(report: DeviationReport, total: float, best: DeviationPo
     if total <= SIGNIFICANT_GAIN * report.scale:
         return "no size gains; --search tries false inputs of any size"
     honest = sum(report.honest.payoffs[i] for i in report.agents)
-    why = "an agent that misreports from the start shifts the equilibrium the others reach"
+    reason = "an agent that misreports from the start shifts the equilibrium the others reach"
     if not report.learning_matters:
-        why = "the same as with the others fixed"
+        reason = "the same as with the others fixed"
     gain = f"{total:.4g}{_format_percentage(total, honest, report.scale)}"
     if len(report.agents) > 1:
         gain += " in sum"
-    return f"size {best.size:g} gains {gain}: {why}"
+    return f"size {best.size:g} gains {gain}: {reason}"
 
 
 def _format_percentage(gain: float, honest: float, scale: float) -> str:

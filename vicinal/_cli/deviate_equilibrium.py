@@ -42,62 +42,65 @@ def run_equilibrium_search(loaded: LoadedScenario, agents: list[str], arguments:
         any_sign=arguments.any_sign,
     )
     options.require_valid("--{} {}")
-    errors = Console(stderr=True, emoji=False)
-    is_drawn = loaded.spec.record.plot and warn_unless_matplotlib(errors)
+    error_console = Console(stderr=True, emoji=False)
+    should_plot = loaded.spec.record.plot and warn_unless_matplotlib(error_console)
     # A directory that cannot be made must be refused before a long search.
     out = None if arguments.out is None else directory.create_run_directory(arguments.out, "equilibrium")
     try:
-        with ProgressCounter(errors, "runs", quiet=arguments.quiet) as counter:
-            found = search_equilibria(loaded, options, counter.advance)
+        with ProgressCounter(error_console, "runs", quiet=arguments.quiet) as counter:
+            equilibria = search_equilibria(loaded, options, counter.advance)
     except BaseException:
         if out is not None:
             with contextlib.suppress(OSError):  # it is no longer empty, or is gone
                 out.rmdir()  # so that the same command can be given again
         raise
     out = out or directory.create_run_directory(None, directory.new_run_id(f"equilibrium-{loaded.spec.name}"))
-    plain = found.as_dict()
-    directory.write_json(out / "equilibria.json", plain)
-    if is_drawn:
-        found.plot(out / "equilibria.png")
+    data = equilibria.as_dict()
+    directory.write_json(out / "equilibria.json", data)
+    if should_plot:
+        equilibria.plot(out / "equilibria.png")
     if arguments.json:
         sys.stdout.write(
-            json.dumps(plain | {"directory": str(out)}, allow_nan=False, ensure_ascii=False) + "\n"
+            json.dumps(data | {"directory": str(out)}, allow_nan=False, ensure_ascii=False) + "\n"
         )
         return 0
     console = Console(emoji=False, highlight=False, markup=False)
-    console.print(_summarise(found), soft_wrap=True)
-    for equilibrium in found:
-        _print_equilibrium(equilibrium, found, console)
-    for line in _list_remarks(found, loaded):
+    console.print(_summarise(equilibria), soft_wrap=True)
+    for equilibrium in equilibria:
+        _print_equilibrium(equilibrium, equilibria, console)
+    for line in _list_remarks(equilibria, loaded):
         console.print(line, soft_wrap=True)
-    console.print(f"{'figure and numbers' if is_drawn else 'numbers'}: {out}", soft_wrap=True)
+    console.print(f"{'figure and numbers' if should_plot else 'numbers'}: {out}", soft_wrap=True)
     return 0
 
 
-def _summarise(found: Equilibria) -> str:
-    runs = format_count(sum(play.runs for play in found.plays), "run")
-    effort = f"({format_count(len(found.plays), 'start')}, {runs})"
-    if not found:
+def _summarise(equilibria: Equilibria) -> str:
+    runs = format_count(sum(play.runs for play in equilibria.plays), "run")
+    effort = f"({format_count(len(equilibria.plays), 'start')}, {runs})"
+    if not equilibria:
         return f"no equilibrium was found {effort}"
-    if len(found) == 1:
-        return f"1 equilibrium, with {_describe_welfare(found[0], found)} {effort}"
-    return f"{len(found)} equilibria, the worst with {_describe_welfare(found[0], found)} {effort}"
+    if len(equilibria) == 1:
+        return f"1 equilibrium, with {_describe_welfare(equilibria[0], equilibria)} {effort}"
+    return (
+        f"{len(equilibria)} equilibria, the worst with {_describe_welfare(equilibria[0], equilibria)} "
+        f"{effort}"
+    )
 
 
-def _describe_welfare(equilibrium: Equilibrium, found: Equilibria) -> str:
+def _describe_welfare(equilibrium: Equilibrium, equilibria: Equilibria) -> str:
     text = f"the welfare {equilibrium.welfare:.6g}"
     if equilibrium.welfare_ratio is not None:
         return f"{text}, {100 * equilibrium.welfare_ratio:.4g} % of the optimum"
-    if found.optimal_welfare is not None:
-        return f"{text}, where the optimum is {found.optimal_welfare:.6g}"
+    if equilibria.optimal_welfare is not None:
+        return f"{text}, where the optimum is {equilibria.optimal_welfare:.6g}"
     return text
 
 
-def _print_equilibrium(equilibrium: Equilibrium, found: Equilibria, console: Console) -> None:
+def _print_equilibrium(equilibrium: Equilibrium, equilibria: Equilibria, console: Console) -> None:
     table = create_titled_table("", console)
     for heading in ("agent", "true input", "report", "allocation", "payment"):
         table.add_column(heading, justify="left" if heading == "agent" else "right", overflow="fold")
-    truth = equilibrium.reports | found.plays[0].reports[0]
+    truth = equilibrium.reports | equilibria.plays[0].reports[0]
     for agent, amounts in equilibrium.allocation.items():
         values = (
             truth.get(agent, ""),
@@ -105,29 +108,36 @@ def _print_equilibrium(equilibrium: Equilibrium, found: Equilibria, console: Con
             amounts,
             equilibrium.payment[agent],
         )
-        cells = (found.names.get(agent, agent), *(format_value(value, digits=4) for value in values))
+        cells = (equilibria.names.get(agent, agent), *(format_value(value, digits=4) for value in values))
         table.add_row(*map(Text, cells))
     console.print(table)
     gain = f"the largest further gain that was found is {equilibrium.remaining_gain:.2g}"
     if equilibrium.exact:
         gain += "; this is exact, since every report of the declared type was tried"
     console.print(
-        gain if len(found) == 1 else f"{_describe_welfare(equilibrium, found)}; {gain}", soft_wrap=True
+        gain if len(equilibria) == 1 else f"{_describe_welfare(equilibrium, equilibria)}; {gain}",
+        soft_wrap=True,
     )
 
 
-def _list_remarks(found: Equilibria, loaded: LoadedScenario) -> list[str]:
-    lines = describe_unsettled_plays(found.plays)
-    if not found:
+def _list_remarks(equilibria: Equilibria, loaded: LoadedScenario) -> list[str]:
+    lines = describe_unsettled_plays(equilibria.plays)
+    if not equilibria:
         return [*lines, "That is no proof that there is none."]
-    if honest := [found.names.get(i, i) for i in found[0].reports if i not in found.plays[0].reports[0]]:
+    if honest := [
+        equilibria.names.get(i, i) for i in equilibria[0].reports if i not in equilibria.plays[0].reports[0]
+    ]:
         lines.append(f"Held to the truth, whether or not a lie would pay: {', '.join(honest)}.")
     scope = (
-        "among all declared reports" if all(one.exact for one in found) else "as far as the search can see"
+        "among all declared reports"
+        if all(equilibrium.exact for equilibrium in equilibria)
+        else "as far as the search can see"
     )
     if not isinstance(loaded.family, DirectMechanism):
         scope += ", and within the scenario's family of utilities"
     others = (
-        "Worse ones may exist." if len(found.plays) > 1 else "Worse ones may exist; --starts looks for more."
+        "Worse ones may exist."
+        if len(equilibria.plays) > 1
+        else "Worse ones may exist; --starts looks for more."
     )
     return [*lines, f"These are pure equilibria under complete information, {scope}. {others}"]

@@ -36,26 +36,32 @@ def run_search(loaded: LoadedScenario, agents: list[str], arguments: argparse.Na
     if runs is not None and runs < 1:
         raise UserError(f"--runs {runs}: expected a whole number >= 1")
     out = None if arguments.out is None else directory.create_run_directory(arguments.out, "search")
-    most = (runs or DEFAULT_RUNS) * (len(agents) or min(DEFAULT_AGENTS, len(loaded.agents)))
+    max_runs = (runs or DEFAULT_RUNS) * (len(agents) or min(DEFAULT_AGENTS, len(loaded.agents)))
     may_probe = not agents and isinstance(loaded.family, DirectMechanism)
     may_reshape = runs is None and not is_bundled(loaded.family)
-    total = None if may_probe or may_reshape else most
+    total = None if may_probe or may_reshape else max_runs
     with ProgressCounter(Console(stderr=True), "runs", total, quiet=arguments.quiet) as counter:
         findings = search_scenario(loaded, agents, runs, counter.advance)
     report_evidence(findings)
-    each = [one.as_dict() | {"name": loaded.labels.get(one.agent, one.agent)} for one in findings]
-    plain = {**each[0], "agents": each, "usable_runs": sum(one.usable_runs for one in findings)}
+    per_agent = [
+        finding.as_dict() | {"name": loaded.labels.get(finding.agent, finding.agent)} for finding in findings
+    ]
+    data = {
+        **per_agent[0],
+        "agents": per_agent,
+        "usable_runs": sum(finding.usable_runs for finding in findings),
+    }
     if out is not None:
-        directory.write_json(out / "search.json", plain)
-    broken = findings[0].pays and getattr(loaded.spec.mechanism, "payments", None) == "vcg"
+        directory.write_json(out / "search.json", data)
+    violates_guarantee = findings[0].pays and getattr(loaded.spec.mechanism, "payments", None) == "vcg"
     if arguments.json:
-        lines = [json.dumps(plain, allow_nan=False, ensure_ascii=False)]
+        lines = [json.dumps(data, allow_nan=False, ensure_ascii=False)]
     else:
         lines = format_findings(findings, loaded)
-        if broken:
+        if violates_guarantee:
             lines.append('FAILED: with payments = "vcg", no false input should gain')
     sys.stdout.write("\n".join(lines) + "\n")
-    return int(broken)
+    return int(violates_guarantee)
 
 
 def format_findings(findings: list[FalseInput], loaded: LoadedScenario) -> list[str]:
@@ -63,13 +69,13 @@ def format_findings(findings: list[FalseInput], loaded: LoadedScenario) -> list[
     from vicinal.runner._deviate.input_search import describe_foreign_sign
 
     described = [_describe_finding(finding, loaded) for finding in findings]
-    usable = sum(one.usable_runs for one in findings)
-    tested = sum(bool(one.usable_runs) for one in findings)
+    usable = sum(finding.usable_runs for finding in findings)
+    tested = sum(bool(finding.usable_runs) for finding in findings)
     effort = f"(tried {tested} of {len(loaded.agents)} agents in {format_count(usable, 'usable run')})"
     unusable = ""
-    if skipped := sum(one.skipped for one in findings):
+    if skipped := sum(finding.skipped for finding in findings):
         unusable = f" {format_count(skipped, 'further run')} failed or gave an unusable allocation."
-    is_exact = len(findings) == len(loaded.agents) and all(one.exact for one in findings)
+    is_exact = len(findings) == len(loaded.agents) and all(finding.exact for finding in findings)
     if findings[0].pays:
         first = f"best false input: {described.pop(0)} {effort}"
         last = f"These gains are lower bounds.{unusable}"
@@ -101,10 +107,10 @@ def _describe_finding(finding: FalseInput, loaded: LoadedScenario) -> str:
     if finding.exact:
         text += ", after trying every input"
     if finding.doubtful_input is not None:
-        lie = format_values(finding.doubtful_input)
-        text += f"; it gains {finding.doubtful_gain:.3g} with {lie}, if that can be misreported"
+        misreport = format_values(finding.doubtful_input)
+        text += f"; it gains {finding.doubtful_gain:.3g} with {misreport}, if that can be misreported"
     if finding.bound is not None:
         capped = getattr(loaded.spec.environment, "price_cap", None) is not None
-        which = "false input that keeps prices within price_cap" if capped else "false input"
-        text += f"; no {which} gains more than {finding.bound:.3g}"
+        input_kind = "false input that keeps prices within price_cap" if capped else "false input"
+        text += f"; no {input_kind} gains more than {finding.bound:.3g}"
     return text

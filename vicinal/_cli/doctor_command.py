@@ -59,15 +59,15 @@ def main(arguments: argparse.Namespace, loaded: LoadedScenario | None = None) ->
         arguments: the parsed command line.
         loaded: the ``LoadedScenario`` to check for, or None.
     """
-    findings = run_diagnostics(arguments.runs, arguments.hosts, loaded)
-    broken = [finding for finding in findings if finding.verdict == "broken"]
+    diagnoses = run_diagnostics(arguments.runs, arguments.hosts, loaded)
+    broken = [diagnosis for diagnosis in diagnoses if diagnosis.verdict == "broken"]
     if arguments.json:
-        report = {"broken": len(broken), "findings": [finding.as_dict() for finding in findings]}
+        report = {"broken": len(broken), "findings": [diagnosis.as_dict() for diagnosis in diagnoses]}
         sys.stdout.write(json.dumps(report) + "\n")
     else:
-        _print_diagnoses(findings)
+        _print_diagnoses(diagnoses)
     if broken:
-        sys.stderr.write(f"vicinal: broken: {', '.join(finding.name for finding in broken)}\n")
+        sys.stderr.write(f"vicinal: broken: {', '.join(diagnosis.name for diagnosis in broken)}\n")
     return 1 if broken else 0
 
 
@@ -91,7 +91,7 @@ def run_diagnostics(runs: Path, hosts: int | None, loaded: LoadedScenario | None
         raise UserError(f"hosts = {hosts}: expected 1 to {agents}, the number of agents")
     count = agents if hosts is None else hosts
     shared = broker is not None and broker.connections == "host"
-    own = broker is None or broker.url is None  # external brokers are not checked
+    is_embedded = broker is None or broker.url is None  # external brokers are not checked
     stores = Path(tempfile.gettempdir())
     return [
         software_checks.check_python_version(),
@@ -99,12 +99,12 @@ def run_diagnostics(runs: Path, hosts: int | None, loaded: LoadedScenario | None
         machine_checks.check_loopback(),
         *(
             [machine_checks.check_port_free(broker.port)]
-            if own and broker is not None and broker.port
+            if is_embedded and broker is not None and broker.port
             else []
         ),
         *(
             [machine_checks.check_embedded_broker(broker.server if broker is not None else "nats")]
-            if own
+            if is_embedded
             else []
         ),
         *([machine_checks.check_open_file_limit(count if shared else agents, count)] if is_posix() else []),
@@ -118,26 +118,26 @@ def run_diagnostics(runs: Path, hosts: int | None, loaded: LoadedScenario | None
     ]
 
 
-def _print_diagnoses(findings: list[Diagnosis]) -> None:
+def _print_diagnoses(diagnoses: list[Diagnosis]) -> None:
     from rich.console import Console
     from rich.table import Table
 
     console = Console(emoji=False)
     if not console.is_terminal:
         console = Console(width=max(console.width, 110), emoji=False)
-    plain = (console.encoding or "").lower() not in ("utf-8", "utf8")
+    ascii_only = (console.encoding or "").lower() not in ("utf-8", "utf8")
     table = Table(box=None, show_header=False, pad_edge=False)
     for _ in range(4):
         table.add_column(overflow="fold")
     commands: dict[str, list[str]] = {}
-    for finding in findings:
-        sign, letters, style = _MARKS.get(finding.verdict, _BROKEN)
-        todo, start, packages = finding.todo.partition(install_command())
+    for diagnosis in diagnoses:
+        sign, letters, style = _MARKS.get(diagnosis.verdict, _BROKEN)
+        remedy, start, packages = diagnosis.todo.partition(install_command())
         if start:
-            commands.setdefault(start + packages, []).append(finding.name)
+            commands.setdefault(start + packages, []).append(diagnosis.name)
         table.add_row(
-            f"[{style}]{letters if plain else sign}[/]",
-            *map(_escape_markup, (finding.name, finding.found, todo.removesuffix(": "))),
+            f"[{style}]{letters if ascii_only else sign}[/]",
+            *map(_escape_markup, (diagnosis.name, diagnosis.found, remedy.removesuffix(": "))),
         )
     console.print(table)
     # A cell of the table would break a command into lines that cannot be copied.

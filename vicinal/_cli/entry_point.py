@@ -127,15 +127,15 @@ def _build_parser() -> argparse.ArgumentParser:
         decide_command,
         decide_command.main,
     )
-    recording = "record and evaluate a run whose agents are started separately"
-    _add_command(commands, "record", recording, record_command, record_command.main, scenario=True)
+    record_help = "record and evaluate a run whose agents are started separately"
+    _add_command(commands, "record", record_help, record_command, record_command.main, scenario=True)
     _add_command(commands, "check", "verify a finished run from its stored data", check, _run_check)
     compose_help = "generate a Docker Compose project for a scenario"
     _add_command(commands, "compose", compose_help, compose, _run_compose, scenario=True)
-    deploying = _add_command(
+    deploy_parser = _add_command(
         commands, "deploy", "generate Kubernetes manifests for a scenario", deploy, _run_deploy
     )
-    add_scenario_arguments(deploying)
+    add_scenario_arguments(deploy_parser)
     _add_command(commands, "cut", "cut a link in a running network", cut_command, cut_command.cut_link)
     _add_command(
         commands, "heal", "restore one or all links that were cut", cut_command, cut_command.heal_links
@@ -158,8 +158,8 @@ def _build_parser() -> argparse.ArgumentParser:
         ledger_command,
         ledger_command.main,
     )
-    settling = "work out the members' bills from their statements"
-    _add_command(commands, "settle", settling, settle_command, settle_command.main)
+    settle_help = "work out the members' bills from their statements"
+    _add_command(commands, "settle", settle_help, settle_command, settle_command.main)
 
     simulate = commands.add_parser(
         "simulate", help="test mechanisms under random faults", description=_SIMULATE_DESCRIPTION
@@ -185,39 +185,41 @@ def _build_parser() -> argparse.ArgumentParser:
     simulate.add_argument("--json", action="store_true", help="print one JSON object")
     simulate.add_argument("--quiet", action="store_true", help="do not show progress")
     simulate.add_argument("--trace", action="store_true", help="print each seed's case and trace hash")
-    exploring = simulate.add_argument_group("async agents")
-    exploring.add_argument(
+    explore_group = simulate.add_argument_group("async agents")
+    explore_group.add_argument(
         "--explore", action="store_true", help="choose the faults, instead of using [faults]"
     )
-    exploring.add_argument(
+    explore_group.add_argument(
         "--steps", type=int, metavar="N", help="the budget, in steps of agents (default: 300000)"
     )
-    exploring.add_argument(
+    explore_group.add_argument(
         "--seconds", type=float, metavar="S", help="search further seeds for this long, --jobs at a time"
     )
-    exploring.add_argument("--hold", action="store_true", default=None, help="also hold single messages back")
-    exploring.add_argument(
+    explore_group.add_argument(
+        "--hold", action="store_true", default=None, help="also hold single messages back"
+    )
+    explore_group.add_argument(
         "--minority",
         action="append",
         metavar="A,B,C",
         help="agents of which fewer than half may crash for ever",
     )
-    exploring.add_argument(
+    explore_group.add_argument(
         "--spare", action="append", metavar="A,B", help="agents that are never crashed, paused or cut off"
     )
-    exploring.add_argument(
+    explore_group.add_argument(
         "--sometimes",
         action="append",
         metavar="MODULE:FUNCTION",
         help="a condition that some run must meet (repeatable)",
     )
-    exploring.add_argument(
+    explore_group.add_argument(
         "--without",
         action="append",
         metavar="A,B",
         help="leave out some of loss, duplicate, delay, crash and pause",
     )
-    exploring.add_argument(
+    explore_group.add_argument(
         "--quiet-period",
         type=float,
         metavar="SECONDS",
@@ -262,9 +264,9 @@ def _build_parser() -> argparse.ArgumentParser:
     reproduce.set_defaults(command=_run_reproduce)
 
     _add_command(commands, "plot", "plot finished runs or a sweep", figures, _run_plot)
-    exporting = "write the results of a run or a sweep as CSV"
-    _add_command(commands, "export", exporting, export_command, _run_export)
-    deviating = _add_command(
+    export_help = "write the results of a run or a sweep as CSV"
+    _add_command(commands, "export", export_help, export_command, _run_export)
+    deviate_parser = _add_command(
         commands,
         "deviate",
         "measure an agent's gain or loss from misreporting",
@@ -272,11 +274,13 @@ def _build_parser() -> argparse.ArgumentParser:
         deviate.main,
         scenario=True,
     )
-    deviating.formatter_class = deviate.StrategyHelpFormatter
+    deviate_parser.formatter_class = deviate.StrategyHelpFormatter
     _add_command(commands, "sweep", "run a scenario over a grid of parameters and seeds", sweep, sweep.main)
     _add_command(commands, "doctor", "check whether this machine can run agents", doctor, _run_doctor)
-    completing = partial(completion_command.main, parser=_build_parser)
-    _add_command(commands, "completion", "print a shell completion script", completion_command, completing)
+    run_completion = partial(completion_command.main, parser=_build_parser)
+    _add_command(
+        commands, "completion", "print a shell completion script", completion_command, run_completion
+    )
 
     _add_command(commands, "new", "write a commented scenario to start from", new_command, new_command.main)
     schema = commands.add_parser("schema", help="print the JSON schema of scenario files, for editors")
@@ -348,10 +352,10 @@ def _resolve_newest_run(path: Path) -> Path:
     """If ``path`` is a folder of runs, return its newest run directory and name that run on stderr. Otherwise
     return ``path`` unchanged.
     """
-    found = resolve_newest_run(path)
-    if found != path:
-        sys.stderr.write(f"note: using the newest run, {found}\n")
-    return found
+    newest = resolve_newest_run(path)
+    if newest != path:
+        sys.stderr.write(f"note: using the newest run, {newest}\n")
+    return newest
 
 
 def _run_check(arguments: argparse.Namespace) -> int:

@@ -44,8 +44,8 @@ def _raise_terminated(number: int, frame: object) -> None:
 @contextlib.contextmanager
 def raise_on_sigterm() -> Iterator[None]:
     """Turn SIGTERM into an exception, so that the command cleans up as it does after Ctrl-C."""
-    ours = threading.current_thread() is threading.main_thread()
-    if not ours or signal.getsignal(signal.SIGTERM) is not signal.SIG_DFL:
+    is_main_thread = threading.current_thread() is threading.main_thread()
+    if not is_main_thread or signal.getsignal(signal.SIGTERM) is not signal.SIG_DFL:
         yield
         return
     signal.signal(signal.SIGTERM, _raise_interrupted)
@@ -81,16 +81,16 @@ def ensure_interrupts_exit() -> Iterator[None]:
     Python wraps exceptions raised during class creation, and discards those raised in finalizers and some
     library callbacks. A command spends most of its first second in such code.
     """
-    before, again = sys.unraisablehook, list[threading.Timer]()
+    previous_hook, timers = sys.unraisablehook, list[threading.Timer]()
 
-    def dropped(what: sys.UnraisableHookArgs) -> None:
-        if what.exc_type not in _SIGNAL_OF:
-            before(what)
+    def dropped(unraisable: sys.UnraisableHookArgs) -> None:
+        if unraisable.exc_type not in _SIGNAL_OF:
+            previous_hook(unraisable)
             return
         # Python has discarded the exception of an interrupt such as Ctrl-C, so send the signal again. Delay
         # it until this hook has returned, or the new exception would be discarded too.
-        again.append(threading.Timer(0.05, _signal_self, (_SIGNAL_OF[what.exc_type],)))
-        again[-1].start()
+        timers.append(threading.Timer(0.05, _signal_self, (_SIGNAL_OF[unraisable.exc_type],)))
+        timers[-1].start()
 
     sys.unraisablehook = dropped
     try:
@@ -100,8 +100,8 @@ def ensure_interrupts_exit() -> Iterator[None]:
             raise error.__cause__ from None
         raise
     finally:
-        sys.unraisablehook = before
-        for timer in again:
+        sys.unraisablehook = previous_hook
+        for timer in timers:
             timer.cancel()
 
 
@@ -153,22 +153,22 @@ async def await_until_signal(
 
     # Use signal.signal, because loop.add_signal_handler is unsafe during shutdown. Its handlers rely on the
     # event loop's wakeup socket, and the loop closes that socket before it removes them.
-    before = {
+    previous_handlers = {
         number: signal.signal(number, stop)
         for number in (signal.SIGINT, signal.SIGTERM, *([signal.SIGHUP] if is_posix() else []))
         if signal.getsignal(number) is not signal.SIG_IGN  # keep ignored signals ignored, as under nohup
     }
-    stopping = set(before)
+    stopping = set(previous_handlers)
     if reload is not None and is_posix():
-        before.setdefault(signal.SIGHUP, signal.signal(signal.SIGHUP, hang_up))
+        previous_handlers.setdefault(signal.SIGHUP, signal.signal(signal.SIGHUP, hang_up))
     try:
         return await work
     except asyncio.CancelledError:
         if not stopped_by:
             raise
-        if signal.SIGINT in before:
-            before[signal.SIGINT] = _ignore_repeated_interrupt
+        if signal.SIGINT in previous_handlers:
+            previous_handlers[signal.SIGINT] = _ignore_repeated_interrupt
         raise Interrupted(f"ended by {stopped_by[0]}; every process has been stopped") from None
     finally:
-        for number, handler in before.items():
+        for number, handler in previous_handlers.items():
             signal.signal(number, handler)

@@ -57,14 +57,14 @@ def main(arguments: argparse.Namespace) -> int:
         raise UserError(f"{path}: expected the name of a .toml file")
     path = path.with_suffix(".toml")
     modules = TEMPLATE_MODULES.get(mechanism, {})
-    beside = {name: code for name, code in modules.items() if not path.with_name(name).exists()}
-    beside[SCHEMA_FILE] = _format_schema()
+    extra_files = {name: code for name, code in modules.items() if not path.with_name(name).exists()}
+    extra_files[SCHEMA_FILE] = _format_schema()
     try:
         path.parent.mkdir(parents=True, exist_ok=True)
         path.touch(exist_ok=False)
         try:
             write_file_atomically(path, f"#:schema ./{SCHEMA_FILE}\n{text}".encode())
-            for name, content in beside.items():
+            for name, content in extra_files.items():
                 write_file_atomically(path.with_name(name), content.encode())
         except OSError:
             path.unlink()
@@ -72,7 +72,8 @@ def main(arguments: argparse.Namespace) -> int:
     except OSError as error:
         raise UserError(f"{error.filename or path}: {error.strerror}; choose another name") from None
     sys.stdout.write(
-        f"wrote {path} ({mechanism}) and {' and '.join(beside)}\nnext: vicinal run {shlex.quote(str(path))}\n"
+        f"wrote {path} ({mechanism}) and {' and '.join(extra_files)}\n"
+        f"next: vicinal run {shlex.quote(str(path))}\n"
     )
     return 0
 

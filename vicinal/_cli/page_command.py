@@ -92,27 +92,27 @@ def serve_page(arguments: argparse.Namespace, until_signal: UntilSignal) -> int:
     """Serve the page until interrupted. An interrupt is the normal way to stop and returns 0."""
     target, options = _resolve_target(arguments)
     _check_port(arguments.port)
-    ledgers = options is None and _has_ledgers(Path(target), arguments)
-    if ledgers:
-        folder = False
+    shows_ledgers = options is None and _has_ledgers(Path(target), arguments)
+    if shows_ledgers:
+        lists_runs = False
     elif options is None:
-        folder = _is_folder_of_runs(Path(target), listed=arguments.list and arguments.save is None)
+        lists_runs = _is_folder_of_runs(Path(target), listed=arguments.list and arguments.save is None)
         if arguments.save is not None:
             return _save_page(resolve_newest_run(Path(target)), arguments.save)
     elif arguments.save is not None:
         raise UserError("--save: expected the directory of a run that has ended, and not --live")
     else:
-        folder = False
+        lists_runs = False
     from vicinal.runner._show.page.server import open_listening_socket
 
     with contextlib.closing(open_listening_socket(arguments.bind, arguments.port)) as sock:
         try:
-            if ledgers:
+            if shows_ledgers:
                 work = _serve_ledgers(Path(target), sock)
             else:
                 work = (
                     _serve_run_list(Path(target), sock)
-                    if folder
+                    if lists_runs
                     else _serve_run(target, options, sock, arguments)
                 )
             asyncio.run(until_signal(work))
@@ -182,10 +182,10 @@ def _is_folder_of_runs(path: Path, *, listed: bool) -> bool:
     """
     from vicinal.runner._record.directory import read_meta
 
-    several = path.is_dir() and not (path / "meta.json").exists() and resolve_newest_run(path) != path
-    if not several or not listed:
+    has_runs = path.is_dir() and not (path / "meta.json").exists() and resolve_newest_run(path) != path
+    if not has_runs or not listed:
         read_meta(resolve_newest_run(path))
-    return several and listed
+    return has_runs and listed
 
 
 def _save_page(run_dir: Path, file: Path) -> int:
@@ -224,8 +224,8 @@ async def _serve_run(
             run_dir = await _start_run_subprocess(stack, target, options, quiet=arguments.quiet)
         else:
             run_dir = resolve_newest_run(Path(target))
-        read = await asyncio.to_thread(scene.read_scene, run_dir)
-        follower = RunFollower(read)
+        run_scene = await asyncio.to_thread(scene.read_scene, run_dir)
+        follower = RunFollower(run_scene)
         await asyncio.to_thread(follower.open)
         if not follower.live and follower.outcome is None:
             sys.stderr.write(f"warning: {run_dir}: the run did not finish; showing its partial record\n")
@@ -256,14 +256,14 @@ def run_with_page(
         arguments.out = Path("runs") / new_run_id(name)
     elif arguments.out.exists():
         raise UserError(f"run directory {arguments.out} exists already; choose another --out")
-    with PageProcess(arguments.out, arguments.port) as shown:
-        sys.stderr.write(f"page: {shown.url}\n")
+    with PageProcess(arguments.out, arguments.port) as page_process:
+        sys.stderr.write(f"page: {page_process.url}\n")
         try:
             code = run()
         except RunFailed as error:
             code = say(error, 1)
         if (arguments.out / "meta.json").exists():
-            shown.serve_until_interrupt()
+            page_process.serve_until_interrupt()
     return code
 
 
@@ -309,8 +309,8 @@ async def _start_run_subprocess(
 
 def _option_value(options: list[str], name: str) -> str:
     for k, option in enumerate(options):
-        given, equals, value = option.partition("=")
-        if given == name:
+        option_name, equals, value = option.partition("=")
+        if option_name == name:
             return value if equals else options[k + 1] if k + 1 < len(options) else ""
     return ""
 

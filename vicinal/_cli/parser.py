@@ -89,7 +89,8 @@ class SuggestingParser(argparse.ArgumentParser):
         if unknown:
             chosen = next((word for word in words if not word.startswith("-")), None)
             command = next(
-                (each for each in _walk_parsers(self) if each.prog == f"{self.prog} {chosen}"), self
+                (subparser for subparser in _walk_parsers(self) if subparser.prog == f"{self.prog} {chosen}"),
+                self,
             )
             self.error(
                 "unrecognized arguments: "
@@ -109,29 +110,31 @@ def _suggest_option(
     program: SuggestingParser, command: argparse.ArgumentParser, words: list[str], unknown: str
 ) -> str:
     """Return a hint for an unknown option, or for a value after an option that takes none."""
-    place = len(words) - 1 - words[::-1].index(unknown) if unknown in words else 0
-    place -= not unknown.startswith("-")
-    option, _, value = words[place].partition("=")
+    index = len(words) - 1 - words[::-1].index(unknown) if unknown in words else 0
+    index -= not unknown.startswith("-")
+    option, _, value = words[index].partition("=")
     if not option.startswith("--"):
         return ""
-    own = command._option_string_actions
-    if "--set" in own:
+    command_options = command._option_string_actions
+    if "--set" in command_options:
         from vicinal.topologies._validation_errors import MAIN_KEYS, find_sections_with_key
 
         key = option[2:].replace("-", "_")
         keys = [f"{key}.{MAIN_KEYS[key]}"] if key in MAIN_KEYS else find_sections_with_key(key)
-        value = value or "".join(words[place + 1 : place + 2])
+        value = value or "".join(words[index + 1 : index + 2])
         if keys and value and not value.startswith("--"):
             return f" (did you mean --set {keys[0]}={value}?)"
-    if option in own:
+    if option in command_options:
         return ""
-    others = [each.prog for each in _walk_parsers(program) if option in each._option_string_actions]
+    others = [
+        subparser.prog for subparser in _walk_parsers(program) if option in subparser._option_string_actions
+    ]
     if others:
         return f" ({option} is an option of {', '.join(others)})"
     # Look for an option with a similar name. Strip the leading dashes first, because that common prefix would
     # make all short names look alike.
-    near = closest_name(option[2:], [name[2:] for name in own if name.startswith("--")])
-    return f" (did you mean --{near}?)" if near else ""
+    closest = closest_name(option[2:], [name[2:] for name in command_options if name.startswith("--")])
+    return f" (did you mean --{closest}?)" if closest else ""
 
 
 def _walk_parsers(parser: argparse.ArgumentParser) -> Iterator[argparse.ArgumentParser]:
@@ -145,7 +148,7 @@ def _walk_parsers(parser: argparse.ArgumentParser) -> Iterator[argparse.Argument
 
 def add_examples(parser: argparse.ArgumentParser) -> None:
     """Append examples to each command's help that has none."""
-    for each in _walk_parsers(parser):
-        examples = EXAMPLES.get(each.prog.split()[-1])
-        if each.epilog is None and examples is not None:
-            each.epilog, each.formatter_class = examples, argparse.RawDescriptionHelpFormatter
+    for subparser in _walk_parsers(parser):
+        examples = EXAMPLES.get(subparser.prog.split()[-1])
+        if subparser.epilog is None and examples is not None:
+            subparser.epilog, subparser.formatter_class = examples, argparse.RawDescriptionHelpFormatter

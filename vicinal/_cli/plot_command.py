@@ -102,17 +102,17 @@ def main(arguments: argparse.Namespace) -> int:
     """
     from vicinal.runner._show.figures.canvas import PlotUnavailable, make_figure_style
 
-    kind, runs = select_output_format(arguments), arguments.runs
+    file_format, runs = select_output_format(arguments), arguments.runs
     stored = _find_deviate_output(runs)
     out = arguments.out
     if out is None:
         name = re.sub(r"[:/\\]", "-", "-".join(split_comma_options(arguments.what))) or "convergence"
         name = "-".join([name, *read_axes_option(arguments)])
-        out = (runs[0] if len(runs) == 1 else Path()) / f"{stored.stem if stored else name}.{kind}"
+        out = (runs[0] if len(runs) == 1 else Path()) / f"{stored.stem if stored else name}.{file_format}"
     elif not out.suffix:
-        out = out.with_name(f"{out.name}.{kind}")
+        out = out.with_name(f"{out.name}.{file_format}")
     try:
-        look = make_figure_style(
+        style = make_figure_style(
             arguments.width,
             arguments.font,
             arguments.font_size,
@@ -121,28 +121,30 @@ def main(arguments: argparse.Namespace) -> int:
             scale=getattr(arguments, "scale", "auto"),
         )
         if stored:
-            _plot_deviation(stored, arguments, out, look)
+            _plot_deviation(stored, arguments, out, style)
         else:
-            _plot_runs(arguments, out, look)
+            _plot_runs(arguments, out, style)
     except PlotUnavailable as error:
         raise UserError(str(error)) from None
     sys.stdout.write(f"{out}\n")
     return 0
 
 
-def _plot_runs(arguments: argparse.Namespace, out: Path, look: FigureStyle) -> None:
+def _plot_runs(arguments: argparse.Namespace, out: Path, style: FigureStyle) -> None:
     from vicinal.runner._show.figures import figure, graph
     from vicinal.runner._show.figures.plotted_run import open_runs
 
-    what, agents = split_comma_options(arguments.what), split_comma_options(arguments.agents)
+    panel_names, agents = split_comma_options(arguments.what), split_comma_options(arguments.agents)
     runs = open_runs(arguments.runs)
-    for name in what:
+    for name in panel_names:
         figure.require_drawable_panel(name, runs)
     graph.final_values(runs[0], arguments.nodes)
     x = read_axes_option(arguments)
-    what = what or figure.default_panel_names(runs, x)
+    panel_names = panel_names or figure.default_panel_names(runs, x)
     with _report_unwritable(out):
-        figure.draw_and_save_figure(runs, what, out, agents=agents, nodes=arguments.nodes, look=look, x=x)
+        figure.draw_and_save_figure(
+            runs, panel_names, out, agents=agents, nodes=arguments.nodes, look=style, x=x
+        )
 
 
 def _find_deviate_output(folders: list[Path]) -> Path | None:
@@ -153,7 +155,7 @@ def _find_deviate_output(folders: list[Path]) -> Path | None:
     return next(filter(os.path.isfile, files), None)
 
 
-def _plot_deviation(path: Path, arguments: argparse.Namespace, out: Path, look: FigureStyle) -> None:
+def _plot_deviation(path: Path, arguments: argparse.Namespace, out: Path, style: FigureStyle) -> None:
     from vicinal.runner._deviate.experiment import DeviationReport
     from vicinal.runner._deviate.figure import plot_deviation_gains
     from vicinal.runner._deviate.play_figure import plot_plays
@@ -166,9 +168,9 @@ def _plot_deviation(path: Path, arguments: argparse.Namespace, out: Path, look: 
     try:
         with _report_unwritable(out):
             if path.stem == "equilibria":
-                plot_plays(read_json_object(path), out, look)
+                plot_plays(read_json_object(path), out, style)
             else:
-                plot_deviation_gains(DeviationReport.from_dict(read_json_object(path)), out, look)
+                plot_deviation_gains(DeviationReport.from_dict(read_json_object(path)), out, style)
     except (KeyError, IndexError, TypeError) as error:
         raise UserError(f"{path}: incomplete or damaged ({error}); run vicinal deviate again") from None
 
@@ -192,8 +194,8 @@ def select_output_format(arguments: argparse.Namespace) -> str:
     suffix = arguments.out.suffix[1:].lower() if arguments.out is not None else ""
     for option, name in (("--format", arguments.format), ("--out", suffix)):
         if name and name not in FORMATS:
-            where = arguments.out if option == "--out" else name
-            raise UserError(f"{option} {where}: expected {', '.join(FORMATS)}{did_you_mean(name, FORMATS)}")
+            value = arguments.out if option == "--out" else name
+            raise UserError(f"{option} {value}: expected {', '.join(FORMATS)}{did_you_mean(name, FORMATS)}")
     if arguments.format and suffix and arguments.format != suffix:
         raise UserError(
             f"--format {arguments.format}: {arguments.out} has a different suffix; change it or omit --format"
@@ -212,8 +214,8 @@ def read_axes_option(arguments: argparse.Namespace) -> tuple[str, ...]:
     return parse_axes(split_comma_options(getattr(arguments, "x", None)), "--")
 
 
-def split_comma_options(given: list[str] | None) -> list[str]:
+def split_comma_options(options: list[str] | None) -> list[str]:
     """Flatten a repeatable, comma-separated option into a list without duplicates, keeping the order."""
     return list(
-        dict.fromkeys(name.strip() for text in given or () for name in text.split(",") if name.strip())
+        dict.fromkeys(name.strip() for text in options or () for name in text.split(",") if name.strip())
     )

@@ -88,11 +88,11 @@ def main(arguments: argparse.Namespace) -> int:
     loaded = scenario_from_arguments(arguments)
     access = RecorderAccess.read(arguments.access)
     require_client_support(access.client)
-    errors = Console(stderr=True, emoji=False)
-    warn = make_warning_printer(errors)
+    error_console = Console(stderr=True, emoji=False)
+    warn = make_warning_printer(error_console)
     closing_notices: list[str] = []
     with RunProgressDisplay(
-        errors, loaded.agents, quiet=arguments.quiet, every=LINE_EVERY, tick=loaded._tick_seconds
+        error_console, loaded.agents, quiet=arguments.quiet, every=LINE_EVERY, tick=loaded._tick_seconds
     ) as progress:
         options = ObserveOptions(
             arguments.out,
@@ -104,10 +104,10 @@ def main(arguments: argparse.Namespace) -> int:
             on_late_start=lambda: closing_notices.append(_LATE_START_NOTICE),
         )
         result = asyncio.run(await_until_signal(record_external_run(loaded, access, options)))
-    called = None
+    displayed_path = None
     if arguments.called is not None and arguments.out is None:
-        called = arguments.called / Path(str(result.run_dir)).name
-    code = print_run_result(result, arguments, called)
+        displayed_path = arguments.called / Path(str(result.run_dir)).name
+    code = print_run_result(result, arguments, displayed_path)
     for notice in closing_notices:
         warn(notice)
     return code

@@ -163,12 +163,12 @@ def _prefork_agent_processes(
     from vicinal.broker.mqtt import adapter_module_name
     from vicinal.runner._launch.preloading import list_modules_to_preload
 
-    spec, agents = loaded.spec, len(loaded.agents)
-    modules = list_modules_to_preload(loaded.contract(), free=spec.synchrony.mode == "free")
-    server.configure([*modules, adapter_module_name(spec.broker.client)])
+    scenario, agents = loaded.spec, len(loaded.agents)
+    modules = list_modules_to_preload(loaded.contract(), free=scenario.synchrony.mode == "free")
+    server.configure([*modules, adapter_module_name(scenario.broker.client)])
     # Fork the agents' processes in advance only with the embedded broker. An external broker must pass a
     # delivery test before any agent process starts.
-    if agents <= _MAX_PREFORKED and arguments.hosts is None and not (arguments.broker or spec.broker.url):
+    if agents <= _MAX_PREFORKED and arguments.hosts is None and not (arguments.broker or scenario.broker.url):
         open_files.raise_open_file_limit(agents, agents)
         server.control_sockets(agents)
 
@@ -188,16 +188,19 @@ def run_scenario(
     from vicinal.runner._show.progress import RunProgressDisplay
     from vicinal.runner.api import run_async, save_run_plot
 
-    errors = Console(stderr=True, emoji=False)
-    stepped = {"virtual": "in one process, over a virtual network", "lockstep": "in one process, in lockstep"}
-    together = next((text for mode, text in stepped.items() if getattr(arguments, mode)), None)
+    error_console = Console(stderr=True, emoji=False)
+    mode_labels = {
+        "virtual": "in one process, over a virtual network",
+        "lockstep": "in one process, in lockstep",
+    }
+    in_process_label = next((text for mode, text in mode_labels.items() if getattr(arguments, mode)), None)
     with RunProgressDisplay(
-        errors,
+        error_console,
         loaded.agents,
         total,
         quiet=arguments.quiet,
         every=every,
-        together=together,
+        together=in_process_label,
         tick=loaded._tick_seconds,
     ) as progress:
         options: dict[str, Any] = {
@@ -212,7 +215,7 @@ def run_scenario(
             "plot": False,  # plot only after the result is printed, since plotting takes a second
             "watch": progress.update,
             "_during_check": progress.show_final_check,
-            "warn": make_warning_printer(errors),
+            "warn": make_warning_printer(error_console),
         }
         running = _dask_run_or_none(loaded, arguments, options) or run_async(loaded, **options)
         result = asyncio.run(await_until_signal(running))
@@ -220,9 +223,9 @@ def run_scenario(
     if on_result := getattr(arguments, "on_result", None):  # set by `run_each_scenario`
         on_result(result)
     if (
-        picture := save_run_plot(loaded, result, make_warning_printer(errors))
+        plot_path := save_run_plot(loaded, result, make_warning_printer(error_console))
     ) is not None and not arguments.json:
-        sys.stdout.write(f"plot: {picture}\n")
+        sys.stdout.write(f"plot: {plot_path}\n")
     return code
 
 
@@ -246,11 +249,11 @@ def _allow_unguaranteed(loaded: LoadedScenario) -> LoadedScenario:
     """
     mechanism = loaded.spec.mechanism
     if "unguaranteed" not in type(mechanism).model_fields:
-        said = f"{mechanism.name} needs no proof of convergence"
-        sys.stderr.write(f"warning: --unguaranteed changes nothing: {said}\n")
+        reason = f"{mechanism.name} needs no proof of convergence"
+        sys.stderr.write(f"warning: --unguaranteed changes nothing: {reason}\n")
         return loaded
-    own = {"mechanism": mechanism.model_copy(update={"unguaranteed": True})}
-    return replace(loaded, spec=loaded.spec.model_copy(update=own))
+    update = {"mechanism": mechanism.model_copy(update={"unguaranteed": True})}
+    return replace(loaded, spec=loaded.spec.model_copy(update=update))
 
 
 def make_warning_printer(errors: Console) -> Callable[[str], None]:
@@ -266,11 +269,11 @@ def print_run_result(result: Result, arguments: argparse.Namespace, called: Path
         arguments: the parsed command line, whose ``json`` and ``agents`` select the format.
         called: a path to print instead of the actual run directory.
     """
-    # Ignore a closed output pipe, so that the exit code still says whether the checks passed.
+    # Ignore a closed output pipe, so that the exit code still shows whether the checks passed.
     with contextlib.suppress(standard_streams.StdoutPipeClosed):
         if arguments.json:
-            place = {"run_dir": str(called)} if called is not None else {}
-            sys.stdout.write(json.dumps({**result.as_dict(), **place}, allow_nan=False) + "\n")
+            path_override = {"run_dir": str(called)} if called is not None else {}
+            sys.stdout.write(json.dumps({**result.as_dict(), **path_override}, allow_nan=False) + "\n")
         else:
             from rich.console import Console
 

@@ -33,13 +33,15 @@ def run_each_scenario(arguments: argparse.Namespace, run: Callable[[argparse.Nam
         UserError: before the first run, if two scenarios would share a directory.
     """
     names = [arguments.scenario, *arguments.more]
-    ends = [Path(name).stem for name in names]
-    if arguments.out is not None and len(set(ends)) < len(ends):
-        twice = next(end for end in ends if ends.count(end) > 1)
-        raise UserError(f"--out {arguments.out}: two scenarios are called {twice}; expected different names")
+    stems = [Path(name).stem for name in names]
+    if arguments.out is not None and len(set(stems)) < len(stems):
+        duplicate = next(stem for stem in stems if stems.count(stem) > 1)
+        raise UserError(
+            f"--out {arguments.out}: two scenarios are called {duplicate}; expected different names"
+        )
     outcomes = []
-    for name, end in zip(names, ends, strict=True):
-        out = None if arguments.out is None else arguments.out / end
+    for name, stem in zip(names, stems, strict=True):
+        out = None if arguments.out is None else arguments.out / stem
         outcomes.append(_run_one({**vars(arguments), "scenario": name, "more": [], "out": out}, run))
     if not arguments.json:
         sys.stdout.write(format_outcomes(names, [label for _, label in outcomes]))

@@ -49,18 +49,19 @@ def format_scenario(loaded: LoadedScenario, width: int = 100) -> str:
         if section in resolved:
             lines += ["", f"[{section}]", *_format_section(resolved[section])]
     lines += _format_precheck(loaded)
-    private = {
+    private_inputs = {
         i: loaded.environment.describe_private_input(loaded.utilities[i])
         for i in loaded.agents[:_MAX_PRIVATE_INPUTS_SHOWN]
     }
     lines += [
         "",
-        *dict.fromkeys(title for title, _ in private.values()),
+        *dict.fromkeys(title for title, _ in private_inputs.values()),
     ]  # Show each distinct heading once. Different kinds of agent have different headings.
-    for agent, (_, own) in private.items():
-        called = f"  ({loaded.labels[agent]})" if agent in loaded.labels else ""
+    for agent, (_, private_input) in private_inputs.items():
+        label = f"  ({loaded.labels[agent]})" if agent in loaded.labels else ""
         lines.append(
-            f"  {agent}{called}  {'  '.join(f'{key} {_format_value(value)}' for key, value in own.items())}"
+            f"  {agent}{label}  "
+            f"{'  '.join(f'{key} {_format_value(value)}' for key, value in private_input.items())}"
         )
     if len(loaded.agents) > _MAX_PRIVATE_INPUTS_SHOWN:
         lines.append(f"  ... and {len(loaded.agents) - _MAX_PRIVATE_INPUTS_SHOWN} more (--json prints all)")
@@ -89,14 +90,18 @@ def _format_precheck(loaded: LoadedScenario) -> list[str]:
     """Format what the mechanism predicts about a scenario before running it, such as a reason why it cannot
     run. Return no lines if the mechanism has no such pre-run check; most have none.
     """
-    seen = loaded.family.precheck_game(loaded.game(), thorough=True)
-    if seen is None:
+    precheck = loaded.family.precheck_game(loaded.game(), thorough=True)
+    if precheck is None:
         return []
-    if seen.refuse is not None:
-        return ["", f"[forecast]  cannot run: {seen.refuse}"]
-    if list(seen.facts) == [""]:
-        return ["", f"[forecast]  {seen.facts['']}"]
-    return ["", f"[forecast]  {seen.title}", *(f"  {name} = {fact}" for name, fact in seen.facts.items())]
+    if precheck.refuse is not None:
+        return ["", f"[forecast]  cannot run: {precheck.refuse}"]
+    if list(precheck.facts) == [""]:
+        return ["", f"[forecast]  {precheck.facts['']}"]
+    return [
+        "",
+        f"[forecast]  {precheck.title}",
+        *(f"  {name} = {fact}" for name, fact in precheck.facts.items()),
+    ]
 
 
 def _format_section(section: dict[str, object]) -> list[str]:

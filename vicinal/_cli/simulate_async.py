@@ -85,19 +85,19 @@ def _explore(loaded: LoadedScenario, seed: int, arguments: argparse.Namespace) -
         spare=_split_names(arguments.spare),
     )
     warn = make_warning_printer(Console(stderr=True, emoji=False))
-    tried, failure = explore_scenario(
+    exploration, failure = explore_scenario(
         loaded, [source, *overrides], warn, request, progress=not arguments.quiet
     )
-    data = {**asdict(tried), "failure": failure_to_dict(failure)}
+    data = {**asdict(exploration), "failure": failure_to_dict(failure)}
     if failure is None:
-        return _Report(str(tried), data)
+        return _Report(str(exploration), data)
     if failure.search_seed is None:  # no run has failed, but none has met a condition of --sometimes
         return _Report(f"FAILED: {failure}", data, failure)
     data["search_seed"] = failure.search_seed
     has_many_seeds = request.seconds is not None or request.jobs > 1
-    heading = f"--seed {failure.search_seed} FAILED" if has_many_seeds else f"run {tried.runs} FAILED"
+    heading = f"--seed {failure.search_seed} FAILED" if has_many_seeds else f"run {exploration.runs} FAILED"
     if is_undecided(failure):
-        heading = f"no failure in {tried.runs:,} runs, but one is UNDECIDED"
+        heading = f"no failure in {exploration.runs:,} runs, but one is UNDECIDED"
     if loaded.spec.mechanism.eventually:
         overrides = [*overrides, "mechanism.live_states=true"]
     return _Report(heading, data, failure, _replay_command(failure, source, overrides))
@@ -110,10 +110,10 @@ def _split_names(options: Sequence[str] | None) -> list[str]:
 
 def _search(loaded: LoadedScenario, seeds: Sequence[int], arguments: argparse.Namespace) -> _Report:
     source, overrides = arguments.scenario[0], arguments.overrides
-    errors = Console(stderr=True, emoji=False)
-    with ProgressCounter(errors, "seeds", len(seeds), quiet=arguments.quiet) as count:
+    error_console = Console(stderr=True, emoji=False)
+    with ProgressCounter(error_console, "seeds", len(seeds), quiet=arguments.quiet) as counter:
         outcome = search_scenario(
-            loaded, [source, *overrides], seeds, count.advance, make_warning_printer(errors)
+            loaded, [source, *overrides], seeds, counter.advance, make_warning_printer(error_console)
         )
     if outcome.failure is None:
         heading = f"{len(seeds)} seeds, 0 failed, up to {loaded.spec.mechanism.duration:g} virtual s each"
@@ -143,8 +143,10 @@ def _format_report(report: _Report) -> str:
 
 def _replay_command(failure: Failure, source: str, overrides: Sequence[str]) -> str:
     """Return the shell command that repeats and records a shrunk failure."""
-    kept = [text for text in overrides if text.partition("=")[0].partition(".")[0].strip() != "faults"]
-    settings = [*kept, f"mechanism.seed={failure.seed}", f"faults={format_value(failure.faults)}"]
+    other_overrides = [
+        text for text in overrides if text.partition("=")[0].partition(".")[0].strip() != "faults"
+    ]
+    settings = [*other_overrides, f"mechanism.seed={failure.seed}", f"faults={format_value(failure.faults)}"]
     return shlex.join(["vicinal", "run", source, "--virtual", *(x for s in settings for x in ("--set", s))])
 
 

@@ -42,10 +42,10 @@ def _simulate(arguments: argparse.Namespace) -> int:
     scenarios = [_load_scenario(source, arguments.overrides) for source in arguments.scenario]
     if arguments.overrides and not scenarios:
         raise UserError(f"--set {arguments.overrides[0]}: needs a scenario to change")
-    if timed := [loaded for loaded in scenarios if loaded._has_async_agents]:
+    if async_scenarios := [loaded for loaded in scenarios if loaded._has_async_agents]:
         from vicinal._cli.simulate_async import simulate_async_agents
 
-        return simulate_async_agents(timed[0], seeds, arguments)
+        return simulate_async_agents(async_scenarios[0], seeds, arguments)
     if arguments.explore:
         raise UserError('--explore: needs a scenario of async agents, with mechanism.name = "async"')
     started = time.monotonic()
@@ -83,8 +83,8 @@ def _simulate_with_progress(
 ) -> SeedTally:
     """Simulate the seeds, and print those that fail or are traced as soon as they end."""
     tally = SeedTally()
-    errors = Console(stderr=True, emoji=False)
-    with ProgressCounter(errors, "seeds", len(seeds), quiet=arguments.quiet) as counter:
+    error_console = Console(stderr=True, emoji=False)
+    with ProgressCounter(error_console, "seeds", len(seeds), quiet=arguments.quiet) as counter:
         for result in simulate_seeds(seeds, arguments.jobs, scenarios):
             tally.add(result)
             counter.advance(f"{len(tally.failed)} failed" if tally.failed else "")
@@ -131,11 +131,11 @@ def format_tally(tally: SeedTally, seconds: float) -> str:
     def counts(counter: dict[str, int]) -> str:
         return ", ".join(f"{key} {count}" for key, count in sorted(counter.items()))
 
-    struck = {kind: count for kind, count in tally.faults.items() if count}
+    injected = {kind: count for kind, count in tally.faults.items() if count}
     lines = [
         f"{tally.seeds} seeds, {len(tally.failed)} failed",
         f"  cases    {counts(tally.instances)}",
-        f"  faults   {counts(struck) or 'message faults only'}; {tally.epochs} new epochs",
+        f"  faults   {counts(injected) or 'message faults only'}; {tally.epochs} new epochs",
         f"  time     {tally.virtual_seconds:.0f} virtual s, {tally.steps:,} steps in {seconds:.1f} s",
         f"  CPU      {tally.cpu_seconds:.1f} s; slowest seed {tally.slowest[1]}, {tally.slowest[0]:.1f} s",
         f"  liveness at worst {100 * tally.tightest[0]:.0f} % of the bound (seed {tally.tightest[1]})",
@@ -145,19 +145,23 @@ def format_tally(tally: SeedTally, seconds: float) -> str:
     return "\n".join([*lines, ""])
 
 
-def _seed(verdict: SeedResult) -> int:
-    return verdict.seed
+def _seed(result: SeedResult) -> int:
+    return result.seed
 
 
 def _load_scenario(source: str, overrides: Sequence[str]) -> LoadedScenario:
     loaded = given.load_user_scenario(source, overrides)
-    spec = loaded.spec
+    scenario = loaded.spec
     if loaded._has_async_agents:
         return loaded  # these runs end at their duration
-    if spec.faults is not None:
+    if scenario.faults is not None:
         warn = make_warning_printer(Console(stderr=True, emoji=False))
-        spec.faults.warn_of_ignored_timing("in `vicinal simulate`", warn)
-    if spec.faults is not None and spec.faults.until is None and spec.faults.has_random_link_faults:
+        scenario.faults.warn_of_ignored_timing("in `vicinal simulate`", warn)
+    if (
+        scenario.faults is not None
+        and scenario.faults.until is None
+        and scenario.faults.has_random_link_faults
+    ):
         raise UserError(
             f"{source}: faults.until: missing; set the time at which the faults end, to check liveness"
         )

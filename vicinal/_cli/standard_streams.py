@@ -62,11 +62,11 @@ def _redirect_to_null(stream: TextIO) -> None:
     """Redirect a stream to the null device, so that flushing it at exit cannot fail again."""
     # fileno() raises ValueError if the stream has no file descriptor, which happens in tests.
     with contextlib.suppress(OSError, ValueError):
-        nowhere = os.open(os.devnull, os.O_WRONLY)
+        null_descriptor = os.open(os.devnull, os.O_WRONLY)
         try:
-            os.dup2(nowhere, stream.fileno())
+            os.dup2(null_descriptor, stream.fileno())
         finally:
-            os.close(nowhere)
+            os.close(null_descriptor)
 
 
 class _GuardedStream:

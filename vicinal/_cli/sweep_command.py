@@ -155,27 +155,27 @@ def main(arguments: argparse.Namespace) -> int:
         arguments.scenario, tuple(arguments.overrides), arguments.lockstep, gain=gain, curves=curves
     )
     sweep = prepare_sweep(plan, grid, seeds, arguments.out, axes)
-    loaded, alike = sweep.loaded, sweep.alike
+    loaded, seeds_irrelevant = sweep.loaded, sweep.alike
     metrics = select_metrics(
         arguments,
         {**loaded.family.measures, **(CONVERGENCE_MEASURES if loaded._expected else {})},
         ASYNC_AGENT_METRICS if loaded._has_async_agents else DEFAULT_METRICS,
     )
-    errors = Console(stderr=True, emoji=False)
-    has_matplotlib = (loaded.spec.record.plot or curves) and warn_unless_matplotlib(errors)
-    drawn = loaded.spec.record.plot and has_matplotlib
+    error_console = Console(stderr=True, emoji=False)
+    has_matplotlib = (loaded.spec.record.plot or curves) and warn_unless_matplotlib(error_console)
+    should_plot = loaded.spec.record.plot and has_matplotlib
 
     def say(text: str) -> None:
-        errors.print(text, markup=False, highlight=False, soft_wrap=True)
+        error_console.print(text, markup=False, highlight=False, soft_wrap=True)
 
     if "-" not in arguments.seeds and (seed := seeds[0]) > 1 and not arguments.quiet:
         say(f"note: --seeds {seed} runs that one seed; for {seed} seeds, use --seeds 0-{seed - 1}")
-    if alike:
+    if seeds_irrelevant:
         say(f"warning: {SEEDS_IRRELEVANT_NOTICE}")
     if workers is not None:  # the notices say which of the user's files the workers will lack
         for note in dict.fromkeys(note for variant in sweep.variants for note in variant.notes):
             say(f"warning: {note}")
-    rows, result = sweep.run(
+    rows, result_path = sweep.run(
         jobs,
         again=arguments.again,
         progress=not arguments.quiet,
@@ -186,13 +186,20 @@ def main(arguments: argparse.Namespace) -> int:
         metrics = CONVERGENCE_METRICS
     rows = [{**dict.fromkeys(metrics), **row} for row in rows]
     status = _report_summary(
-        arguments, str(loaded.spec.name), rows, list(grid), metrics, result, drawn=drawn, alike=alike
+        arguments,
+        str(loaded.spec.name),
+        rows,
+        list(grid),
+        metrics,
+        result_path,
+        should_plot=should_plot,
+        seeds_irrelevant=seeds_irrelevant,
     )
-    # If every run raised an error before its first round, the summary has said all there is to say.
+    # If every run raised an error before its first round, there are no curves to draw.
     if curves and has_matplotlib and any(row["error"] is None or row[CURVE_ERROR] for row in rows):
-        picture = _save_curves(rows, list(grid), axes, result.parent)
+        figure_path = _save_curves(rows, list(grid), axes, result_path.parent)
         if not arguments.json:
-            sys.stdout.write(f"curves: {picture}\n")
+            sys.stdout.write(f"curves: {figure_path}\n")
     return status
 
 
@@ -202,10 +209,10 @@ def _save_curves(
     from vicinal.runner._show.figures.canvas import FigureStyle, require_matplotlib, save_figure
     from vicinal.runner._sweep.curve_figure import build_curve_figure
 
-    look = FigureStyle()
+    style = FigureStyle()
     path = directory / "curves.png"
-    with require_matplotlib().rc_context(look.rc_params):
-        save_figure(build_curve_figure(rows, keys, axes, look), path, look.dpi)
+    with require_matplotlib().rc_context(style.rc_params):
+        save_figure(build_curve_figure(rows, keys, axes, style), path, style.dpi)
     return path
 
 
@@ -281,10 +288,10 @@ def _report_summary(
     rows: Sequence[dict[str, Any]],
     keys: Sequence[str],
     metrics: Sequence[str],
-    result: Path,
+    result_path: Path,
     *,
-    drawn: bool,
-    alike: bool,
+    should_plot: bool,
+    seeds_irrelevant: bool,
 ) -> int:
     """Write, plot and print the summary, and return the exit code."""
     from rich.console import Console
@@ -294,28 +301,28 @@ def _report_summary(
     from vicinal.runner._sweep.statistics import summarise_by_parameters
 
     summary = summarise_by_parameters(rows, keys, metrics, arguments.interval)
-    plain = {
+    summary_json = {
         "scenario": name,
-        "result": str(result),
+        "result": str(result_path),
         "runs": len(rows),
         "failed": sum(row["error"] is not None for row in rows),
         "broken": sum(row["kept"] is False for row in rows),
         "interval": arguments.interval,
-        "seeds_alike": alike,
+        "seeds_alike": seeds_irrelevant,
         "summary": [
             {**entry, "metrics": {m: asdict(e) for m, e in entry["metrics"].items()}} for entry in summary
         ],
     }
-    write_json(result.with_name("summary.json"), plain)
-    if drawn:
+    write_json(result_path.with_name("summary.json"), summary_json)
+    if should_plot:
         figure.save_sweep_figure(
-            name, summary, keys, metrics, arguments.interval, result.with_name("sweep.png")
+            name, summary, keys, metrics, arguments.interval, result_path.with_name("sweep.png")
         )
     if arguments.json:
-        sys.stdout.write(json.dumps(plain, allow_nan=False, ensure_ascii=False) + "\n")
+        sys.stdout.write(json.dumps(summary_json, allow_nan=False, ensure_ascii=False) + "\n")
     else:
-        print_summary(plain, summary, keys, metrics, rows, Console(emoji=False))
-    return 1 if plain["failed"] or plain["broken"] else 0
+        print_summary(summary_json, summary, keys, metrics, rows, Console(emoji=False))
+    return 1 if summary_json["failed"] or summary_json["broken"] else 0
 
 
 def print_summary(
@@ -340,23 +347,23 @@ def print_summary(
     for metric in metrics:
         table.add_column(metric, justify="right", no_wrap=True)
     for entry in summary:
-        lost = f" ({entry['failed']} failed)" if entry["failed"] else ""
-        lost += f" ({entry['broken']} failed checks)" if entry["broken"] else ""
+        failures = f" ({entry['failed']} failed)" if entry["failed"] else ""
+        failures += f" ({entry['broken']} failed checks)" if entry["broken"] else ""
         cells = [
-            format_confidence_interval(found)
-            + (f" ({found.runs} of {entry['runs']})" if 0 < found.runs < entry["runs"] else "")
-            for found in (entry["metrics"][metric] for metric in metrics)
+            format_confidence_interval(estimate)
+            + (f" ({estimate.runs} of {entry['runs']})" if 0 < estimate.runs < entry["runs"] else "")
+            for estimate in (entry["metrics"][metric] for metric in metrics)
         ]
-        table.add_row(*map(str, entry["parameters"].values()), f"{entry['runs']}{lost}", *cells)
+        table.add_row(*map(str, entry["parameters"].values()), f"{entry['runs']}{failures}", *cells)
     if not console.is_terminal:  # a file or a pipe has room for whole rows
         needed = console.measure(table, options=console.options.update_width(sys.maxsize)).maximum
         console.width = max(console.width, needed)
     console.print(table)
-    seen = dict.fromkeys(row["error"] for row in rows if row["error"] is not None)
-    for error in list(seen)[:5]:
+    error_messages = dict.fromkeys(row["error"] for row in rows if row["error"] is not None)
+    for error in list(error_messages)[:5]:
         console.print(f"failed: {error}", style="red", highlight=False, markup=False, soft_wrap=True)
-    if len(seen) > 5:
-        console.print(f"and {len(seen) - 5} other errors, in the column `error`", highlight=False)
+    if len(error_messages) > 5:
+        console.print(f"and {len(error_messages) - 5} other errors, in the column `error`", highlight=False)
     runs = format_count(plain["runs"], "run")
     console.print(f"{runs}: {plain['result']}", soft_wrap=True, highlight=False, markup=False)
 

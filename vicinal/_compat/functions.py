@@ -92,8 +92,8 @@ def robust(loaded: LoadedScenario) -> str | None:
     """Return the reason why convergence is not guaranteed for this scenario, or None. Replaced by
     ``Mechanism.forecast``.
     """
-    seen = loaded.family.precheck_game(loaded.game())
-    return None if seen is None else seen.doubt
+    precheck = loaded.family.precheck_game(loaded.game())
+    return None if precheck is None else precheck.doubt
 
 
 def require(loaded: LoadedScenario) -> None:
@@ -146,8 +146,8 @@ def last_step_of(result: Mapping[str, Any] | None) -> int | None:
 
 
 def _facts(loaded: LoadedScenario) -> Mapping[str, Any]:
-    seen = loaded.family.precheck_game(loaded.game(), thorough=True)
-    return {} if seen is None else seen.facts
+    precheck = loaded.family.precheck_game(loaded.game(), thorough=True)
+    return {} if precheck is None else precheck.facts
 
 
 def load_network(spec: Scenario, folder: Path) -> tuple[Any, bool, dict[str, dict[str, Any]]]:
@@ -159,7 +159,10 @@ def load_network(spec: Scenario, folder: Path) -> tuple[Any, bool, dict[str, dic
     return (
         graph,
         directed,
-        {i: dict(own) for i, own in rules.build_private_inputs(spec, graph, folder).items()},
+        {
+            i: dict(private_input)
+            for i, private_input in rules.build_private_inputs(spec, graph, folder).items()
+        },
     )
 
 
@@ -223,10 +226,10 @@ class Watch:
         def payoff(strategy: Strategy, round_: int) -> float:
             from vicinal.mechanisms.goods._protocol.strategies import misreported_contract, strategic_message
 
-            said = strategic_message(
+            message = strategic_message(
                 agent, strategy, contract, misreported_contract(contract, strategy), view, round_
             )
-            outcome = contract.outcome(said, view)
+            outcome = contract.outcome(message, view)
             return value(outcome.allocation) - float(outcome.tax)
 
         return Held(payoff)
@@ -239,8 +242,10 @@ def on_network(
     ``DeviationModel.unilateral_payoffs``.
     """
     return {
-        i: Held(pay)
-        for i, pay in stage.lies.plugin_hooks.unilateral_payoffs(stage.loaded.game(), results, agents).items()
+        i: Held(payoff)
+        for i, payoff in stage.lies.plugin_hooks.unilateral_payoffs(
+            stage.loaded.game(), results, agents
+        ).items()
     }
 
 

@@ -65,7 +65,7 @@ def alias_members(base: Any, renamed: Mapping[str, str]) -> None:
 
     def set_attribute(self: object, name: str, value: object) -> None:
         contested = added if getattr(type(self), "_former_interface", False) else {}
-        names = () if name in contested else next((each for each in synonyms if name in each), ())
+        names = () if name in contested else next((group for group in synonyms if name in group), ())
         before = vars(self).get(name, _MISSING)
         for alias in _drop_own_names(type(self), names, contested):
             if alias != name and (alias not in contested or vars(self).get(alias, before) is before):

@@ -19,12 +19,12 @@ class _Kind(type):
     mechanisms: tuple[str, ...]
     usual: dict[str, Any]  # defaults for the constructor's optional arguments
 
-    def __instancecheck__(cls, one: Any) -> bool:
-        return isinstance(one, Result) and one.mechanism in cls.mechanisms
+    def __instancecheck__(cls, instance: Any) -> bool:
+        return isinstance(instance, Result) and instance.mechanism in cls.mechanisms
 
-    def __call__(cls, **said: Any) -> Result:
-        usual = {"mechanism": cls.mechanisms[0], "play_rounds": 0, **cls.usual}
-        return Result.made(**{**usual, **said})
+    def __call__(cls, **fields: Any) -> Result:
+        defaults = {"mechanism": cls.mechanisms[0], "play_rounds": 0, **cls.usual}
+        return Result.made(**{**defaults, **fields})
 
 
 if TYPE_CHECKING:
@@ -63,4 +63,4 @@ def asked(result: Result, name: str) -> Any:
     """Compute an attribute that results had in the first release. Raise KeyError for an unknown name."""
     if name == "targets":
         return dict(result.quantities[0].targets)
-    return all(law.verdict != "fail" for law in result.list_run_checks() if law.name == ASKED[name])
+    return all(check.verdict != "fail" for check in result.list_run_checks() if check.name == ASKED[name])

@@ -262,11 +262,11 @@ class _Module(ModuleType):
     """A proxy for a former module whose contents are now spread over several modules."""
 
     def __getattr__(self, name: str) -> Any:
-        for place in NAMES[self.__name__].split():
-            module, _, found = place.partition(":")
-            there, _, called = found.partition("=")
-            if name == (called or there):
-                return getattr(import_module(f"vicinal.{module}"), there)
+        for location in NAMES[self.__name__].split():
+            module, _, names = location.partition(":")
+            new, _, old = names.partition("=")
+            if name == (old or new):
+                return getattr(import_module(f"vicinal.{module}"), new)
         return getattr(import_module(new_name(self.__name__)), name)
 
 
@@ -277,11 +277,11 @@ class _Finder:
     def find_spec(cls, name: str, path: Sequence[str] | None, target: Any = None) -> ModuleSpec | None:
         if not isinstance(sys.modules.get(name.rpartition(".")[0]), _Package):
             return None  # the parent package is not one of these proxies
-        found = _found(new_name(name))
-        if found is None:
+        successor = _found(new_name(name))
+        if successor is None:
             return None
-        spec = ModuleSpec(name, cls, origin=found.origin)  # type: ignore[arg-type]  # a class will do
-        spec.submodule_search_locations = found.submodule_search_locations
+        spec = ModuleSpec(name, cls, origin=successor.origin)  # type: ignore[arg-type]  # a class will do
+        spec.submodule_search_locations = successor.submodule_search_locations
         return spec
 
     @staticmethod

@@ -110,9 +110,9 @@ def _write_caption(axes: Axes, groups: Sequence[Sequence[RunLine]], marks: set[s
     axes.set_title(caption, loc="right", fontsize="small", color=GREY)
 
 
-def remove_captions(every: Sequence[Axes]) -> None:
+def remove_captions(all_axes: Sequence[Axes]) -> None:
     """Remove the captions of ``draw_bands``, for a figure that is explained elsewhere."""
-    for axes in every:
+    for axes in all_axes:
         axes.set_title("", loc="right")
 
 

@@ -129,11 +129,11 @@ class FigureStyle:
     @property
     def rc_params(self) -> dict[str, object]:
         """The matplotlib rcParams for this style."""
-        found = {**STYLE, "font.size": self.size, "axes.titlesize": self.size + 1}
+        params = {**STYLE, "font.size": self.size, "axes.titlesize": self.size + 1}
         if self.font is not None:
-            found["font.family"] = self.font
-            found["mathtext.fontset"] = _MATH_FONTS.get(self.font.casefold(), "dejavusans")
-        return found
+            params["font.family"] = self.font
+            params["mathtext.fontset"] = _MATH_FONTS.get(self.font.casefold(), "dejavusans")
+        return params
 
 
 def make_figure_style(
@@ -167,8 +167,8 @@ def make_figure_style(
         except ValueError:
             inches = 0.0
     if not _WIDTH_RANGE[0] <= inches <= _WIDTH_RANGE[1]:
-        near = did_you_mean(str(width), NAMED_WIDTHS)
-        expected = f"inches, {_WIDTH_RANGE[0]:g} to {_WIDTH_RANGE[1]:g}, or {' or '.join(NAMED_WIDTHS)}{near}"
+        hint = did_you_mean(str(width), NAMED_WIDTHS)
+        expected = f"inches, {_WIDTH_RANGE[0]:g} to {_WIDTH_RANGE[1]:g}, or {' or '.join(NAMED_WIDTHS)}{hint}"
         raise UserError(f"{option}width {width}: expected {expected}")
     if size is not None and not _FONT_SIZE_RANGE[0] <= size <= _FONT_SIZE_RANGE[1]:
         expected = f"points, {_FONT_SIZE_RANGE[0]:g} to {_FONT_SIZE_RANGE[1]:g}"
@@ -180,9 +180,9 @@ def make_figure_style(
             fonts.findfont(font, fallback_to_default=False)
         except ValueError:
             known = sorted({"serif", "sans-serif", "monospace", *fonts.get_font_names()})
-            near = did_you_mean(font, known)
+            hint = did_you_mean(font, known)
             raise UserError(
-                f"{option}font {font}: not installed; expected one of {format_name_list(known)}{near}"
+                f"{option}font {font}: not installed; expected one of {format_name_list(known)}{hint}"
             ) from None
     return FigureStyle(inches, font, FONT_SIZE if size is None else size, headline, scale)
 
@@ -256,11 +256,11 @@ def save_figure(figure: Figure, path: str | os.PathLike[str], dpi: int = _DPI) -
     Raises:
         OSError: if it cannot be written.
     """
-    kind = Path(path).suffix[1:].lower() or "png"
+    file_format = Path(path).suffix[1:].lower() or "png"
     for text in figure.findobj(importlib.import_module("matplotlib.text").Text):
         text.set_text(blank_control_characters(text.get_text()))
     with replace_atomically(path) as temporary:
-        figure.savefig(temporary, format=kind, dpi=dpi, metadata=_UNDATED.get(kind))
+        figure.savefig(temporary, format=file_format, dpi=dpi, metadata=_UNDATED.get(file_format))
 
 
 def blank_control_characters(text: str) -> str:
@@ -305,17 +305,17 @@ def _shorten_label(text: str) -> str:
     """Shorten a label for a narrow plot. Wrap the label's first line, and keep the text after that line
     only if it is short.
     """
-    name, _, more = text.partition("\n")
+    name, _, rest = text.partition("\n")
     return textwrap.fill(name.rstrip(","), _SHORT_LABEL_CHARS) + (
-        f"\n{more}" if 0 < len(more) <= _SHORT_LABEL_CHARS else ""
+        f"\n{rest}" if 0 < len(rest) <= _SHORT_LABEL_CHARS else ""
     )
 
 
 def label_y_axis(axes: Axes, text: str, inches: float) -> None:
     """Label the y axis, moving the unit to a second line if the label does not fit."""
     size = importlib.import_module("matplotlib").rcParams["font.size"]
-    long = 0.55 * size / 72 * len(text) > inches  # a character is about half as wide as it is high
-    axes.set_ylabel(text.replace(" (", "\n(") if long else text, parse_math=False)
+    is_too_long = 0.55 * size / 72 * len(text) > inches  # a character is about half as wide as it is high
+    axes.set_ylabel(text.replace(" (", "\n(") if is_too_long else text, parse_math=False)
 
 
 def label_curve_ends(axes: Axes, labels: Sequence[CurveLabel], inches: float) -> None:

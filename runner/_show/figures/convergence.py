@@ -84,12 +84,12 @@ def trace_error_line(run: PlottedRun) -> RunLine:
 
 def _quantity_errors(run: PlottedRun, quantity: Quantity) -> ErrorSeries:
     if quantity.read is not None or quantity.log:
-        found = series.series_of_quantity(run, quantity)
-        if not found:
+        all_series = series.series_of_quantity(run, quantity)
+        if not all_series:
             return ErrorSeries(np.empty(0, np.int64), np.empty(0))
-        off = found[0].values if quantity.log else found[0].values - found[0].targets
-        scale = 1.0 if quantity.log else float(np.nanmax(np.abs(found[0].targets), initial=0.0)) or 1.0
-        return ErrorSeries(found[0].rounds, max_abs_per_row(off) / scale)
+        deviations = all_series[0].values if quantity.log else all_series[0].values - all_series[0].targets
+        scale = 1.0 if quantity.log else float(np.nanmax(np.abs(all_series[0].targets), initial=0.0)) or 1.0
+        return ErrorSeries(all_series[0].rounds, max_abs_per_row(deviations) / scale)
     if quantity.together:
         rounds, values, agents = run.record.goods(quantity.name)
         return ErrorSeries(rounds, _disagreement_per_round(run.result, values[:, :, 0], agents))
@@ -103,13 +103,13 @@ def _disagreement_per_round(
     """Return, for each round, the largest difference between the estimates of two agents in the same
     connected component.
     """
-    parts = [part.agents for part in result.components] or [tuple(agents)]
-    spreads = np.full((len(estimates), len(parts)), np.nan)
-    for k, part in enumerate(parts):
-        own = estimates[:, [n for n, agent in enumerate(agents) if agent in part]]
-        known = ~np.isnan(own)
-        high = np.where(known, own, -np.inf).max(axis=1, initial=-np.inf)
-        low = np.where(known, own, np.inf).min(axis=1, initial=np.inf)
+    components = [component.agents for component in result.components] or [tuple(agents)]
+    spreads = np.full((len(estimates), len(components)), np.nan)
+    for k, component in enumerate(components):
+        component_estimates = estimates[:, [n for n, agent in enumerate(agents) if agent in component]]
+        known = ~np.isnan(component_estimates)
+        high = np.where(known, component_estimates, -np.inf).max(axis=1, initial=-np.inf)
+        low = np.where(known, component_estimates, np.inf).min(axis=1, initial=np.inf)
         spreads[:, k] = np.where(known.any(axis=1), high - low, np.nan)
     return max_abs_per_row(spreads)
 
@@ -146,9 +146,9 @@ def draw_convergence_comparison(
     axes: Axes, runs: Sequence[PlottedRun], inches: float, scale: str = "auto"
 ) -> None:
     """Draw one curve per run, showing the largest error over its agents in each round."""
-    every = [error_per_round(run) for run in runs]
-    _choose_y_scale(axes, every, scale)
-    for k, (run, errors) in enumerate(zip(runs, every, strict=True)):
+    all_errors = [error_per_round(run) for run in runs]
+    _choose_y_scale(axes, all_errors, scale)
+    for k, (run, errors) in enumerate(zip(runs, all_errors, strict=True)):
         rounds, y = _plottable_points(axes, errors)
         draw_styled_run_line(axes, k, run.locate(rounds), y)
     _draw_common_tolerance(axes, runs)
@@ -195,11 +195,11 @@ def draw_error_against_messages(
     last epoch is drawn.
     """
     stored = [read_total_costs(run.directory) for run in runs if run.directory is not None]
-    costs = [own for own in stored if own is not None]
+    costs = [run_costs for run_costs in stored if run_costs is not None]
     has_costs = len(costs) == len(runs)
-    every = [error_per_round(run) for run in runs]
-    _choose_y_scale(axes, every, scale)
-    for k, (run, errors) in enumerate(zip(runs, every, strict=True)):
+    all_errors = [error_per_round(run) for run in runs]
+    _choose_y_scale(axes, all_errors, scale)
+    for k, (run, errors) in enumerate(zip(runs, all_errors, strict=True)):
         rounds, y = _plottable_points(axes, errors)
         x = costs[k].sent_until(rounds)[0] if has_costs else (rounds + 1) * _messages_per_round(run)
         draw_styled_run_line(axes, k, x, y)
@@ -223,11 +223,11 @@ def _describe_traffic(result: Result, costs: Costs | None) -> str:
     return f"{sent}\n{result.retransmissions:,} retransmissions"
 
 
-def _choose_y_scale(axes: Axes, every: Sequence[ErrorSeries], scale: str) -> None:
+def _choose_y_scale(axes: Axes, all_errors: Sequence[ErrorSeries], scale: str) -> None:
     """Unless the user chose a scale, use a logarithmic one if some error curve spans a wide range and has
     non-integer values.
     """
-    known = [errors.values[errors.values > 0] for errors in every]
+    known = [errors.values[errors.values > 0] for errors in all_errors]
     is_wide = any(y.size and y.max() / LOG_AXIS_RATIO > y.min() and (y % 1.0).any() for y in known)
     if scale == "log" or (scale == "auto" and is_wide):
         axes.set_yscale("log")
@@ -242,11 +242,13 @@ def _plottable_points(axes: Axes, errors: ErrorSeries) -> tuple[NDArray[np.int64
 def _messages_per_round(run: PlottedRun) -> float:
     if run.result.synchrony == "free":
         return run.result.messages / run.result.rounds
-    there = {agent for part in run.result.components for agent in part.agents} or set(run.loaded.agents)
+    present = {agent for component in run.result.components for agent in component.agents} or set(
+        run.loaded.agents
+    )
     graph = run.loaded.graph
     # Count a one-way link in both directions, because control messages also travel in the reverse direction.
     links = {pair for a, b in graph.edges for pair in ((a, b), (b, a))}
-    return float(sum(a in there and b in there for a, b in links))
+    return float(sum(a in present and b in present for a, b in links))
 
 
 def require_comparable_errors(runs: Sequence[PlottedRun]) -> None:
@@ -263,9 +265,10 @@ def require_comparable_errors(runs: Sequence[PlottedRun]) -> None:
             )
     kinds = {error_axis_label(run): run.label for run in runs}
     if len(kinds) > 1:
-        (one, first), (other, second) = list(kinds.items())[:2]
+        (first_kind, first_label), (second_kind, second_label) = list(kinds.items())[:2]
         raise UserError(
-            f"{first} and {second}: {one} and {other} cannot share an axis; plot these runs separately"
+            f"{first_label} and {second_label}: {first_kind} and {second_kind} cannot share an axis; "
+            "plot these runs separately"
         )
 
 
@@ -334,10 +337,10 @@ def _draw_tolerance(axes: Axes, run: PlottedRun, x: float) -> None:
         # Some runs have no error tolerance to draw. Their result must either be exact or only lie within a
         # given range.
         return
-    promised = run.result.numbers.get("guaranteed", True)
-    word = "tolerance" if promised else "tolerance (not guaranteed)"
+    guaranteed = run.result.numbers.get("guaranteed", True)
+    label = "tolerance" if guaranteed else "tolerance (not guaranteed)"
     axes.axhline(tolerance, **_TOLERANCE_STYLE)
-    text = f"{word} {format_scientific(tolerance)}"
+    text = f"{label} {format_scientific(tolerance)}"
     axes.annotate(
         text,
         (x, tolerance),

@@ -110,11 +110,13 @@ def overview_panel_names(run: PlottedRun) -> tuple[str, ...]:
             (*keys, "graph") if not keys or graph.final_values(run, graph.DEFAULT_NODE_QUANTITY)[1] else keys
         )
     first = run.quantities[0]
-    several = max((len(x) for x in (*first.targets.values(), *first.values.values())), default=1) > MAX_GOODS
+    has_many_goods = (
+        max((len(x) for x in (*first.targets.values(), *first.values.values())), default=1) > MAX_GOODS
+    )
     # If the correct values of a per-link quantity are known, the convergence panel already plots its error.
     # Only the other per-link quantities need a panel of their own.
     links = [q.key for q in run.quantities if q.of == "link" and q.values and not q.targets]
-    return ("convergence", *(() if several else (first.key,)), *links[:1])
+    return ("convergence", *(() if has_many_goods else (first.key,)), *links[:1])
 
 
 def default_panel_names(runs: Sequence[PlottedRun], x: Sequence[str] = ()) -> list[str]:
@@ -172,14 +174,14 @@ def _default_curve_keys(run: PlottedRun) -> tuple[str, ...]:
 
     A quantity must have been recorded in at least two rounds, and must still fit into the figure.
     """
-    keys, room = [], _OVERVIEW_PANELS if len(run.record) else 0
+    keys, free_panels = [], _OVERVIEW_PANELS if len(run.record) else 0
     for key in dict.fromkeys(
         quantity.key for quantity in run.quantities if quantity.key not in STANDARD_PANELS
     ):
-        series = series_by_key(run, key) if room else []
-        if 0 < len(series) <= room and series[0].rounds.size > 1:
+        series = series_by_key(run, key) if free_panels else []
+        if 0 < len(series) <= free_panels and series[0].rounds.size > 1:
             keys.append(key)
-            room -= len(series)
+            free_panels -= len(series)
     return tuple(keys)
 
 
@@ -221,7 +223,7 @@ def build_figure(
     look: FigureStyle = DEFAULT_STYLE,
     x: Sequence[str] = (),
 ) -> Figure:
-    """Return the matplotlib figure without saving it. See ``draw`` for the arguments."""
+    """Return the matplotlib figure without saving it. See ``draw_and_save_figure`` for the arguments."""
     panels = _all_panels(runs, what, _PanelOptions(agents, nodes, look.width, look.scale), x)
     if len(panels) > MAX_PANELS:
         raise UserError(f"{len(panels)} panels; expected at most {MAX_PANELS}: leave out some of --what")
@@ -233,12 +235,12 @@ def build_figure(
         figure = create_empty_figure(
             (look.width, (_TITLE_HEIGHT if look.headline else 0.1) + sum(heights) + 0.35 * len(panels))
         )
-        every = list(figure.subplots(len(panels), 1, height_ratios=heights, squeeze=False)[:, 0])
-        _draw_panels(every, panels, heights, runs, titles=len(panels) > 1 or look.headline)
+        all_axes = list(figure.subplots(len(panels), 1, height_ratios=heights, squeeze=False)[:, 0])
+        _draw_panels(all_axes, panels, heights, runs, titles=len(panels) > 1 or look.headline)
         if runs[0].in_band and not look.headline:
-            remove_captions(every)
+            remove_captions(all_axes)
         if names := _list_legend_entries(runs, panels):
-            add_figure_legend(figure, every, names)
+            add_figure_legend(figure, all_axes, names)
         elif look.headline:
             figure.suptitle(_headline(runs[0]), x=0.01, ha="left")
     return figure
@@ -257,7 +259,7 @@ def draw_panel_on_axes(
     """Draw one panel on the caller's axes, keeping their style and size.
 
     Raises:
-        UserError: as in ``draw``, or if the quantity needs several panels (one per good).
+        UserError: as in ``draw_and_save_figure``, or if the quantity needs several panels (one per good).
     """
     width, height = axes_size_inches(axes)
     options = _PanelOptions(agents, nodes, min(width, height / _BESIDE_BAR), scale)
@@ -270,7 +272,7 @@ def draw_panel_on_axes(
 
 
 def _all_panels(
-    runs: Sequence[PlottedRun], what: Sequence[str], options: _PanelOptions, x: Sequence[str]
+    runs: Sequence[PlottedRun], panel_names: Sequence[str], options: _PanelOptions, x: Sequence[str]
 ) -> list[FigurePanel]:
     """Return the panels for the first horizontal axis, and then those with curves for each further one."""
     count = len(band_panels.group_by_label(runs)) if runs[0].in_band else len(runs)
@@ -278,7 +280,7 @@ def _all_panels(
         unit = "labels" if runs[0].in_band else "runs"
         raise UserError(f"{count} {unit}; expected at most {MAX_RUNS}: more lines cannot be told apart")
     if not x:
-        panels = _panels_on_axis(runs, what, options) if not runs[0].in_band else []
+        panels = _panels_on_axis(runs, panel_names, options) if not runs[0].in_band else []
         axis = _choose_default_axis(runs)
         if axis is None or (panels and not any(panel.rounds for panel in panels)):
             return panels
@@ -289,9 +291,11 @@ def _all_panels(
         if axis == "seconds":
             require_common_clock(runs)
         is_own_numbering = axis == "rounds" and not runs[0].in_band
-        added = _panels_on_axis(placed, what, replace(options, x=None if is_own_numbering else axis))
+        added = _panels_on_axis(placed, panel_names, replace(options, x=None if is_own_numbering else axis))
         if not any(panel.rounds for panel in added):
-            raise UserError(f"x {axis}: {', '.join(what)} has no such axis; omit it, or add convergence")
+            raise UserError(
+                f"x {axis}: {', '.join(panel_names)} has no such axis; omit it, or add convergence"
+            )
         panels += [panel for panel in added if panel.rounds or axis == x[0]]
     return panels
 
@@ -305,10 +309,10 @@ def _choose_default_axis(runs: Sequence[PlottedRun]) -> str | None:
 
 
 def _panels_on_axis(
-    runs: Sequence[PlottedRun], what: Sequence[str], options: _PanelOptions
+    runs: Sequence[PlottedRun], panel_names: Sequence[str], options: _PanelOptions
 ) -> list[FigurePanel]:
     build = _band_panels if runs[0].in_band else _panels_for_name
-    return [replace(panel, x=options.x) for name in what for panel in build(runs, name, options)]
+    return [replace(panel, x=options.x) for name in panel_names for panel in build(runs, name, options)]
 
 
 def _list_legend_entries(runs: Sequence[PlottedRun], panels: Sequence[FigurePanel]) -> list[str]:
@@ -321,19 +325,21 @@ def _list_legend_entries(runs: Sequence[PlottedRun], panels: Sequence[FigurePane
 
 
 def _draw_panels(
-    every: Sequence[Axes],
+    all_axes: Sequence[Axes],
     panels: Sequence[FigurePanel],
     heights: Sequence[float],
     runs: Sequence[PlottedRun],
     *,
     titles: bool,
 ) -> None:
-    for axes, panel, inches in zip(every, panels, heights, strict=True):
+    for axes, panel, inches in zip(all_axes, panels, heights, strict=True):
         panel.draw(axes, inches)
         if panel.title and titles:
             axes.set_title(panel.title, parse_math=False)
     for x in dict.fromkeys(panel.x for panel in panels if panel.rounds):
-        sharing = [axes for axes, panel in zip(every, panels, strict=True) if panel.rounds and panel.x == x]
+        sharing = [
+            axes for axes, panel in zip(all_axes, panels, strict=True) if panel.rounds and panel.x == x
+        ]
         if x is None:
             share_round_axis(sharing, runs)
         elif x == "seconds":
@@ -342,25 +348,27 @@ def _draw_panels(
             format_horizontal_axis(sharing, x)
 
 
-def add_figure_legend(figure: Figure, every: Sequence[Axes], names: Sequence[str]) -> None:
+def add_figure_legend(figure: Figure, all_axes: Sequence[Axes], names: Sequence[str]) -> None:
     """Put a legend of the panels' lines above them, in as many columns as fit, up to three."""
     # About 14 characters fit into an inch, and the sample of a line is as wide as nine.
     fitting = int(14 * figure.get_figwidth() / (max(map(len, names)) + 9))
-    _add_legend(figure, every, names, loc="outside upper left", ncols=max(1, min(3, len(names), fitting)))
+    _add_legend(figure, all_axes, names, loc="outside upper left", ncols=max(1, min(3, len(names), fitting)))
 
 
-def _add_legend(where: Any, every: Sequence[Any], names: Sequence[str], **place: Any) -> None:
+def _add_legend(parent: Any, all_axes: Sequence[Any], names: Sequence[str], **placement: Any) -> None:
     """Add a legend with the run names verbatim.
 
     By default matplotlib hides labels that start with ``_`` and parses ``$`` as mathtext.
     """
-    handles: list[Any] = next((found for axes in every if (found := axes.get_legend_handles_labels()[0])), [])
+    handles: list[Any] = next(
+        (axes_handles for axes in all_axes if (axes_handles := axes.get_legend_handles_labels()[0])), []
+    )
     if not handles:
         return
-    shown = where.legend(
-        handles, [f"{k}" for k, _ in enumerate(handles)], handlelength=3.4, frameon=False, **place
+    legend = parent.legend(
+        handles, [f"{k}" for k, _ in enumerate(handles)], handlelength=3.4, frameon=False, **placement
     )
-    for text, name in zip(shown.get_texts(), names, strict=True):
+    for text, name in zip(legend.get_texts(), names, strict=True):
         text.set(parse_math=False, text=name)
 
 
@@ -383,17 +391,17 @@ def require_drawable_panel(name: str, runs: Sequence[PlottedRun] = ()) -> None:
     Raises:
         UserError: if it is not, suggesting the closest name.
     """
-    every = dict.fromkeys(
+    available = dict.fromkeys(
         [*STANDARD_PANELS, *(quantity.key for run in runs for quantity in run.quantities), "outcome"]
     )
     if any(ROUNDS_PANEL in run.result.numbers for run in runs):
-        every[ROUNDS_PANEL] = None
+        available[ROUNDS_PANEL] = None
     charts = [chart for run in runs for chart in list_period_charts(run)]
-    every |= dict.fromkeys(chart.key for chart in charts)
+    available |= dict.fromkeys(chart.key for chart in charts)
     selectors = dict.fromkeys(chart.selector for chart in charts)
-    if name not in every | selectors:
-        choices = every | dict.fromkeys(f"{chart.key}:NAME" for chart in charts if chart.subject)
-        hint = did_you_mean(name, every | selectors)
+    if name not in available | selectors:
+        choices = available | dict.fromkeys(f"{chart.key}:NAME" for chart in charts if chart.subject)
+        hint = did_you_mean(name, available | selectors)
         raise UserError(f"--what {name}: expected one of {', '.join(choices)}{hint}")
 
 
@@ -461,16 +469,16 @@ def _rounds_panel(runs: Sequence[PlottedRun]) -> FigurePanel:
 def _graph_panel(runs: Sequence[PlottedRun], nodes: str, width: float) -> FigurePanel:
     if len(runs) > MAX_GRAPHS:
         raise UserError(f"graph: {len(runs)} runs; expected at most {MAX_GRAPHS} beside one another")
-    placed = graph.lay_out_graphs(runs, nodes)
-    across, high = placed.size
-    side = min(_SIDE, width * _BESIDE_BAR / across)
+    layout = graph.lay_out_graphs(runs, nodes)
+    layout_width, layout_height = layout.size
+    side = min(_SIDE, width * _BESIDE_BAR / layout_width)
     title = "Communication graph"
     if any(run.loaded.directed for run in runs):
         title += "  (i → j: i listens to j)"
     if any(run.result.get_presentation().get("suppliers") for run in runs):
         title += "  (squares: suppliers)"
     return FigurePanel(
-        title, side * high, False, lambda axes, inches: graph.draw_graphs(axes, placed, side), False
+        title, side * layout_height, False, lambda axes, inches: graph.draw_graphs(axes, layout, side), False
     )
 
 
@@ -489,10 +497,10 @@ def _period_panels(runs: Sequence[PlottedRun], name: str, agents: Sequence[str])
 
 def _quantity_panels(runs: Sequence[PlottedRun], name: str, options: _PanelOptions) -> list[FigurePanel]:
     """Return a panel with the curves of a quantity, or one panel per good."""
-    found = [_series(run, name, options.agents) for run in runs]
-    if len({len(series) for series in found}) > 1:
+    series_by_run = [_series(run, name, options.agents) for run in runs]
+    if len({len(series) for series in series_by_run}) > 1:
         raise UserError(f"{name}: the runs differ in the number of goods; expected the same in all")
-    return [_panel(runs, list(each), options.scale) for each in zip(*found, strict=True)]
+    return [_panel(runs, list(run_series), options.scale) for run_series in zip(*series_by_run, strict=True)]
 
 
 def _outcome_panels(runs: Sequence[PlottedRun], name: str, agents: Sequence[str]) -> list[FigurePanel]:
@@ -503,17 +511,17 @@ def _outcome_panels(runs: Sequence[PlottedRun], name: str, agents: Sequence[str]
     """
     column = next((q.name for q in runs[0].quantities if q.key == name and q.of == "agent"), None)
     if column is None:
-        wanted = name == "outcome"
+        applies = name == "outcome"
     else:
-        wanted = any(
+        applies = any(
             len(run.record) and all(s.rounds.size < 2 for s in series_by_key(run, name)) for run in runs
         )
-    drawings = outcome_panels.list_outcome_panels(runs, agents, column) if wanted else []
+    drawings = outcome_panels.list_outcome_panels(runs, agents, column) if applies else []
     return [FigurePanel(title, inches, False, draw) for title, inches, draw in drawings]
 
 
-def _panel(runs: Sequence[PlottedRun], each: list[QuantitySeries], scale: str) -> FigurePanel:
-    first = each[0]
+def _panel(runs: Sequence[PlottedRun], run_series: list[QuantitySeries], scale: str) -> FigurePanel:
+    first = run_series[0]
     if len(runs) == 1:
         title = first.title + (runs[0].partial_recording_suffix if first.of == "agent" else "")
         title += f"  (▸ {first.target})" if lines.shows_targets(first) else ""
@@ -525,37 +533,41 @@ def _panel(runs: Sequence[PlottedRun], each: list[QuantitySeries], scale: str) -
     else:
         title = f"{first.title}: median and range over agents"
     return FigurePanel(
-        title, _FLAT, True, lambda axes, inches: lines.draw_series_comparison(axes, each, inches, scale)
+        title, _FLAT, True, lambda axes, inches: lines.draw_series_comparison(axes, run_series, inches, scale)
     )
 
 
 def _series(run: PlottedRun, name: str, agents: Sequence[str]) -> list[QuantitySeries]:
-    found = series_by_key(run, name)
-    if not found:
-        has = [quantity.key for quantity in run.quantities if series_by_key(run, quantity.key)]
-        why = f"expected one of {', '.join(has)}, graph" if has else "nothing was recorded; expected graph"
-        raise UserError(f"{run.label}: no {name} to draw; {why}")
-    return select_and_place(found, run, agents)
+    series = series_by_key(run, name)
+    if not series:
+        recorded = [quantity.key for quantity in run.quantities if series_by_key(run, quantity.key)]
+        reason = (
+            f"expected one of {', '.join(recorded)}, graph"
+            if recorded
+            else "nothing was recorded; expected graph"
+        )
+        raise UserError(f"{run.label}: no {name} to draw; {reason}")
+    return select_and_place(series, run, agents)
 
 
 def _headline(run: PlottedRun) -> str:
     result = run.result
     name = Path(result.scenario).stem if result.scenario.endswith(".toml") else result.scenario
-    said = f"{name}: {result.agents:,} agents, {result.mechanism}, "
+    headline = f"{name}: {result.agents:,} agents, {result.mechanism}, "
     if tick := run.loaded._tick_seconds:
         until = f"{(result.rounds - 1) * tick:.4g} s"
-        return said + (until if run.ended else f"no result; recorded until {until}")
+        return headline + (until if run.ended else f"no result; recorded until {until}")
     if not run.ended:
-        return f"{said}no result; recorded until {run.x_axis_unit} {result.rounds - 1}"
+        return f"{headline}no result; recorded until {run.x_axis_unit} {result.rounds - 1}"
     unit = "decision" if counts_decisions(result) else run.x_axis_unit
     count = result.play_rounds
     # Some mechanisms count only some of the rounds after setup. The title must agree with the axis, up to the
     # one round by which the record lags.
     if unit == "round" and result.rounds - run.first_round_after_setup > count + 1:
         count = result.rounds
-    said += f"{count} {unit}{'' if count == 1 else 's'}"
+    headline += f"{count} {unit}{'' if count == 1 else 's'}"
     if unit == run.x_axis_unit and count != result.rounds:
-        said += " after setup"
-    if (off := result.numbers.get("allocation_error", result.numbers.get("error"))) is not None:
-        said += f", final error {format_scientific(off)}"
-    return said
+        headline += " after setup"
+    if (error := result.numbers.get("allocation_error", result.numbers.get("error"))) is not None:
+        headline += f", final error {format_scientific(error)}"
+    return headline

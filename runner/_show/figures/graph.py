@@ -48,16 +48,18 @@ def final_values(run: PlottedRun, what: str) -> tuple[str, dict[str, float]]:
     Raises:
         UserError: if the agents have no final values for this key.
     """
-    known = {q.key: q for q in run.quantities if q.of == "agent" and q.values}
-    if not known:
+    quantities = {q.key: q for q in run.quantities if q.of == "agent" and q.values}
+    if not quantities:
         return "nothing to show", {}
-    if what not in known and what != DEFAULT_NODE_QUANTITY:
-        near = f"{', '.join(known)}{did_you_mean(what, known)}"
-        raise UserError(f"--nodes {what}: {run.label} has no such values; expected one of {near}")
-    found = known.get(what) or next(iter(known.values()))
-    goods = max(len(x) for x in found.values.values())
-    of = f", {found.each} 0 of {goods}" if goods > 1 else ""
-    return f"{found.name}{of} ({found.unit})", {i: x[0] for i, x in found.values.items() if x}
+    if what not in quantities and what != DEFAULT_NODE_QUANTITY:
+        choices = f"{', '.join(quantities)}{did_you_mean(what, quantities)}"
+        raise UserError(f"--nodes {what}: {run.label} has no such values; expected one of {choices}")
+    quantity = quantities.get(what) or next(iter(quantities.values()))
+    goods = max(len(x) for x in quantity.values.values())
+    entry_suffix = f", {quantity.each} 0 of {goods}" if goods > 1 else ""
+    return f"{quantity.name}{entry_suffix} ({quantity.unit})", {
+        i: x[0] for i, x in quantity.values.items() if x
+    }
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,8 +81,8 @@ class GraphLayout:
     @property
     def size(self) -> tuple[float, float]:
         """The total width and height, including margins and titles."""
-        tall = max(float(np.ptp(spots[:, 1])) for spots in self.spots)
-        return len(self.runs) + (len(self.runs) - 1) * _GAP + _MARGIN, tall + _MARGIN + self.title_height
+        height = max(float(np.ptp(positions[:, 1])) for positions in self.spots)
+        return len(self.runs) + (len(self.runs) - 1) * _GAP + _MARGIN, height + _MARGIN + self.title_height
 
     @property
     def title_height(self) -> float:
@@ -98,12 +100,12 @@ def lay_out_graphs(runs: Sequence[PlottedRun], what: str) -> GraphLayout:
         UserError: for an unknown ``what``.
     """
     named = [final_values(run, what) for run in runs]
-    spots = [
+    positions = [
         _fit_to_unit_square(spots_of(run.loaded.graph, tuple(run.loaded.graph)))
         + np.array([k * (1 + _GAP), 0.0])
         for k, run in enumerate(runs)
     ]
-    return GraphLayout(runs, named[0][0], [values for _, values in named], spots)
+    return GraphLayout(runs, named[0][0], [values for _, values in named], positions)
 
 
 def draw_graphs(axes: Axes, placed: GraphLayout, inches: float) -> None:
@@ -114,20 +116,28 @@ def draw_graphs(axes: Axes, placed: GraphLayout, inches: float) -> None:
         placed: the layout from ``lay_out_graphs``.
         inches: side length of each graph's square.
     """
-    norm, shades = (
+    norm, colour_map = (
         _colour_norm(placed.values),
         importlib.import_module("matplotlib").colormaps[SHADE_COLOUR_MAP],
     )
     for k, run in enumerate(placed.runs):
         _draw_graph(
-            axes, run, placed.spots[k], {i: shades(norm(x)) for i, x in placed.values[k].items()}, inches
+            axes,
+            run,
+            placed.spots[k],
+            {i: colour_map(norm(x)) for i, x in placed.values[k].items()},
+            inches,
         )
-        at = dict(zip(run.loaded.graph, placed.spots[k], strict=True))
+        position_of = dict(zip(run.loaded.graph, placed.spots[k], strict=True))
         _label_nodes(
-            axes, at, placed.values[k], lambda x: shades(norm(x)), _node_diameter(placed.spots[k], inches)
+            axes,
+            position_of,
+            placed.values[k],
+            lambda x: colour_map(norm(x)),
+            _node_diameter(placed.spots[k], inches),
         )
         if len(placed.runs) > 1:
-            top = max(float(spots[:, 1].max()) for spots in placed.spots)
+            top = max(float(positions[:, 1].max()) for positions in placed.spots)
             axes.text(
                 k * (1 + _GAP),
                 top + placed.title_height,
@@ -137,7 +147,7 @@ def draw_graphs(axes: Axes, placed: GraphLayout, inches: float) -> None:
                 parse_math=False,
             )
     if norm.vmin is not None and norm.vmax is not None and norm.vmax > norm.vmin:
-        mappable = importlib.import_module("matplotlib.cm").ScalarMappable(norm, shades)
+        mappable = importlib.import_module("matplotlib.cm").ScalarMappable(norm, colour_map)
         bar = axes.figure.colorbar(mappable, ax=axes, shrink=0.8, pad=0.02, aspect=28)
         bar.set_label(placed.what, parse_math=False)
         bar.outline.set_linewidth(0.6)
@@ -145,7 +155,7 @@ def draw_graphs(axes: Axes, placed: GraphLayout, inches: float) -> None:
         text = f"{placed.what}: {norm.vmin:.6g} everywhere"
         axes.text(0.5, 0.0, text, transform=axes.transAxes, ha="center", va="top")
     width, height = placed.size
-    bottom = min(float(spots[:, 1].min()) for spots in placed.spots) - _MARGIN / 2
+    bottom = min(float(positions[:, 1].min()) for positions in placed.spots) - _MARGIN / 2
     axes.set_aspect("equal")
     axes.set_axis_off()
     axes.set_xlim(-0.5 - _MARGIN / 2, -0.5 - _MARGIN / 2 + width)
@@ -155,30 +165,30 @@ def draw_graphs(axes: Axes, placed: GraphLayout, inches: float) -> None:
 def _draw_graph(
     axes: Axes,
     run: PlottedRun,
-    spots: NDArray[np.float64],
-    shade: Mapping[str, Sequence[float]],
+    positions: NDArray[np.float64],
+    colours: Mapping[str, Sequence[float]],
     inches: float,
 ) -> None:
     collections = importlib.import_module("matplotlib.collections")
     graph, directed = run.loaded.graph, run.loaded.directed
-    at, size = dict(zip(graph, spots, strict=True)), _node_diameter(spots, inches)
-    lines = [(at[a], at[b]) for a, b in graph.edges if directed or a < b]
-    thin = 0.9 if len(graph) <= MAX_EXACT_NODES else 0.35
-    faint = min(1.0, max(0.12, _MAX_OPAQUE_EDGES / max(1, len(lines))))  # fade edges in dense graphs
+    position_of, size = dict(zip(graph, positions, strict=True)), _node_diameter(positions, inches)
+    lines = [(position_of[a], position_of[b]) for a, b in graph.edges if directed or a < b]
+    line_width = 0.9 if len(graph) <= MAX_EXACT_NODES else 0.35
+    alpha = min(1.0, max(0.12, _MAX_OPAQUE_EDGES / max(1, len(lines))))  # fade edges in dense graphs
     axes.add_collection(
-        collections.LineCollection(lines, colors=_EDGE_COLOUR, linewidths=thin, alpha=faint, zorder=1)
+        collections.LineCollection(lines, colors=_EDGE_COLOUR, linewidths=line_width, alpha=alpha, zorder=1)
     )
     if directed:
-        _draw_arrowheads(axes, graph, at, size)
+        _draw_arrowheads(axes, graph, position_of, size)
     suppliers = set(run.result.get_presentation().get("suppliers", ()))
     for marker, scale, supplying in (("o", 1.0, False), ("s", 0.9, True)):
         if agents := [i for i in graph if (i in suppliers) == supplying]:
-            x, y = np.array([at[i] for i in agents]).T
+            x, y = np.array([position_of[i] for i in agents]).T
             axes.scatter(
                 x,
                 y,
                 s=(scale * size) ** 2,
-                c=[shade.get(i, "white") for i in agents],
+                c=[colours.get(i, "white") for i in agents],
                 marker=marker,
                 edgecolors="#333333" if size > 6 else "none",
                 linewidths=0.6,
@@ -191,63 +201,63 @@ def _colour_norm(values: Sequence[dict[str, float]]) -> Normalize:
     outliers, it is logarithmic for values above the median.
     """
     colors = importlib.import_module("matplotlib.colors")
-    every = np.array([x for each in values for x in each.values()] or [0.0])
-    low, high = float(every.min()), float(every.max())
+    all_values = np.array([x for run_values in values for x in run_values.values()] or [0.0])
+    low, high = float(all_values.min()), float(all_values.max())
     if 0 < high - low < _EQUAL_WITHIN * abs(high):  # do not spread the colours over a solver's residual error
         low, high = low - 0.1 * abs(high), high + 0.1 * abs(high)
-    usual = float(np.median(np.abs(every)))
-    has_outliers = usual > 0 and float(np.abs(every).max()) > _LOG_COLOUR_RATIO * usual
+    median = float(np.median(np.abs(all_values)))
+    has_outliers = median > 0 and float(np.abs(all_values).max()) > _LOG_COLOUR_RATIO * median
     norm: Normalize = (
-        colors.SymLogNorm(usual, vmin=low, vmax=high) if has_outliers else colors.Normalize(low, high)
+        colors.SymLogNorm(median, vmin=low, vmax=high) if has_outliers else colors.Normalize(low, high)
     )
     return norm
 
 
-def _fit_to_unit_square(spots: NDArray[np.float64]) -> NDArray[np.float64]:
+def _fit_to_unit_square(positions: NDArray[np.float64]) -> NDArray[np.float64]:
     """Scale the positions into a unit square centred on the origin."""
-    low, high = spots.min(0), spots.max(0)
-    return np.asarray((spots - (low + high) / 2) / (float((high - low).max()) or 1.0))
+    low, high = positions.min(0), positions.max(0)
+    return np.asarray((positions - (low + high) / 2) / (float((high - low).max()) or 1.0))
 
 
-def _node_diameter(spots: NDArray[np.float64], inches: float) -> float:
+def _node_diameter(positions: NDArray[np.float64], inches: float) -> float:
     """Return a node diameter, in points, at which most nodes do not overlap."""
-    if len(spots) > 2000:
+    if len(positions) > 2000:
         return _MIN_DIAMETER
-    gaps = np.linalg.norm(spots[:, None] - spots[None], axis=2)
+    gaps = np.linalg.norm(positions[:, None] - positions[None], axis=2)
     np.fill_diagonal(gaps, np.inf)
-    near = float(np.quantile(gaps.min(axis=1), 0.1)) * inches * 72
-    room = 0.9 * _MARGIN * inches * 72  # keeps nodes at the border from being clipped
-    return float(np.clip(0.8 * near, _MIN_DIAMETER, min(_MAX_DIAMETER, room)))
+    spacing = float(np.quantile(gaps.min(axis=1), 0.1)) * inches * 72
+    max_diameter = 0.9 * _MARGIN * inches * 72  # keeps nodes at the border from being clipped
+    return float(np.clip(0.8 * spacing, _MIN_DIAMETER, min(_MAX_DIAMETER, max_diameter)))
 
 
 def _label_nodes(
     axes: Axes,
-    at: Mapping[str, NDArray[np.float64]],
+    position_of: Mapping[str, NDArray[np.float64]],
     values: dict[str, float],
-    shade: Callable[[float], Sequence[float]],
+    colour_of: Callable[[float], Sequence[float]],
     size: float,
 ) -> None:
     """Label the nodes with values and ids. If there is no room, label only the minimum and maximum."""
-    if len(at) <= MAX_LABELLED_NODES and size >= _MIN_LABELLED_DIAMETER:
+    if len(position_of) <= MAX_LABELLED_NODES and size >= _MIN_LABELLED_DIAMETER:
         points: dict[str, Any] = {"textcoords": "offset points", "ha": "center"}
         largest = max(map(abs, values.values()), default=0.0)
-        for i, spot in at.items():
+        for i, position in position_of.items():
             if i in values:
-                dark = np.dot(shade(values[i])[:3], (0.299, 0.587, 0.114)) < 0.5
-                ink, font = "white" if dark else "black", min(8.5, 0.36 * size)
+                dark = np.dot(colour_of(values[i])[:3], (0.299, 0.587, 0.114)) < 0.5
+                text_colour, font = "white" if dark else "black", min(8.5, 0.36 * size)
                 axes.annotate(
                     _format_compactly(values[i], largest),
-                    tuple(spot),
+                    tuple(position),
                     (0, 0),
                     va="center",
-                    color=ink,
+                    color=text_colour,
                     fontsize=font,
                     **points,
                 )
             below = (0, -size / 2 - 1)
             axes.annotate(
                 i,
-                tuple(spot),
+                tuple(position),
                 below,
                 va="top",
                 color=GREY,
@@ -258,17 +268,17 @@ def _label_nodes(
         return
     if not values or max(values.values()) == min(values.values()):
         return
-    middle = np.mean(list(at.values()), axis=0)
-    for word, pick in (("largest", max), ("smallest", min)):
+    middle = np.mean(list(position_of.values()), axis=0)
+    for label, pick in (("largest", max), ("smallest", min)):
         i = pick(sorted(values), key=lambda agent: values[agent])
-        away = at[i] - middle
-        away = 24 * away / (float(np.linalg.norm(away)) or 1.0)
+        offset = position_of[i] - middle
+        offset = 24 * offset / (float(np.linalg.norm(offset)) or 1.0)
         axes.annotate(
-            f"{word}: {i}, {values[i]:.4g}".replace(" -", " −"),
-            tuple(at[i]),
-            tuple(away),
+            f"{label}: {i}, {values[i]:.4g}".replace(" -", " −"),
+            tuple(position_of[i]),
+            tuple(offset),
             textcoords="offset points",
-            ha="left" if away[0] > 12 else "right" if away[0] < -12 else "center",
+            ha="left" if offset[0] > 12 else "right" if offset[0] < -12 else "center",
             va="center",
             fontsize=8.5,
             arrowprops={"arrowstyle": "-", "color": "black", "linewidth": 0.7},
@@ -285,15 +295,15 @@ def _format_compactly(value: float, largest: float = 1.0) -> str:
 
 
 def _draw_arrowheads(
-    axes: Axes, graph: nx.DiGraph, at: Mapping[str, NDArray[np.float64]], size: float
+    axes: Axes, graph: nx.DiGraph, position_of: Mapping[str, NDArray[np.float64]], size: float
 ) -> None:
     """Draw arrowheads on one-way edges. An arrow i -> j means that i receives messages from j."""
     for a, b in graph.edges:
         if not graph.has_edge(b, a):
             axes.annotate(
                 "",
-                tuple(at[b]),
-                tuple(at[a]),
+                tuple(position_of[b]),
+                tuple(position_of[a]),
                 arrowprops={
                     "arrowstyle": "-|>",
                     "color": _EDGE_COLOUR,

@@ -58,8 +58,10 @@ def explain_missing_axis(loaded: LoadedScenario, x: str, *, lockstep: bool) -> s
             advice += f"; from {LOCKSTEP_MIN_AGENTS:,} agents on, virtual time needs a section [faults]"
         return f"no seconds, because lockstep has no clock; {advice}"
     if loaded._has_async_agents:
-        why = "async agents have none" if x == "rounds" else "they are counted only for a protocol function"
-        return f"no {x}, because {why}; use --x seconds"
+        reason = (
+            "async agents have none" if x == "rounds" else "they are counted only for a protocol function"
+        )
+        return f"no {x}, because {reason}; use --x seconds"
     if x != "rounds" and loaded.spec.mechanism.name != "protocol":
         return (
             f"no {x}, because they are counted by round only for a protocol function; use --x rounds or "
@@ -130,18 +132,18 @@ def require_common_clock(runs: Sequence[PlottedRun]) -> ClockKind:
     return next(iter(labels))
 
 
-def format_horizontal_axis(every: Sequence[Axes], x: str, clock: ClockKind = "virtual") -> None:
+def format_horizontal_axis(all_axes: Sequence[Axes], x: str, clock: ClockKind = "virtual") -> None:
     """Give panels the same horizontal axis ``x``, and label it below the last one."""
     from matplotlib.ticker import EngFormatter
 
-    start = min(0.0, *(axes.dataLim.x0 for axes in every))  # initial values are in round -1
-    end = max(axes.dataLim.x1 for axes in every)
-    for axes in every:
+    start = min(0.0, *(axes.dataLim.x0 for axes in all_axes))  # initial values are in round -1
+    end = max(axes.dataLim.x1 for axes in all_axes)
+    for axes in all_axes:
         axes.set_xlim(start, 1.02 * end if end > 0 else 1.0)
         axes.locator_params(axis="x", nbins=4 if is_narrow(axes) else 8, integer=x != "seconds")
         if x == "bytes":
             axes.xaxis.set_major_formatter(EngFormatter(unit="B"))
         elif x != "seconds":
             axes.xaxis.set_major_formatter(lambda value, _: f"{value:,.0f}")
-        axes.tick_params(labelbottom=axes is every[-1])
-    every[-1].set_xlabel(f"{clock} seconds" if x == "seconds" else _LABELS[x])
+        axes.tick_params(labelbottom=axes is all_axes[-1])
+    all_axes[-1].set_xlabel(f"{clock} seconds" if x == "seconds" else _LABELS[x])

@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 
 MAX_LABELLED_LINES = len(PALETTE)  # up to this many lines are labelled individually
 MAX_INDIVIDUAL_LINES = 60  # Above this many lines, quantile bands are drawn instead.
-# The quantiles drawn for more than MANY agents, with their labels.
+# The quantiles drawn for more than MAX_INDIVIDUAL_LINES agents, with their labels.
 BAND_QUANTILES = (
     (1.0, "largest"),
     (0.9, "90th percentile"),
@@ -112,11 +112,11 @@ def _draw_individual_lines(
     rounds, count = series.rounds, len(series.names)
     ends = [_line_end(rounds, values[:, k]) for k in range(count)]
     order = sorted(range(count), key=lambda k: (np.nan_to_num(ends[k][1]), k))
-    tints = dark_to_light_colours(count)
+    colours = dark_to_light_colours(count)
     labels: list[CurveLabel] = []
     for rank, k in enumerate(order):
         few = count <= MAX_LABELLED_LINES
-        colour = PALETTE[k] if few else tints[rank]
+        colour = PALETTE[k] if few else colours[rank]
         axes.plot(
             rounds,
             values[:, k],
@@ -140,15 +140,15 @@ def _draw_individual_lines(
 
 def _line_end(rounds: NDArray[np.int64], line: NDArray[np.float64]) -> tuple[float, float]:
     known = np.flatnonzero(~np.isnan(line))
-    at = known[-1] if known.size else 0
-    return float(rounds[at]), float(line[at])
+    last = known[-1] if known.size else 0
+    return float(rounds[last]), float(line[last])
 
 
 def _draw_quantile_bands(
     axes: Axes, rounds: NDArray[np.int64], values: NDArray[np.float64]
 ) -> list[CurveLabel]:
     """Draw the median, the 10th to 90th percentile band and the full range. Return their labels."""
-    top, upper, middle, lower, bottom = _quantiles(values, [share for share, _ in BAND_QUANTILES])
+    top, upper, middle, lower, bottom = _quantiles(values, [level for level, _ in BAND_QUANTILES])
     axes.fill_between(rounds, bottom, top, color=_PALE, alpha=0.45, linewidth=0)
     axes.fill_between(rounds, lower, upper, color=_PALE, linewidth=0)
     axes.plot(rounds, middle, color=_DARK, linewidth=1.6)
@@ -161,10 +161,10 @@ def _draw_quantile_bands(
     ]
 
 
-def _quantiles(values: NDArray[np.float64], shares: Sequence[float]) -> NDArray[np.float64]:
+def _quantiles(values: NDArray[np.float64], levels: Sequence[float]) -> NDArray[np.float64]:
     with warnings.catch_warnings():
         warnings.simplefilter("ignore", RuntimeWarning)  # a round without data is all NaN
-        return np.nanquantile(values, shares, axis=1)
+        return np.nanquantile(values, levels, axis=1)
 
 
 def _drawable_values(axes: Axes, series: QuantitySeries) -> NDArray[np.float64]:
@@ -172,21 +172,23 @@ def _drawable_values(axes: Axes, series: QuantitySeries) -> NDArray[np.float64]:
     return np.where(series.values > 0, series.values, np.nan) if axes.get_yscale() == "log" else series.values
 
 
-def _choose_y_scale(axes: Axes, every: Sequence[QuantitySeries], scale: str) -> None:
+def _choose_y_scale(axes: Axes, all_series: Sequence[QuantitySeries], scale: str) -> None:
     """Set the scale that the user chose, or else the one that suits the values.
 
     Magnitudes, such as a loss or a step length, are drawn on an axis without a bend: logarithmic if they span
     several decades, and otherwise linear.
     """
-    if scale == "log" and any((series.values < 0).any() for series in every):
-        raise UserError(f"scale log: {every[0].axis} has negative values; select other panels, or use auto")
+    if scale == "log" and any((series.values < 0).any() for series in all_series):
+        raise UserError(
+            f"scale log: {all_series[0].axis} has negative values; select other panels, or use auto"
+        )
     if scale != "auto":
         axes.set_yscale(scale)
-    elif every[0].log:
+    elif all_series[0].log:
         axes.set_yscale("log")
-    elif not all(map(_is_magnitude, every)):
-        _compress_overshoot(axes, every)
-    elif _spans_decades(every):
+    elif not all(map(_is_magnitude, all_series)):
+        _compress_overshoot(axes, all_series)
+    elif _spans_decades(all_series):
         axes.set_yscale("log")
 
 
@@ -195,22 +197,22 @@ def _is_magnitude(series: QuantitySeries) -> bool:
     return not (series.values < 0).any() and not np.isfinite(series.targets).any()
 
 
-def _spans_decades(every: Sequence[QuantitySeries]) -> bool:
+def _spans_decades(all_series: Sequence[QuantitySeries]) -> bool:
     """Return whether the largest value of a round changes enough for a logarithmic axis. Counts that reach 0
     do not qualify, because that axis would hide their end.
     """
-    largest = np.concatenate([np.fmax.reduce(series.values, axis=1, initial=np.nan) for series in every])
+    largest = np.concatenate([np.fmax.reduce(series.values, axis=1, initial=np.nan) for series in all_series])
     positive = largest[largest > 0]
     if (largest == 0).any() and not (positive % 1.0).any():
         return False
     return bool(positive.size) and positive.max() / LOG_AXIS_RATIO > positive.min()
 
 
-def _compress_overshoot(axes: Axes, every: Sequence[QuantitySeries]) -> None:
+def _compress_overshoot(axes: Axes, all_series: Sequence[QuantitySeries]) -> None:
     """If early peaks would flatten the curves, make the axis logarithmic beyond their final values."""
-    ends = [abs(y) for s in every for y in s.values[-1] if np.isfinite(y)]
+    ends = [abs(y) for s in all_series for y in s.values[-1] if np.isfinite(y)]
     size = max(ends, default=0.0) or 1.0
-    if max(float(np.nanmax(np.abs(s.values), initial=0.0)) for s in every) > _OVERSHOOT * size:
+    if max(float(np.nanmax(np.abs(s.values), initial=0.0)) for s in all_series) > _OVERSHOOT * size:
         axes.set_yscale("symlog", linthresh=size)
 
 
@@ -225,6 +227,6 @@ def shows_targets(series: QuantitySeries) -> bool:
 def _draw_target_markers(axes: Axes, series: QuantitySeries) -> None:
     """Draw markers at the values that the lines should converge to. They are placed at the last round."""
     if shows_targets(series):
-        wanted = np.unique(series.targets[np.isfinite(series.targets)])
-        x = np.full(wanted.size, series.rounds[-1])
-        axes.plot(x, wanted, ">", color="black", markersize=4, clip_on=False, zorder=4)
+        targets = np.unique(series.targets[np.isfinite(series.targets)])
+        x = np.full(targets.size, series.rounds[-1])
+        axes.plot(x, targets, ">", color="black", markersize=4, clip_on=False, zorder=4)

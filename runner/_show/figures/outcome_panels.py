@@ -38,10 +38,10 @@ _LONGEST_LABEL = 24
 
 
 def list_outcome_panels(
-    runs: Sequence[PlottedRun], agents: Sequence[str], only: str | None = None
+    runs: Sequence[PlottedRun], agents: Sequence[str], column_name: str | None = None
 ) -> list[Drawing]:
     """Return the figure panels that show the main outcome, such as the allocation, and the payments. If
-    ``only`` names a column of the outcome table, return the panels for that column instead.
+    ``column_name`` names a column of the outcome table, return the panels for that column instead.
 
     Raises:
         UserError: if an agent is unknown.
@@ -54,7 +54,7 @@ def list_outcome_panels(
     bars: dict[str, list[Mapping[str, Any]]] = {}  # a panel's title -> each run's values
     for k, (run, table) in enumerate(zip(runs, tables, strict=True)):
         units = get_units(run.result)
-        for column in _select_columns(table, only):
+        for column in _select_columns(table, column_name):
             unit = units.money if column.kind == "payment" else units.of_column(column.name)
             if len(runs) == 1 and _is_common_vector(column):
                 drawings.append(_common_vector_panel(table, column, unit))
@@ -100,10 +100,10 @@ def _title_bars(column: NamedColumn, entry: str, unit: str) -> str:
     return f"{name}: {entry}" if entry else name
 
 
-def _select_columns(table: OutcomeTable, only: str | None) -> Iterator[NamedColumn]:
+def _select_columns(table: OutcomeTable, column_name: str | None) -> Iterator[NamedColumn]:
     drawable = [column for column in table.named if column.numeric or column.kind == "actions"]
     for k, column in enumerate(drawable):
-        if column.name == only or (only is None and (k == 0 or column.kind == "payment")):
+        if column.name == column_name or (column_name is None and (k == 0 or column.kind == "payment")):
             yield column
 
 
@@ -130,8 +130,8 @@ def _draw_bars(
     width = 0.8 / len(runs)
     for k, values in enumerate(runs):
         bars: dict[bool, list[Any]] = {False: [], True: []}
-        for at, key in enumerate(labels):
-            left, top = at - 0.4 + k * width, values.get(key) or 0.0
+        for position, key in enumerate(labels):
+            left, top = position - 0.4 + k * width, values.get(key) or 0.0
             bars[key in hatched].append([(left, 0), (left, top), (left + width, top), (left + width, 0)])
         style = {"facecolor": PALETTE[k % len(PALETTE)], "edgecolor": "white", "linewidth": 0}
         axes.add_collection(polygons(bars[False], label=f"run {k}", **style))
@@ -155,8 +155,8 @@ def _draw_grid(
     if column.kind == "actions":
         actions = sorted({cell for entry in column.entries.values() for cell in entry.values()})
         cells = [[None if cell is None else actions.index(cell) for cell in row] for row in cells]
-        shades = importlib.import_module("matplotlib").colormaps["cividis"].resampled(len(actions))
-        style = {"cmap": shades, "vmin": -0.5, "vmax": len(actions) - 0.5}
+        colour_map = importlib.import_module("matplotlib").colormaps["cividis"].resampled(len(actions))
+        style = {"cmap": colour_map, "vmin": -0.5, "vmax": len(actions) - 0.5}
         axes.set_xlabel("stage")
     values = np.array(cells, float)
     image = axes.imshow(values, aspect="auto", interpolation="nearest", **style)
@@ -164,8 +164,8 @@ def _draw_grid(
     width = axes_size_inches(axes)[0]
     if column.kind == "lottery" and len(entries) <= 2.5 * width and len(labels) <= _LABELS_PER_INCH * inches:
         for y, x in np.argwhere(values >= 0.005):
-            ink = "white" if values[y, x] > 0.6 else "black"
-            axes.text(x, y, f"{values[y, x]:.0%}", ha="center", va="center", color=ink)
+            text_colour = "white" if values[y, x] > 0.6 else "black"
+            axes.text(x, y, f"{values[y, x]:.0%}", ha="center", va="center", color=text_colour)
     else:
         bar = axes.figure.colorbar(image, cax=axes.inset_axes((1.015, 0, 0.02, 1)))
         if actions:
@@ -185,6 +185,6 @@ def _label_ticks(axis: Axis, names: Sequence[str], inches: float) -> None:
     """Label as many positions as fit along the axis."""
     step = max(1, math.ceil(len(names) / (_LABELS_PER_INCH * inches)))
     labelled = map(blank_control_characters, names[::step])
-    shown = [name if len(name) <= _LONGEST_LABEL else f"{name[:_LONGEST_LABEL]}…" for name in labelled]
-    crowded = axis is axis.axes.xaxis and len(shown) * (1 + max(map(len, shown))) > 13 * inches
-    axis.set_ticks(range(0, len(names), step), shown, rotation=90 if crowded else 0, parse_math=False)
+    tick_labels = [name if len(name) <= _LONGEST_LABEL else f"{name[:_LONGEST_LABEL]}…" for name in labelled]
+    crowded = axis is axis.axes.xaxis and len(tick_labels) * (1 + max(map(len, tick_labels))) > 13 * inches
+    axis.set_ticks(range(0, len(names), step), tick_labels, rotation=90 if crowded else 0, parse_math=False)

@@ -32,8 +32,8 @@ def draw_period_chart(chart: PeriodChart, axes: Axes, inches: float) -> None:
         handles.append(axes.stairs(base + values, baseline=base, fill=True, color=colour, alpha=0.6))
         above, below = above + np.maximum(values, 0), below + np.minimum(values, 0)
     for line, colour, dashes in zip(chart.lines.values(), cycle(PALETTE), cycle(DASHES)):
-        ink = "black" if chart.stacked else colour
-        handles.append(axes.stairs(line, baseline=None, color=ink, linestyle=dashes, linewidth=1.4))
+        line_colour = "black" if chart.stacked else colour
+        handles.append(axes.stairs(line, baseline=None, color=line_colour, linestyle=dashes, linewidth=1.4))
     axes.set(xlabel="period", ylabel=chart.unit, xmargin=0)
     axes.locator_params(axis="x", integer=True)
     if chart.times:

@@ -44,8 +44,8 @@ class ForwardFilledRecord(record.Record):
         rounds, values, agents = super().series(name, epoch)
         # For each round and agent, find the index of the latest round so far in which the agent has a value.
         last = np.maximum.accumulate(np.where(np.isnan(values), -1, np.arange(rounds.size)[:, None]), axis=0)
-        held = np.take_along_axis(values, np.maximum(last, 0), axis=0)
-        return rounds, np.where(last >= 0, held, np.nan), agents
+        filled = np.take_along_axis(values, np.maximum(last, 0), axis=0)
+        return rounds, np.where(last >= 0, filled, np.nan), agents
 
 
 @dataclass(frozen=True)
@@ -77,11 +77,11 @@ class PlottedRun:
         if records_initial_values(self.loaded.spec):
             object.__setattr__(self, "record", _prepend_initial_values(self.record))
         if self.ended:
-            counted = self.result.family.trim_record_to_outcome(self.record, self.result.as_dict())
-            object.__setattr__(self, "record", counted)
+            trimmed = self.result.family.trim_record_to_outcome(self.record, self.result.as_dict())
+            object.__setattr__(self, "record", trimmed)
         if self.result.synchrony == "free" and not isinstance(self.record, ForwardFilledRecord):
-            own = {field.name: getattr(self.record, field.name) for field in fields(record.Record)}
-            object.__setattr__(self, "record", ForwardFilledRecord(**own))
+            field_values = {field.name: getattr(self.record, field.name) for field in fields(record.Record)}
+            object.__setattr__(self, "record", ForwardFilledRecord(**field_values))
 
     @cached_property
     def quantities(self) -> list[Quantity]:
@@ -90,7 +90,7 @@ class PlottedRun:
 
     @cached_property
     def clock(self) -> RecordClock | None:
-        """The clock of the record's times, or None if they say nothing about the run."""
+        """The clock of the record's times, or None if they are meaningless for this run."""
         return find_record_clock(self.directory, self.result.mode, self.loaded._tick_seconds, self.record)
 
     @property
@@ -105,7 +105,7 @@ class PlottedRun:
     @property
     def largest_component(self) -> Component | None:
         """The largest connected component that has a result."""
-        return next((part for part in self.result.components if part.stranded is None), None)
+        return next((component for component in self.result.components if component.stranded is None), None)
 
     @property
     def x_axis_unit(self) -> str:
@@ -117,34 +117,34 @@ class PlottedRun:
     @cached_property
     def first_round_after_setup(self) -> int:
         """The first round after the agents' setup phase. It is the first round with a recorded value of
-        a plotted quantity, or an earlier one if the result shows that play began before that.
+        a plotted quantity, or an earlier one if the result shows that setup ended before that.
         """
         # The quantities of an unfinished run include measurements from the setup phase, which would make
         # setup appear to end too early. So for an unfinished run, use only the first quantity.
-        known = self.quantities if self.ended else self.quantities[:1]
-        every = [self.record.goods(quantity.name)[0] for quantity in known if not quantity.log]
+        quantities = self.quantities if self.ended else self.quantities[:1]
+        recorded_rounds = [self.record.goods(quantity.name)[0] for quantity in quantities if not quantity.log]
         result = self.result
-        first = min((int(rounds[0]) for rounds in every if rounds.size), default=result.rounds)
+        first = min((int(rounds[0]) for rounds in recorded_rounds if rounds.size), default=result.rounds)
         if not self.ended or result.synchrony == "free":
             return max(0, first)
         # A step of several rounds is recorded only when it ends.
-        played = result.play_rounds + result.family._count_closing_rounds(result.numbers)
-        return max(0, min(first, result.rounds - played))
+        rounds_after_setup = result.play_rounds + result.family._count_closing_rounds(result.numbers)
+        return max(0, min(first, result.rounds - rounds_after_setup))
 
     @property
     def partial_recording_suffix(self) -> str:
         """A title suffix stating how many agents were recorded, or "" if all were."""
-        kept, agents = len(self.record.agents), self.result.agents
-        return f" ({kept:,} of {agents:,} agents are recorded)" if 0 < kept < agents else ""
+        recorded, agents = len(self.record.agents), self.result.agents
+        return f" ({recorded:,} of {agents:,} agents are recorded)" if 0 < recorded < agents else ""
 
 
-def _prepend_initial_values(kept: record.Record) -> record.Record:
+def _prepend_initial_values(run_record: record.Record) -> record.Record:
     """Return the record with each measurement ``initial.x`` as the value of ``x`` in round -1."""
-    is_initial = np.array([name.startswith(INITIAL_PREFIX) for name in kept.names], bool)
-    plain = [name.removeprefix(INITIAL_PREFIX) for name in kept.names]
+    is_initial = np.array([name.startswith(INITIAL_PREFIX) for name in run_record.names], bool)
+    plain = [name.removeprefix(INITIAL_PREFIX) for name in run_record.names]
     names, codes = np.unique(plain, return_inverse=True)
-    rounds = np.where(is_initial[kept.name], -1, kept.round)
-    return replace(kept, names=tuple(names.tolist()), name=codes[kept.name], round=rounds)
+    rounds = np.where(is_initial[run_record.name], -1, run_record.round)
+    return replace(run_record, names=tuple(names.tolist()), name=codes[run_record.name], round=rounds)
 
 
 def open_runs(directories: Sequence[Path]) -> list[PlottedRun]:
@@ -172,22 +172,24 @@ def open_runs(directories: Sequence[Path]) -> list[PlottedRun]:
 def _open_run(directory: Path) -> PlottedRun:
     meta = read_meta(directory)
     refuse_deviation_output(directory)
-    kept = record.read_downsampled_record(directory)
-    if kept.unreadable:
-        raise UserError(f"{kept.unreadable[0]}: not a valid Parquet record; the run's directory is damaged")
+    run_record = record.read_downsampled_record(directory)
+    if run_record.unreadable:
+        raise UserError(
+            f"{run_record.unreadable[0]}: not a valid Parquet record; the run's directory is damaged"
+        )
     loaded = load_for_display(directory)
     path = directory / "result.json"
     if path.is_file():
         result = results.result_from_json(path, read_json_object(path), loaded)
-        return PlottedRun("", result, kept, loaded, directory=directory)
-    if not len(kept):
-        why = "no result.json (the run is in progress or was interrupted)"
+        return PlottedRun("", result, run_record, loaded, directory=directory)
+    if not len(run_record):
+        reason = "no result.json (the run is in progress or was interrupted)"
         if (directory / "failed.json").is_file():
-            failed = str(read_json_object(directory / "failed.json").get("error")).partition("\n")[0]
-            why = f"the run failed ({failed})"
-        raise UserError(f"{directory}: {why}, and nothing was recorded that could be plotted")
-    result = build_placeholder_result(str(meta.get("run")), _read_mode(meta), kept, loaded)
-    return PlottedRun("", result, kept, loaded, ended=False, directory=directory)
+            error_line = str(read_json_object(directory / "failed.json").get("error")).partition("\n")[0]
+            reason = f"the run failed ({error_line})"
+        raise UserError(f"{directory}: {reason}, and nothing was recorded that could be plotted")
+    result = build_placeholder_result(str(meta.get("run")), _read_mode(meta), run_record, loaded)
+    return PlottedRun("", result, run_record, loaded, ended=False, directory=directory)
 
 
 def _read_mode(meta: Mapping[str, Any]) -> str:
@@ -196,34 +198,36 @@ def _read_mode(meta: Mapping[str, Any]) -> str:
     return next((mode for mode in ("lockstep", "virtual") if settings.get(mode)), "processes")
 
 
-def build_placeholder_result(run_id: str, mode: str, kept: record.Record, loaded: LoadedScenario) -> Result:
+def build_placeholder_result(
+    run_id: str, mode: str, run_record: record.Record, loaded: LoadedScenario
+) -> Result:
     """Build a placeholder result for a run that has recorded something, but has not finished."""
-    rounds = int(kept.round.max()) + 1
-    whole = Component(loaded.agents, (), int(kept.epoch.max()), None, rounds, None)
-    result = Result.of_play(loaded.family.name, whole, {}, {})
+    rounds = int(run_record.round.max()) + 1
+    component = Component(loaded.agents, (), int(run_record.epoch.max()), None, rounds, None)
+    result = Result.of_play(loaded.family.name, component, {}, {})
     return replace(
         result,
         run=run_id,
         mode=mode,
         scenario=str(loaded.spec.name),
         synchrony=loaded.spec.synchrony.mode,
-        stopped_unsatisfied=whole.size,
+        stopped_unsatisfied=component.size,
         _family=loaded._placeholder_mechanism,
     )
 
 
-def _recorded_quantities(loaded: LoadedScenario, kept: record.Record) -> list[Quantity]:
+def _recorded_quantities(loaded: LoadedScenario, run_record: record.Record) -> list[Quantity]:
     """Return a plottable ``Quantity`` for each measurement that an unfinished run has recorded.
 
     The mechanism's target quantity comes first, if it was recorded and can be computed without a result.
     """
-    aim = loaded.family.plugin_hooks.target(loaded.game())
-    names = kept.measurements
-    found = [
+    target = loaded.family.plugin_hooks.target(loaded.game())
+    names = run_record.measurements
+    quantities = [
         Quantity(name, name, name.replace("_", " ").capitalize(), "as recorded")
         for name in names
-        if aim is None or name != aim.name
+        if target is None or name != target.name
     ]
-    if aim is not None and aim.name in names:
-        found.insert(0, aim)
-    return [replace(quantity, values=kept.latest_vectors(quantity.name)) for quantity in found]
+    if target is not None and target.name in names:
+        quantities.insert(0, target)
+    return [replace(quantity, values=run_record.latest_vectors(quantity.name)) for quantity in quantities]

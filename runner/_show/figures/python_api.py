@@ -84,41 +84,52 @@ def plot(
     """
     require_scale(scale)
     axes = parse_axes(x)
-    opened = _open_labelled_runs(runs)
-    asked = [what] if isinstance(what, str) else list(what or ())
-    for name in asked:
-        figure.require_drawable_panel(name, opened)
+    plotted_runs = _open_labelled_runs(runs)
+    panel_names = [what] if isinstance(what, str) else list(what or ())
+    for name in panel_names:
+        figure.require_drawable_panel(name, plotted_runs)
     try:
         if ax is not None:
-            if given := [name for name, value in (("out", out), ("width", width), ("font", font)) if value]:
-                raise UserError(f"plot(ax=..., {given[0]}=...): the axes already have a figure; omit one")
-            for several in (asked, axes):
-                if len(several) > 1:
-                    raise UserError(f"plot(ax=...): got {', '.join(several)}; expected a single panel")
+            if conflicting := [
+                name for name, value in (("out", out), ("width", width), ("font", font)) if value
+            ]:
+                raise UserError(
+                    f"plot(ax=..., {conflicting[0]}=...): the axes already have a figure; omit one"
+                )
+            for names in (panel_names, axes):
+                if len(names) > 1:
+                    raise UserError(f"plot(ax=...): got {', '.join(names)}; expected a single panel")
             # The caller's axes can hold only one plot. Avoid the "outcome" panel if possible, because it may
             # consist of several plots.
-            shown = min(asked or figure.default_panel_names(opened, axes), key=lambda name: name == "outcome")
-            figure.draw_panel_on_axes(ax, opened, shown, agents=agents, nodes=nodes, scale=scale, x=axes)
-            if opened[0].in_band and not headline:
+            panel_name = min(
+                panel_names or figure.default_panel_names(plotted_runs, axes),
+                key=lambda name: name == "outcome",
+            )
+            figure.draw_panel_on_axes(
+                ax, plotted_runs, panel_name, agents=agents, nodes=nodes, scale=scale, x=axes
+            )
+            if plotted_runs[0].in_band and not headline:
                 remove_captions([ax])
             return ax
-        look = make_figure_style(width, font, font_size, headline=headline, scale=scale)
-        asked = asked or figure.default_panel_names(opened, axes)
-        drawn = figure.build_figure(opened, asked, agents=agents, nodes=nodes, look=look, x=axes)
+        style = make_figure_style(width, font, font_size, headline=headline, scale=scale)
+        panel_names = panel_names or figure.default_panel_names(plotted_runs, axes)
+        new_figure = figure.build_figure(
+            plotted_runs, panel_names, agents=agents, nodes=nodes, look=style, x=axes
+        )
         if out is not None:
-            with require_matplotlib().rc_context(look.rc_params):
-                save_figure(drawn, out, look.dpi)
+            with require_matplotlib().rc_context(style.rc_params):
+                save_figure(new_figure, out, style.dpi)
     except PlotUnavailable as error:
         raise UserError(str(error)) from None
     # Notebooks need this to show a figure made without pyplot.
-    drawn._repr_png_ = partial(figure_to_png, drawn)  # type: ignore[attr-defined]
-    return drawn
+    new_figure._repr_png_ = partial(figure_to_png, new_figure)  # type: ignore[attr-defined]
+    return new_figure
 
 
-def figure_to_png(drawn: Figure) -> bytes:
-    written = io.BytesIO()
-    drawn.savefig(written, format="png")
-    return written.getvalue()
+def figure_to_png(new_figure: Figure) -> bytes:
+    buffer = io.BytesIO()
+    new_figure.savefig(buffer, format="png")
+    return buffer.getvalue()
 
 
 def _open_labelled_runs(runs: PlottedRuns) -> list[PlottedRun]:
@@ -136,10 +147,10 @@ def _open_labelled_runs(runs: PlottedRuns) -> list[PlottedRun]:
 
 
 def _list_directories(runs: object, where: str) -> list[Path]:
-    several = list(runs) if isinstance(runs, Iterable) and not isinstance(runs, str) else [runs]
-    if not several:
+    sources = list(runs) if isinstance(runs, Iterable) and not isinstance(runs, str) else [runs]
+    if not sources:
         raise UserError(f"{where}: no run; expected at least one")
-    return [_directory(run) for run in several]
+    return [_directory(run) for run in sources]
 
 
 def _directory(run: object) -> Path:

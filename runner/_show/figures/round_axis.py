@@ -14,48 +14,48 @@ if TYPE_CHECKING:
     from vicinal.runner._show.figures.plotted_run import PlottedRun
 
 
-def share_round_axis(every: Sequence[Axes], runs: Sequence[PlottedRun]) -> None:
+def share_round_axis(all_axes: Sequence[Axes], runs: Sequence[PlottedRun]) -> None:
     """Give all panels the same x axis of rounds. For a single run, also shade the setup phase.
 
     Either all runs are in rounds, or all are of async agents with the same tick.
     """
-    if not every:
+    if not all_axes:
         return
     if runs[0].loaded._has_async_agents:
-        _share_seconds_axis(every, runs)
+        _share_seconds_axis(all_axes, runs)
         return
     units = sorted({run.x_axis_unit for run in runs})
     start = min(int(run.record.round.min(initial=0)) for run in runs)  # -1 with initial values
     end = max(run.result.rounds - 1 for run in runs)
-    for axes in every:
+    for axes in all_axes:
         axes.set_xlim(start, max(end, 1))
         axes.xaxis.set_major_formatter(
             lambda value, _: f"{value:,.0f}" if value == int(value) else f"{value:g}"
         )
-        axes.tick_params(labelbottom=axes is every[-1])
+        axes.tick_params(labelbottom=axes is all_axes[-1])
         if len(runs) == 1:
             axes.axvspan(0, runs[0].first_round_after_setup, color="#f2f2f2", zorder=0)
             axes.axvline(runs[0].first_round_after_setup, color="black", linewidth=0.7)
             axes.axvline(end, color="black", linewidth=0.7, clip_on=False)
     unit = units[0] if len(units) == 1 else "round (tick in asynchronous mode)"
-    every[-1].set_xlabel(unit + (", including setup" if len(runs) > 1 else ""))
-    if len(runs) == 1 and not is_narrow(every[0]):
-        _annotate_phases(every[0], runs[0], end)
+    all_axes[-1].set_xlabel(unit + (", including setup" if len(runs) > 1 else ""))
+    if len(runs) == 1 and not is_narrow(all_axes[0]):
+        _annotate_phases(all_axes[0], runs[0], end)
 
 
-def _share_seconds_axis(every: Sequence[Axes], runs: Sequence[PlottedRun]) -> None:
+def _share_seconds_axis(all_axes: Sequence[Axes], runs: Sequence[PlottedRun]) -> None:
     """Label the x axis of async agents' runs in seconds. The curves are drawn over the samples' numbers."""
     from matplotlib.ticker import MaxNLocator
 
     tick = runs[0].loaded._tick_seconds or 1.0
     end = max(1, *(run.result.rounds - 1 for run in runs))
-    locator = MaxNLocator(5 if is_narrow(every[0]) else 9, steps=[1, 2, 5, 10])
+    locator = MaxNLocator(5 if is_narrow(all_axes[0]) else 9, steps=[1, 2, 5, 10])
     seconds = locator.tick_values(0, end * tick)
-    for axes in every:
+    for axes in all_axes:
         axes.set_xticks([value / tick for value in seconds], [f"{value:g}" for value in seconds])
         axes.set_xlim(0, end)
-        axes.tick_params(labelbottom=axes is every[-1])
-    every[-1].set_xlabel("seconds, each run on its own clock" if mixes_clocks(runs) else "seconds")
+        axes.tick_params(labelbottom=axes is all_axes[-1])
+    all_axes[-1].set_xlabel("seconds, each run on its own clock" if mixes_clocks(runs) else "seconds")
 
 
 def mixes_clocks(runs: Sequence[PlottedRun]) -> bool:
@@ -66,23 +66,37 @@ def mixes_clocks(runs: Sequence[PlottedRun]) -> bool:
 
 def _annotate_phases(axes: Axes, run: PlottedRun, end: int) -> None:
     """Annotate the end of the setup phase and the round in which the agents stopped."""
-    play, free = run.first_round_after_setup, run.result.synchrony == "free"
-    stop = f"all stop in round {run.result.stopped_in_round}" + (" of the stopping rule" if free else "")
+    setup_end, is_asynchronous = run.first_round_after_setup, run.result.synchrony == "free"
+    stop = f"all stop in round {run.result.stopped_in_round}" + (
+        " of the stopping rule" if is_asynchronous else ""
+    )
     if not run.ended:
         stop = "the record ends"
-    place = axes.get_xaxis_transform()
+    transform = axes.get_xaxis_transform()
     if axes.get_title(loc="left"):
         axes.set_title(axes.get_title(loc="left"), pad=17)
     labels = [(end, stop, "right")]
     # Label the end of setup only if that label will not overlap the label of the last round.
-    if 0 < play <= 0.7 * end:
+    if 0 < setup_end <= 0.7 * end:
         labels.append(
-            (play, f"setup ends in {run.x_axis_unit} {play}", "left" if play <= 0.45 * end else "right")
+            (
+                setup_end,
+                f"setup ends in {run.x_axis_unit} {setup_end}",
+                "left" if setup_end <= 0.45 * end else "right",
+            )
         )
-    for x, text, side in labels:
+    for x, text, alignment in labels:
         axes.annotate(
-            text, (x, 1), xycoords=place, xytext=(0, 4), textcoords="offset points", ha=side, color=GREY
+            text,
+            (x, 1),
+            xycoords=transform,
+            xytext=(0, 4),
+            textcoords="offset points",
+            ha=alignment,
+            color=GREY,
         )
-    if play > 0.08 * end:
+    if setup_end > 0.08 * end:
         text = "setup"
-        axes.text(play / 2, 0.97, text, transform=place, rotation=90, ha="center", va="top", color=GREY)
+        axes.text(
+            setup_end / 2, 0.97, text, transform=transform, rotation=90, ha="center", va="top", color=GREY
+        )

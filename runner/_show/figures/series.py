@@ -62,8 +62,10 @@ class QuantitySeries:
                     f"agent {name}: not recorded in {where}; expected one of "
                     f"{format_name_list(self.names)}{did_you_mean(name, self.names)}"
                 )
-        at = [self.names.index(name) for name in names]
-        return replace(self, values=self.values[:, at], names=tuple(names), targets=self.targets[at])
+        indices = [self.names.index(name) for name in names]
+        return replace(
+            self, values=self.values[:, indices], names=tuple(names), targets=self.targets[indices]
+        )
 
 
 def series_of_quantity(run: PlottedRun, quantity: Quantity) -> list[QuantitySeries]:
@@ -73,19 +75,19 @@ def series_of_quantity(run: PlottedRun, quantity: Quantity) -> list[QuantitySeri
     if quantity.read is None:
         rounds, values, names = run.record.goods(quantity.name)
     else:
-        found = quantity.read(run.record, run.loaded.game(), run.largest_component)
-        if found is None:
+        recorded = quantity.read(run.record, run.loaded.game(), run.largest_component)
+        if recorded is None:
             return []
-        rounds, lines, names = found
+        rounds, lines, names = recorded
         values = lines[:, :, None]
     if not rounds.size:
         return []
     count = values.shape[2]
-    nothing = [math.nan] * count
+    unknown = [math.nan] * count
     # A protocol may record a vector of a different length than its final result. The expected final values
     # (targets) then have the wrong length for the recorded vector, so ignore those targets.
     matching = {name: target for name, target in quantity.targets.items() if len(target) == count}
-    targets = np.array([matching.get(name, nothing) for name in names], float).reshape(-1, count)
+    targets = np.array([matching.get(name, unknown) for name in names], float).reshape(-1, count)
     entries = run.result.get_presentation().get("names", {}).get(quantity.each, ())
     if len(entries) != count:
         entries = [f"{quantity.each} {k} of {count}" for k in range(count)]
@@ -120,7 +122,7 @@ def series_by_key(run: PlottedRun, key: str) -> list[QuantitySeries]:
 
 
 def select_and_place(
-    every: Sequence[QuantitySeries], run: PlottedRun, agents: Sequence[str]
+    all_series: Sequence[QuantitySeries], run: PlottedRun, agents: Sequence[str]
 ) -> list[QuantitySeries]:
     """Return a run's series at their positions on the horizontal axis, restricted to any ``agents``.
 
@@ -128,8 +130,8 @@ def select_and_place(
         UserError: if one of the agents was not recorded.
     """
     if agents:
-        every = [series.restrict_to_agents(agents, run.label) for series in every]
-    return [replace(series, rounds=run.locate(series.rounds)) for series in every]
+        all_series = [series.restrict_to_agents(agents, run.label) for series in all_series]
+    return [replace(series, rounds=run.locate(series.rounds)) for series in all_series]
 
 
 def _drop_unrecorded(series: QuantitySeries) -> QuantitySeries:

@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from vicinal.runner._show.page.frames import FrameBuffer
     from vicinal.runner._show.page.run_follower import RunFollower
 
-# Seconds between updates to the browser. Runs with more than MANY agents use the longer interval,
+# Seconds between updates to the browser. Runs with more than MANY_AGENTS use the longer interval,
 # PUSH_EVERY_MANY, because each of their updates is 100 kB or more.
 PUSH_EVERY = 1 / 11
 PUSH_EVERY_MANY = 1 / 5
@@ -35,14 +35,14 @@ class UpdateBroadcaster:
     def __init__(self, follower: RunFollower) -> None:
         self.follower = follower
         self._queues: set[asyncio.Queue[str | None]] = set()
-        self._sketched = -1
-        crowd = len(follower.scene.agents) > MANY_AGENTS
-        self._every = PUSH_EVERY_MANY if crowd else PUSH_EVERY
+        self._sent_version = -1
+        has_many_agents = len(follower.scene.agents) > MANY_AGENTS
+        self._push_interval = PUSH_EVERY_MANY if has_many_agents else PUSH_EVERY
 
     async def push_periodically(self) -> None:
         """Send updates periodically until cancelled."""
         while True:
-            await asyncio.sleep(self._every)
+            await asyncio.sleep(self._push_interval)
             self.queue_changes()
 
     def queue_changes(self) -> None:
@@ -88,20 +88,20 @@ class UpdateBroadcaster:
 
     def _build_update(self) -> str:
         follower, frames = self.follower, self.follower.frames
-        news: dict[str, Any] = {}
-        if follower.version != self._sketched:
-            self._sketched = follower.version
-            news["run"] = follower.status_to_json()
+        update: dict[str, Any] = {}
+        if follower.version != self._sent_version:
+            self._sent_version = follower.version
+            update["run"] = follower.status_to_json()
         if (changed := frames.take_changed_range()) is not None:
             begin, end = changed
-            news |= frame_bounds(frames) | {
+            update |= frame_bounds(frames) | {
                 "begin": begin,
                 "end": end,
                 "data": base64.b64encode(frames.encode_range(begin, end)).decode(),
             }
-        elif not news:
+        elif not update:
             return ""
-        return _format_event("news", {"generation": frames.generation, **news})
+        return _format_event("news", {"generation": frames.generation, **update})
 
 
 def _format_event(name: str, content: dict[str, object]) -> str:
@@ -143,8 +143,8 @@ def encode_frames(follower: RunFollower) -> bytes:
     """
     frames = follower.frames
     thresholds = [frames.thresholds.get(k) for k in range(len(frames.agents))]
-    head = json.dumps(
+    header = json.dumps(
         {**frame_bounds(frames), "capacity": frames.capacity, "thresholds": thresholds}, allow_nan=False
     ).encode()
-    head += b" " * (-(len(head) + 4) % 4)  # align the float32 data to 4 bytes
-    return len(head).to_bytes(4, "little") + head + frames.encode_range(0, frames.used)
+    header += b" " * (-(len(header) + 4) % 4)  # align the float32 data to 4 bytes
+    return len(header).to_bytes(4, "little") + header + frames.encode_range(0, frames.used)

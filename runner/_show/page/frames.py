@@ -32,7 +32,7 @@ MAX_FRAMES = 720
 # downsampled more coarsely to stay within this limit.
 MAX_STORED_VALUES = 6_000_000
 # The maximum number of different measurements, such as price or tax, that the web page can plot. Those in
-# _FIRST are listed first.
+# _PREFERRED_SERIES are listed first.
 MAX_SERIES = 12
 _MAX_FLOAT32 = float(np.finfo(np.float32).max)
 ERROR = "error"
@@ -95,13 +95,13 @@ class FrameBuffer:
         self._hides_initial = hides_initial
         self.agents = tuple(agents)
         aim = aim if aim is not None else ConvergenceTarget("allocation", {})
-        self._of, self._scale = aim.of, aim.scale
-        self._number = {agent: k for k, agent in enumerate(self.agents)}
+        self._target_name, self._scale = aim.of, aim.scale
+        self._index_of = {agent: k for k, agent in enumerate(self.agents)}
         self.capacity = max(2, min(MAX_FRAMES, MAX_STORED_VALUES // (6 * len(self.agents)))) // 2 * 2
         self._target: dict[int, Vector] = {
-            self._number[agent]: np.asarray(value, float)
+            self._index_of[agent]: np.asarray(value, float)
             for agent, value in aim.values.items()
-            if agent in self._number
+            if agent in self._index_of
         }
         self.generation, self.epoch = 0, 0
         self.began, self._tick = began, tick
@@ -130,8 +130,8 @@ class FrameBuffer:
         starts = np.flatnonzero(np.append(True, (np.diff(agent) != 0) | (np.diff(epoch) != 0)))
         for begin, end in zip(starts, np.append(starts[1:], order.size), strict=True):
             rows = order[begin:end]
-            number = self._number.get(record.agents[int(record.agent[rows[0]])])
-            if number is None or not self._current(int(record.epoch[rows[0]])):
+            agent_index = self._index_of.get(record.agents[int(record.agent[rows[0]])])
+            if agent_index is None or not self._current(int(record.epoch[rows[0]])):
                 continue
             self._fit(int(record.round[rows[-1]]))
             rounds = record.round[rows]
@@ -139,9 +139,9 @@ class FrameBuffer:
             name = record.name[rows]
             columns: dict[str, tuple[Integers, Vector]] = {}
             for k in np.unique(name):
-                mine = name == k
-                columns[record.names[k]] = (rounds[mine], record.value[rows[mine]])
-            self._store_agent_rows(number, rounds, times, columns)
+                selected = name == k
+                columns[record.names[k]] = (rounds[selected], record.value[rows[selected]])
+            self._store_agent_rows(agent_index, rounds, times, columns)
 
     def add(
         self,
@@ -162,12 +162,12 @@ class FrameBuffer:
             columns: the measurement names.
             values: shape (rounds, measurements).
         """
-        number = self._number.get(agent)
-        if number is None or not rounds.size or not self._current(epoch):
+        agent_index = self._index_of.get(agent)
+        if agent_index is None or not rounds.size or not self._current(epoch):
             return
         self._fit(int(rounds[-1]))
         self._store_agent_rows(
-            number, rounds, times, {name: (rounds, values[:, k]) for k, name in enumerate(columns)}
+            agent_index, rounds, times, {name: (rounds, values[:, k]) for k, name in enumerate(columns)}
         )
 
     def append_final_values(self, round_: int, results: Mapping[str, Mapping[str, float]]) -> None:
@@ -189,19 +189,19 @@ class FrameBuffer:
         rounds = np.array([round_])
         times = np.array([np.nanmax(self.times)])
         for agent, row in results.items():
-            number = self._number.get(agent)
-            if number is None or self.latest[number] < 0:
+            agent_index = self._index_of.get(agent)
+            if agent_index is None or self.latest[agent_index] < 0:
                 continue
-            self._store_agent_rows(number, rounds, times, {})
+            self._store_agent_rows(agent_index, rounds, times, {})
             columns = {name: (rounds, np.array([value])) for name, value in row.items()}
             for name in row:
                 if f"{name}.0" not in self.values:
                     self._known(name)
-            for name, (_, values) in (self._error(number, columns) | columns).items():
+            for name, (_, values) in (self._error(agent_index, columns) | columns).items():
                 # With a single good, the measurement may be stored as "NAME" or as "NAME.0". Update whichever
                 # exists.
                 for series in self.values.keys() & {name, f"{name}.0"}:
-                    self.values[series][frame, number] = _to_float32(values)[0]
+                    self.values[series][frame, agent_index] = _to_float32(values)[0]
 
     def _current(self, epoch: int) -> bool:
         if epoch > self.epoch:
@@ -221,8 +221,8 @@ class FrameBuffer:
         ``columns`` maps each measurement's name to the rounds in which it was recorded, in ascending order,
         and its values.
         """
-        at = rounds // self.stride
-        new = rounds > self._round[at, agent]
+        frame_indices = rounds // self.stride
+        new = rounds > self._round[frame_indices, agent]
         if not new.any():
             return
         newest = self._round[:, agent].copy()
@@ -230,13 +230,13 @@ class FrameBuffer:
             self.began = float(times[0] - rounds[0] * self._tick)
         if self.began is None:
             self.began = float(np.floor(times[0]))
-        if self._of in columns or f"{self._of}.0" in columns:
+        if self._target_name in columns or f"{self._target_name}.0" in columns:
             columns = {**self._error(agent, columns), **columns}
-        facts = columns["N"][0] if "N" in columns else None
-        for name, (own, values) in columns.items():
+        constant_rounds = columns["N"][0] if "N" in columns else None
+        for name, (measured_rounds, values) in columns.items():
             if name == THRESHOLD:
                 self.thresholds[agent] = float(values[-1])
-            if facts is not None and np.array_equal(own, facts):
+            if constant_rounds is not None and np.array_equal(measured_rounds, constant_rounds):
                 # Do not plot constants. The number of agents is known to be a constant, so treat a
                 # measurement as a constant if it was recorded in exactly the same rounds as that number.
                 continue
@@ -244,21 +244,21 @@ class FrameBuffer:
                 continue
             if _HIDDEN_SERIES.match(name) or not self._known(name):
                 continue
-            place = own // self.stride
-            fresh = own > newest[place]
-            place, series = place[fresh], self.values[name]
+            measured_frames = measured_rounds // self.stride
+            fresh = measured_rounds > newest[measured_frames]
+            measured_frames, series = measured_frames[fresh], self.values[name]
             if name in MAX_AGGREGATED_SERIES:
                 column = series[:, agent]
-                np.fmax.at(column, place, _to_float32(values[fresh]))
+                np.fmax.at(column, measured_frames, _to_float32(values[fresh]))
             else:
                 # Downsampling may map several rounds to one data point. This assignment keeps the last
                 # round's value.
-                series[place, agent] = _to_float32(values[fresh])
-        at, rounds = at[new], rounds[new]
-        self._round[at, agent] = rounds
-        self.times[at, agent] = times[new]
+                series[measured_frames, agent] = _to_float32(values[fresh])
+        frame_indices, rounds = frame_indices[new], rounds[new]
+        self._round[frame_indices, agent] = rounds
+        self.times[frame_indices, agent] = times[new]
         self.latest[agent] = max(self.latest[agent], int(rounds[-1]))
-        begin, end = int(at.min()), int(at.max()) + 1
+        begin, end = int(frame_indices.min()), int(frame_indices.max()) + 1
         self.used = max(self.used, end)
         self._dirty = (
             (begin, end) if self._dirty is None else (min(begin, self._dirty[0]), max(end, self._dirty[1]))
@@ -270,19 +270,26 @@ class FrameBuffer:
         target = self._target.get(agent)
         if target is None:
             return {}
-        parts = [self._of] if self._of in columns else [f"{self._of}.{k}" for k in range(target.size)]
-        if len(parts) != target.size or any(part not in columns for part in parts):
+        entry_names = (
+            [self._target_name]
+            if self._target_name in columns
+            else [f"{self._target_name}.{k}" for k in range(target.size)]
+        )
+        if len(entry_names) != target.size or any(entry_name not in columns for entry_name in entry_names):
             return {}
-        found = [columns[part] for part in parts]
+        entry_columns = [columns[entry_name] for entry_name in entry_names]
         # An entry that was NaN has no row, so use the rounds that have all entries.
-        rounds = found[0][0]
-        if all(np.array_equal(own, rounds) for own, _ in found):
-            entries = [values for _, values in found]
+        rounds = entry_columns[0][0]
+        if all(np.array_equal(measured_rounds, rounds) for measured_rounds, _ in entry_columns):
+            entries = [values for _, values in entry_columns]
         else:
-            rounds = reduce(np.intersect1d, (own for own, _ in found))
-            entries = [values[own.searchsorted(rounds, "right") - 1] for own, values in found]
-        off = np.abs(np.column_stack(entries) - target).max(axis=1)
-        return {ERROR: (rounds, off / self._scale)}
+            rounds = reduce(np.intersect1d, (measured_rounds for measured_rounds, _ in entry_columns))
+            entries = [
+                values[measured_rounds.searchsorted(rounds, "right") - 1]
+                for measured_rounds, values in entry_columns
+            ]
+        distance = np.abs(np.column_stack(entries) - target).max(axis=1)
+        return {ERROR: (rounds, distance / self._scale)}
 
     def _known(self, name: str) -> bool:
         if name in self.values:
@@ -306,9 +313,9 @@ class FrameBuffer:
 
         def joined(array: NDArray[Any], *, largest: bool = False) -> NDArray[Any]:
             even, odd = array[::2], array[1::2]
-            whole = np.full_like(array, np.nan)
-            whole[:half] = np.fmax(even, odd) if largest else np.where(np.isnan(odd), even, odd)
-            return whole
+            merged = np.full_like(array, np.nan)
+            merged[:half] = np.fmax(even, odd) if largest else np.where(np.isnan(odd), even, odd)
+            return merged
 
         for name, series in self.values.items():
             self.values[name] = joined(series, largest=name in MAX_AGGREGATED_SERIES)
@@ -349,5 +356,5 @@ def _to_float32(values: Vector) -> NDArray[np.float32]:
 @lru_cache(maxsize=4096)
 def _rank(name: str) -> tuple[int, str, int]:
     head, _, good = name.partition(".")
-    place = _PREFERRED_SERIES.index(head) if head in _PREFERRED_SERIES else len(_PREFERRED_SERIES)
-    return place, head, int(good) if good.isdigit() else 0
+    priority = _PREFERRED_SERIES.index(head) if head in _PREFERRED_SERIES else len(_PREFERRED_SERIES)
+    return priority, head, int(good) if good.isdigit() else 0

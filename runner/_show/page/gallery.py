@@ -51,16 +51,16 @@ class RunGallery:
 
     def summary_rows(self) -> list[dict[str, object]]:
         """Return one summary row per run, newest first."""
-        return [self._row(run) for run in list_run_directories(self.folder)]
+        return [self._row(run_dir) for run_dir in list_run_directories(self.folder)]
 
-    def _row(self, run: Path) -> dict[str, object]:
-        at = run.stat().st_mtime
-        known = self._rows.get(run)
-        if known is not None and known[0] == at:
-            return known[1]
-        row = {"name": run.name, **_summarise_run(run)}
+    def _row(self, run_dir: Path) -> dict[str, object]:
+        modified = run_dir.stat().st_mtime
+        cached = self._rows.get(run_dir)
+        if cached is not None and cached[0] == modified:
+            return cached[1]
+        row = {"name": run_dir.name, **_summarise_run(run_dir)}
         if row["state"] != "live":
-            self._rows[run] = at, row
+            self._rows[run_dir] = modified, row
         return row
 
     async def open_by_name(self, name: str) -> UpdateBroadcaster | None:
@@ -72,43 +72,49 @@ class RunGallery:
         """
         async with self._lock:
             if name not in self._open:
-                run = next((run for run in list_run_directories(self.folder) if run.name == name), None)
-                if run is None:
+                run_dir = next(
+                    (run_dir for run_dir in list_run_directories(self.folder) if run_dir.name == name), None
+                )
+                if run_dir is None:
                     return None
-                follower = await asyncio.to_thread(_open_follower, run)
-                pusher = UpdateBroadcaster(follower)
-                tasks = [asyncio.create_task(_push_until_run_ends(follower, pusher))] if follower.live else []
-                self._open[name] = pusher, tasks
+                follower = await asyncio.to_thread(_open_follower, run_dir)
+                broadcaster = UpdateBroadcaster(follower)
+                tasks = (
+                    [asyncio.create_task(_push_until_run_ends(follower, broadcaster))]
+                    if follower.live
+                    else []
+                )
+                self._open[name] = broadcaster, tasks
                 while len(self._open) > MAX_OPEN_RUNS:
-                    oldest, its_tasks = self._open.pop(next(iter(self._open)))
+                    oldest, oldest_tasks = self._open.pop(next(iter(self._open)))
                     oldest.close()
-                    await _cancel_tasks(its_tasks)
-            found = self._open[name] = self._open.pop(name)  # mark as most recently used
-            return found[0]
+                    await _cancel_tasks(oldest_tasks)
+            entry = self._open[name] = self._open.pop(name)  # mark as most recently used
+            return entry[0]
 
     async def close(self) -> None:
         """Close all open runs and stop following them."""
-        for pusher, tasks in self._open.values():
-            pusher.close()
+        for broadcaster, tasks in self._open.values():
+            broadcaster.close()
             await _cancel_tasks(tasks)
         self._open.clear()
 
 
-def _open_follower(run: Path) -> RunFollower:
-    follower = RunFollower(scene.read_scene(run))
+def _open_follower(run_dir: Path) -> RunFollower:
+    follower = RunFollower(scene.read_scene(run_dir))
     follower.open()
     return follower
 
 
-async def _push_until_run_ends(follower: RunFollower, pusher: UpdateBroadcaster) -> None:
+async def _push_until_run_ends(follower: RunFollower, broadcaster: UpdateBroadcaster) -> None:
     """Push updates to browsers until the run ends, then push its final state."""
-    pushing = asyncio.create_task(pusher.push_periodically(), name="page-push")
+    pushing = asyncio.create_task(broadcaster.push_periodically(), name="page-push")
     try:
         await follower.follow()
     except UserError as error:  # one broken run must not stop the server
         follower.fail(str(error))
     finally:
-        pusher.queue_changes()
+        broadcaster.queue_changes()
         await _cancel_tasks([pushing])
 
 
@@ -135,27 +141,31 @@ def convergence_curve(follower: RunFollower) -> dict[str, object]:
     }
 
 
-def _summarise_run(run: Path) -> dict[str, object]:
+def _summarise_run(run_dir: Path) -> dict[str, object]:
     """Summarise a run from its JSON files, without reading its per-round measurements."""
     try:
-        meta = directory.read_meta(run)
-        outcome = scene.read_stored_outcome(run)
-        facts = {key: meta.get(key) for key in ("scenario", "started", "seed")}
+        meta = directory.read_meta(run_dir)
+        outcome = scene.read_stored_outcome(run_dir)
+        summary = {key: meta.get(key) for key in ("scenario", "started", "seed")}
         if outcome is None:
-            return {**facts, "state": "live" if scene.read_live_info(run) is not None else "cut", "text": ""}
+            return {
+                **summary,
+                "state": "live" if scene.read_live_info(run_dir) is not None else "cut",
+                "text": "",
+            }
         if "failed" in outcome:
-            return {**facts, "state": "failed", "text": str(outcome["failed"]).partition("\n")[0]}
+            return {**summary, "state": "failed", "text": str(outcome["failed"]).partition("\n")[0]}
         if "kept_promise" not in outcome:  # older versions did not store whether the run passed
-            outcome = _summarise_verdict(run, outcome)
+            outcome = _summarise_verdict(run_dir, outcome)
     except UserError as error:
         return {"scenario": "", "state": "unreadable", "text": str(error)}
-    facts |= {key: outcome[key] for key in _LISTED_FIELDS if key in outcome}
+    summary |= {key: outcome[key] for key in _LISTED_FIELDS if key in outcome}
     if outcome.get("mechanism") == ASYNC_MECHANISM and "async_tick_seconds" in outcome:
-        del facts["rounds"]
+        del summary["rounds"]
     verdict = summarise_stored_verdict(outcome)
-    return {**facts, "state": verdict.state, "text": verdict.details}
+    return {**summary, "state": verdict.state, "text": verdict.details}
 
 
-def _summarise_verdict(run: Path, outcome: dict[str, object]) -> dict[str, object]:
-    found = scene.result_from_outcome(scene.read_scene(run), outcome)
-    return found.as_dict() if found is not None else outcome
+def _summarise_verdict(run_dir: Path, outcome: dict[str, object]) -> dict[str, object]:
+    result = scene.result_from_outcome(scene.read_scene(run_dir), outcome)
+    return result.as_dict() if result is not None else outcome

@@ -81,8 +81,8 @@ def render_standalone_html(follower: RunFollower) -> str:
             f"<script>{read('theme.js')}</script>",
         ]
     )
-    told_all = f'<script type="application/json" id="saved">{_script_safe_json(data)}</script>'
-    body = f"{told_all}\n<script>{_bundle_scripts(static)}</script>"
+    data_script = f'<script type="application/json" id="saved">{_script_safe_json(data)}</script>'
+    body = f"{data_script}\n<script>{_bundle_scripts(static)}</script>"
     page = re.sub(r"\n  <(?:link|script) [^\n]*", "", read("index.html"))
     return page.replace("</head>", f"{head}\n</head>").replace("</body>", f"{body}\n</body>")
 
@@ -101,17 +101,21 @@ def _bundle_scripts(static: Traversable) -> str:
 
 
 def _rewrite_imports(source: str) -> str:
-    def taken(found: re.Match[str]) -> str:
-        whole, some, module = found.groups()
-        names = "{ default: " + whole + " }" if whole else "{" + some.replace(" as ", ": ") + "}"
+    def taken(match: re.Match[str]) -> str:
+        default_import, named_imports, module = match.groups()
+        names = (
+            "{ default: " + default_import + " }"
+            if default_import
+            else "{" + named_imports.replace(" as ", ": ") + "}"
+        )
         return f'const {names} = modules["{module}"];'
 
     return _IMPORT.sub(taken, source)
 
 
 def _wrap_module(name: str, source: str) -> str:
-    if whole := _DEFAULT.search(source):
-        given, source = f"default: {whole[1]}", _DEFAULT.sub("", source)
+    if default_export := _DEFAULT.search(source):
+        exports, source = f"default: {default_export[1]}", _DEFAULT.sub("", source)
     else:
-        given, source = ", ".join(_EXPORT.findall(source)), _rewrite_imports(_EXPORT.sub("", source))
-    return f'modules["{name}"] = (() => {{\n{source}\nreturn {{ {given} }};\n}})();'
+        exports, source = ", ".join(_EXPORT.findall(source)), _rewrite_imports(_EXPORT.sub("", source))
+    return f'modules["{name}"] = (() => {{\n{source}\nreturn {{ {exports} }};\n}})();'

@@ -53,7 +53,7 @@ def summarise_result(result: Result, legend: Legend) -> dict[str, object]:
         "summary": table.common
         if lines is None
         else [*_efficiency_line(result), *lines, *list_payment_summary(result), *_welfare_gap_line(result)],
-        "names": {each: list(names) for each, names in legend.names.items()},
+        "names": {entry_noun: list(names) for entry_noun, names in legend.names.items()},
         "table": asdict(table),
         **({"more_table": asdict(format_declared_table(result, names[0], None))} if names else {}),
         "checks": [
@@ -121,16 +121,18 @@ def link_loads_and_prices(result: Result, record: Record, game: Game) -> list[di
         One dict per quantity, with ``key``, ``title``, ``unit``, ``names`` (L), ``rounds`` (R) and ``values``
             (R, L). Missing values are None.
     """
-    part = next((part for part in result.components if part.stranded is None), None)
-    found = []
+    component = next((component for component in result.components if component.stranded is None), None)
+    link_series = []
     for quantity in result.quantities:
         if quantity.of != "link":
             continue
-        read = quantity.read(record, game, part) if quantity.read is not None and len(record) else None
-        if read is not None:
-            rounds, values, names = read
-            every = max(1, math.ceil(values.size / MAX_LINK_VALUES))
-            keep = np.unique(np.append(np.arange(0, len(rounds), every), len(rounds) - 1))
+        recorded = (
+            quantity.read(record, game, component) if quantity.read is not None and len(record) else None
+        )
+        if recorded is not None:
+            rounds, values, names = recorded
+            stride = max(1, math.ceil(values.size / MAX_LINK_VALUES))
+            keep = np.unique(np.append(np.arange(0, len(rounds), stride), len(rounds) - 1))
             rounds, values = rounds[keep].tolist(), values[keep].tolist()
             # Make each curve end at its value in the run's result.
             if all(quantity.values.get(name) for name in names):
@@ -140,8 +142,8 @@ def link_loads_and_prices(result: Result, record: Record, game: Game) -> list[di
         else:  # nothing was recorded, so show only the final values
             final = quantity.values or quantity.targets
             names, rounds = tuple(final), [result.rounds - 1]
-            values = [[own[0] for own in final.values()]]
-        found.append(
+            values = [[link_values[0] for link_values in final.values()]]
+        link_series.append(
             {
                 "key": quantity.key,
                 "title": quantity.title,
@@ -151,7 +153,7 @@ def link_loads_and_prices(result: Result, record: Record, game: Game) -> list[di
                 "values": [_plain(row) for row in values],
             }
         )
-    return found
+    return link_series
 
 
 def _plain(row: Sequence[float]) -> list[float | None]:

@@ -46,8 +46,8 @@ READ_EVERY = 5.0
 # that the recorder, which writes once per second, has yet to write. Without them the curves have a step.
 _CATCH_UP_SECONDS = 3.0
 # Two page servers for one run can disconnect each other forever, because the embedded Mosquitto uses their
-# shared user name as the client id. So stop reconnecting after MOST_LOSSES consecutive connections that each
-# last less than LASTING seconds.
+# shared user name as the client id. So stop reconnecting after MAX_CONNECTION_LOSSES consecutive connections
+# that each last less than STABLE_CONNECTION_SECONDS.
 MAX_CONNECTION_LOSSES, STABLE_CONNECTION_SECONDS = 5, 5.0
 # One-character codes for the agent states sent to the browser.
 UNKNOWN = "-"
@@ -84,7 +84,7 @@ class RunFollower:
         self.outcome: dict[str, Any] | None = None
         self.result: Result | None = None
         self.links: list[dict[str, Any]] = []
-        self._said: dict[str, Any] = {}
+        self._result_summary: dict[str, Any] = {}
         self._diagram: list[DiagramEvent] = []
         self.frames = self._create_frame_buffer()
         self.states = [UNKNOWN] * len(scene.agents)
@@ -93,12 +93,12 @@ class RunFollower:
         self.version = 0
         self.connected = False
         self.rejected: Counter[str] = Counter()
-        self._number = {agent: k for k, agent in enumerate(scene.agents)}
-        self._known: set[Path] = set()
+        self._index_of = {agent: k for k, agent in enumerate(scene.agents)}
+        self._files_read: set[Path] = set()
         self._read_at = -math.inf
-        self._run = str(scene.meta["run"])
+        self._run_id = str(scene.meta["run"])
         self._listening: asyncio.Task[None] | None = None
-        self._since, self._losses = 0.0, 0
+        self._connected_at, self._losses = 0.0, 0
 
     # -- finished runs ---------------------------------------------------------------------------------
 
@@ -123,7 +123,7 @@ class RunFollower:
         summary that the web page shows.
         """
         self.outcome, self.result = outcome, scenes.result_from_outcome(self.scene, outcome)
-        self._said = (
+        self._result_summary = (
             result_summary.summarise_result(self.result, self.scene.legend) if self.result is not None else {}
         )
         if outcome is not None and self.scene.loaded._has_async_agents:
@@ -131,14 +131,14 @@ class RunFollower:
         if self.result is not None and (
             charts := self.result.family.list_period_charts(self.scene.loaded.game(), self.result)
         ):
-            self._said["charts"] = [asdict(chart) for chart in charts]
+            self._result_summary["charts"] = [asdict(chart) for chart in charts]
 
     def _create_frame_buffer(self) -> FrameBuffer:
         """Create an empty buffer for this run's downsampled measurements."""
-        aim = self.scene.aim if self.scene.aim is not None else scenes.convergence_target_of(self.result)
+        target = self.scene.aim if self.scene.aim is not None else scenes.convergence_target_of(self.result)
         return FrameBuffer(
             self.scene.agents,
-            aim,
+            target,
             scenes.run_start_time(self.scene.meta),
             self.scene.loaded._tick_seconds,
             hides_initial=records_initial_values(self.scene.loaded.spec),
@@ -146,18 +146,18 @@ class RunFollower:
 
     def _read_all(self) -> None:
         run_dir = self.scene.run_dir
-        self._known = set((run_dir / "telemetry").glob("part-*.parquet"))
-        found = record.read_downsampled_record(run_dir)
-        if found.unreadable and not self.live:
+        self._files_read = set((run_dir / "telemetry").glob("part-*.parquet"))
+        run_record = record.read_downsampled_record(run_dir)
+        if run_record.unreadable and not self.live:
             raise UserError(
-                f"{found.unreadable[0]}: not a record of this version; expected Parquet with the columns "
-                f"{', '.join(record.SCHEMA)}"
+                f"{run_record.unreadable[0]}: not a record of this version; expected Parquet with the "
+                f"columns {', '.join(record.SCHEMA)}"
             )
-        if not len(found) and not self.live and not self._expects_no_measurements:
+        if not len(run_record) and not self.live and not self._expects_no_measurements:
             raise UserError(f"{run_dir}: no rounds were recorded; run the scenario with record.every > 0")
-        if found.run not in (None, self._run):
-            raise UserError(f"{run_dir}: the record belongs to run {found.run}; expected {self._run}")
-        self._load_record(self.frames, found)
+        if run_record.run not in (None, self._run_id):
+            raise UserError(f"{run_dir}: the record belongs to run {run_record.run}; expected {self._run_id}")
+        self._load_record(self.frames, run_record)
         self.events = self._indexed_events()
 
     def fail(self, why: str) -> None:
@@ -199,10 +199,10 @@ class RunFollower:
             return
         if self._listening is None and "observer" in live:
             self._listening = asyncio.create_task(self._receive_from_broker(live), name="page-broker")
-        new = set((run_dir / "telemetry").glob("part-*.parquet")) - self._known
+        new = set((run_dir / "telemetry").glob("part-*.parquet")) - self._files_read
         if new and self._is_file_read_due():
             self._read_at = time.monotonic()
-            self._known |= new
+            self._files_read |= new
             self.frames.load(await asyncio.to_thread(record.read_record_files, sorted(new)))
         events = self._indexed_events()
         if len(events) != len(self.events):
@@ -211,41 +211,45 @@ class RunFollower:
 
     def _is_file_read_due(self) -> bool:
         now = time.monotonic()
-        has_just_connected = now - self._since < _CATCH_UP_SECONDS
+        has_just_connected = now - self._connected_at < _CATCH_UP_SECONDS
         return not self.connected or has_just_connected or now - self._read_at >= READ_EVERY
 
     def _end(self, outcome: dict[str, object] | None) -> None:
         self._store_outcome(outcome)
-        complete = record.read_downsampled_record(self.scene.run_dir)
-        if len(complete):
+        full_record = record.read_downsampled_record(self.scene.run_dir)
+        if len(full_record):
             frames = self._create_frame_buffer()
-            self._load_record(frames, complete)
+            self._load_record(frames, full_record)
             # Increase the data's version number (generation), so that browsers reload all measurements.
             frames.generation += self.frames.generation
             self.frames = frames
         self.events = self._indexed_events()
         self._mark_ended()
 
-    def _load_record(self, frames: FrameBuffer, found: record.Record) -> None:
+    def _load_record(self, frames: FrameBuffer, run_record: record.Record) -> None:
         """Load a run's recorded measurements into ``frames``, the downsampled data that the web page plots.
 
         For a finished run, omit the rounds after the one that produced the outcome.
         """
-        pieces = found._scan()
+        chunks = run_record._scan()
         if self.result is not None and self.outcome is not None:
-            family, outcome = self.scene.loaded.family, self.outcome
-            pieces = (
-                family.trim_record_to_outcome(piece, family.upgrade_stored_result(outcome))
-                for piece in pieces
+            mechanism, outcome = self.scene.loaded.family, self.outcome
+            chunks = (
+                mechanism.trim_record_to_outcome(chunk, mechanism.upgrade_stored_result(outcome))
+                for chunk in chunks
             )
-            found = family.trim_record_to_outcome(found, family.upgrade_stored_result(self.outcome))
-            self.links = result_summary.link_loads_and_prices(self.result, found, self.scene.loaded.game())
-            if not len(found):
+            run_record = mechanism.trim_record_to_outcome(
+                run_record, mechanism.upgrade_stored_result(self.outcome)
+            )
+            self.links = result_summary.link_loads_and_prices(
+                self.result, run_record, self.scene.loaded.game()
+            )
+            if not len(run_record):
                 self._load_final_values(frames, self.result)
         # Read the full measurements from disk only if the run has finished. During a run, use those already
         # loaded, because the Parquet files may be merged at any moment.
-        for piece in [found] if self.outcome is None else pieces:
-            frames.load(piece)
+        for chunk in [run_record] if self.outcome is None else chunks:
+            frames.load(chunk)
         if self.result is not None:
             frames.append_final_values(self.result.rounds - 1, _final_values(self.result))
 
@@ -258,8 +262,8 @@ class RunFollower:
         loaded = self.scene.loaded
         if loaded._has_async_agents:
             return True  # even without a result, the page can show why the run failed
-        nothing = not loaded.spec.record.every or loaded.family.may_skip_measurements(loaded.contract())
-        return self.result is not None and nothing
+        may_be_empty = not loaded.spec.record.every or loaded.family.may_skip_measurements(loaded.contract())
+        return self.result is not None and may_be_empty
 
     def _load_final_values(self, frames: FrameBuffer, result: Result) -> None:
         """Store the agents' final values as the only data point to plot. This is used for runs that
@@ -276,8 +280,8 @@ class RunFollower:
         """
         events = []
         for event in journal.read_events(self.scene.run_dir):
-            numbers = [self._number[agent] for agent in event["agents"] if agent in self._number]
-            events.append({**event, "agents": numbers})
+            indices = [self._index_of[agent] for agent in event["agents"] if agent in self._index_of]
+            events.append({**event, "agents": indices})
         return events
 
     async def _receive_from_broker(self, live: dict[str, Any]) -> None:
@@ -288,7 +292,7 @@ class RunFollower:
         connection = ReconnectingConnection(live["client"], address, client_id, self.receive)
         try:
             await connection.keep(
-                [topics.all_telemetry(self._run), topics.all_status(self._run)],
+                [topics.all_telemetry(self._run_id), topics.all_status(self._run_id)],
                 lambda: self._heard(True),
                 patient=True,
                 on_loss=lambda reason: self._heard(False),
@@ -301,9 +305,9 @@ class RunFollower:
     def _heard(self, connected: bool) -> None:
         now = time.monotonic()
         if connected:
-            self._since = now
+            self._connected_at = now
         else:
-            self._losses = self._losses + 1 if now - self._since < STABLE_CONNECTION_SECONDS else 1
+            self._losses = self._losses + 1 if now - self._connected_at < STABLE_CONNECTION_SECONDS else 1
         if self._losses >= MAX_CONNECTION_LOSSES and self._listening is not None:
             self._listening.cancel()  # rely on the run's files from now on
         self.connected = connected
@@ -321,27 +325,27 @@ class RunFollower:
         """Handle one broker message. Malformed messages are counted by kind and never raise."""
         try:
             source = topics.Topic.parse(topic)
-            number = self._number.get(source.src)
-            if source.run != self._run:
+            agent_index = self._index_of.get(source.src)
+            if source.run != self._run_id:
                 raise topics.BadTopic(topic)
-            if number is None or not payload:
+            if agent_index is None or not payload:
                 # Ignore agents that the page does not show, and empty messages, which only clear a retained
                 # MQTT status.
                 return
             if source.channel == topics.TELEMETRY:
                 batch = decode_batch(payload, source.src)
-                if self.states[number] == _STATES[status.JOIN]:
+                if self.states[agent_index] == _STATES[status.JOIN]:
                     # Agents that run as a group in one process do not publish their individual state changes.
                     # So treat an agent as running once its telemetry arrives.
-                    self.states[number] = _STATES[status.UP]
+                    self.states[agent_index] = _STATES[status.UP]
                     self.version += 1
                 self.frames.add(
                     batch.agent, batch.epoch, batch.rounds, batch.times, batch.columns, batch.values
                 )
             elif source.channel == topics.STATUS:
                 state = _STATES[status.decode_status(payload).state]
-                if state != self.states[number]:
-                    self.states[number] = state
+                if state != self.states[agent_index]:
+                    self.states[agent_index] = state
                     self.version += 1
         except topics.BadTopic:
             self.rejected["topic"] += 1
@@ -359,7 +363,7 @@ class RunFollower:
             "states": "".join(self.states),
             "events": self.events,
             "outcome": _shown_outcome(self.outcome),
-            "verdict": self._said or None,
+            "verdict": self._result_summary or None,
             **({"diagram": self._diagram} if self._diagram else {}),
             "series": result_summary.series_display_settings(self.result.quantities)
             if self.result is not None
@@ -371,15 +375,15 @@ def _final_values(result: Result) -> dict[str, dict[str, float]]:
     """Return the final values in a run's result, as agent -> measurement name -> value."""
     columns: dict[str, dict[str, float]] = {}
     for quantity in result.quantities:
-        for agent, own in quantity.values.items() if quantity.of == "agent" else ():
+        for agent, values in quantity.values.items() if quantity.of == "agent" else ():
             # In a multi-stage game the page shows one stage at a time, so report only the value from the last
             # stage.
-            if quantity.each == "stage" and own:
-                columns.setdefault(agent, {})[quantity.name] = own[-1]
+            if quantity.each == "stage" and values:
+                columns.setdefault(agent, {})[quantity.name] = values[-1]
                 continue
-            several = [f"{quantity.name}.{k}" for k in range(len(own))]
-            names = [quantity.name] if len(own) == 1 else several
-            columns.setdefault(agent, {}).update(zip(names, own, strict=True))
+            entry_names = [f"{quantity.name}.{k}" for k in range(len(values))]
+            names = [quantity.name] if len(values) == 1 else entry_names
+            columns.setdefault(agent, {}).update(zip(names, values, strict=True))
     return columns
 
 

@@ -94,36 +94,36 @@ def read_scene(run_dir: Path) -> RunScene:
 def scene_from_scenario(loaded: LoadedScenario, run_dir: Path, meta: dict[str, object]) -> RunScene:
     """Build the static data for the web page, such as agents and graph layout, from a loaded scenario."""
     agents = _select_drawn_agents(loaded)
-    number = {agent: k for k, agent in enumerate(agents)}
-    wanted = _targets_before_run(loaded)
-    aim = _to_convergence_target(wanted)
+    index_of = {agent: k for k, agent in enumerate(agents)}
+    quantity = _targets_before_run(loaded)
+    target = _to_convergence_target(quantity)
     legend = loaded.environment.legend(loaded.game())
     facts = {
         "run": str(meta["run"]),
         "started": meta.get("started"),
         **_describe_scenario(loaded),
-        **_describe_target(wanted),
-        **_describe_drawn_agents(loaded, legend, number),
-        "names": {each: list(names) for each, names in legend.names.items()},
-        "network": _describe_shared_links(legend, number),
+        **_describe_target(quantity),
+        **_describe_drawn_agents(loaded, legend, index_of),
+        "names": {entry_noun: list(names) for entry_noun, names in legend.names.items()},
+        "network": _describe_shared_links(legend, index_of),
     }
     private = {agent: dict(loaded.utilities[agent]) for agent in agents}
-    if aim is not None:
-        for agent in private.keys() & aim.values.keys():
-            private[agent]["optimum"] = [float(x) for x in aim.values[agent]]
+    if target is not None:
+        for agent in private.keys() & target.values.keys():
+            private[agent]["optimum"] = [float(x) for x in target.values[agent]]
     return RunScene(
         run_dir,
         meta,
         facts,
         agents,
         len(loaded.agents),
-        _list_drawn_edges(loaded, number),
+        _list_drawn_edges(loaded, index_of),
         lay_out_graph(loaded.graph, agents),
         loaded,
-        aim,
+        target,
         private,
         legend,
-        result_summary.series_display_settings([wanted] if wanted is not None else []),
+        result_summary.series_display_settings([quantity] if quantity is not None else []),
     )
 
 
@@ -133,79 +133,81 @@ def _select_drawn_agents(loaded: LoadedScenario) -> tuple[str, ...]:
     return tuple(sorted(loaded.recorded)) or loaded.agents[:1000]
 
 
-def _list_drawn_edges(loaded: LoadedScenario, number: Mapping[str, int]) -> list[list[int]]:
+def _list_drawn_edges(loaded: LoadedScenario, index_of: Mapping[str, int]) -> list[list[int]]:
     return [
-        [number[i], number[j]]
+        [index_of[i], index_of[j]]
         for i, j in loaded.graph.edges
-        if i in number and j in number and (loaded.directed or i < j)
+        if i in index_of and j in index_of and (loaded.directed or i < j)
     ]
 
 
 def _describe_scenario(loaded: LoadedScenario) -> dict[str, object]:
-    rules, spec = loaded.contract(), loaded.spec
+    rules, scenario = loaded.contract(), loaded.spec
     stopping = rules.get("stopping", {})
     return {
-        "scenario": str(spec.name),
-        "title": spec.title,
+        "scenario": str(scenario.name),
+        "title": scenario.title,
         "agents": len(loaded.agents),
         "edges": len(loaded.graph.edges) // (1 if loaded.directed else 2),
         "directed": loaded.directed,
         "mechanism": " ".join(filter(None, (rules["mechanism"], rules.get("primitive")))),
-        "synchrony": str(spec.synchrony.mode),
+        "synchrony": str(scenario.synchrony.mode),
         # For async agents, the page multiplies the record's rounds by this number and shows seconds.
         **({"tick": loaded._tick_seconds} if loaded._has_async_agents else {}),
         # Omit the stopping tolerance if it is relative to the size of the agents' inputs. It can be converted
         # to an absolute tolerance only once the run has a result.
         "tolerance": None if stopping.get("relative") else stopping.get("tolerance"),
-        "seed": spec.seed,
+        "seed": scenario.seed,
         "recorded": len(loaded.recorded),
-        "faults": spec.faults is not None,
+        "faults": scenario.faults is not None,
         "says": loaded.family.says,
     }
 
 
-def _describe_target(wanted: Quantity | None) -> dict[str, object]:
+def _describe_target(quantity: Quantity | None) -> dict[str, object]:
     """Describe the values that the run should converge to. They are None if they are not known in advance."""
-    if wanted is None:
+    if quantity is None:
         return {"sought": "the outcome", "linear": False}
     # Plot errors of counts and probabilities on a linear axis. They reach exactly 0, which a logarithmic axis
     # cannot show.
-    return {"sought": wanted.target, "linear": wanted.unit in ("agents", "probability")}
+    return {"sought": quantity.target, "linear": quantity.unit in ("agents", "probability")}
 
 
 def _describe_drawn_agents(
-    loaded: LoadedScenario, legend: Legend, number: Mapping[str, int]
+    loaded: LoadedScenario, legend: Legend, index_of: Mapping[str, int]
 ) -> dict[str, object]:
-    """Describe the agents that the page draws. ``number`` gives each one's index."""
+    """Describe the agents that the page draws. ``index_of`` gives each one's index."""
     recorded, labels = loaded.recorded, loaded.labels
     return {
-        "shown": len(number),
-        "unrecorded": [k for i, k in number.items() if i not in recorded],
-        "labels": {i: labels[i] for i in number if i in labels},
-        "roles": {i: legend.roles[i] for i in number if i in legend.roles},
-        "givers": [k for i, k in number.items() if i in legend.givers],
+        "shown": len(index_of),
+        "unrecorded": [k for i, k in index_of.items() if i not in recorded],
+        "labels": {i: labels[i] for i in index_of if i in labels},
+        "roles": {i: legend.roles[i] for i in index_of if i in legend.roles},
+        "givers": [k for i, k in index_of.items() if i in legend.givers],
     }
 
 
-def _describe_shared_links(legend: Legend, number: Mapping[str, int]) -> dict[str, object]:
+def _describe_shared_links(legend: Legend, index_of: Mapping[str, int]) -> dict[str, object]:
     """Describe, for the browser, each shared link's capacity and the agents that use it. If the links connect
     named locations, also lay those out on a map.
     """
-    ends = sorted({place for link in legend.links for place in link.ends or ()})
-    where: dict[str, int] = {place: k for k, place in enumerate(ends)}
-    joined = nx.DiGraph(link.ends for link in legend.links if link.ends is not None)
+    ends = sorted({location for link in legend.links for location in link.ends or ()})
+    location_index: dict[str, int] = {location: k for k, location in enumerate(ends)}
+    link_graph = nx.DiGraph(link.ends for link in legend.links if link.ends is not None)
     return {
         "links": [
             {
                 "name": link.name,
                 "capacity": link.capacity,
-                "users": [[number[i], a] for i, a in sorted(link.users.items()) if i in number],
-                "ends": [where[place] for place in link.ends] if link.ends is not None else None,
+                "users": [[index_of[i], a] for i, a in sorted(link.users.items()) if i in index_of],
+                "ends": [location_index[location] for location in link.ends]
+                if link.ends is not None
+                else None,
             }
             for link in legend.links
         ],
         "names": ends,
-        "places": lay_out_graph(joined, ends).round(4).tolist() if ends else [],
+        "places": lay_out_graph(link_graph, ends).round(4).tolist() if ends else [],
     }
 
 
@@ -232,10 +234,10 @@ def read_stored_outcome(run_dir: Path) -> dict[str, Any] | None:
     """Return the stored result, ``{"failed": text}`` for a failed run, or None if neither file exists."""
     for name in ("result.json", "failed.json"):
         try:
-            found: dict[str, Any] = json.loads((run_dir / name).read_bytes())
+            stored: dict[str, Any] = json.loads((run_dir / name).read_bytes())
         except (FileNotFoundError, ValueError):
             continue  # the file is missing or still being written
-        return found if name == "result.json" else {"failed": str(found.get("error"))}
+        return stored if name == "result.json" else {"failed": str(stored.get("error"))}
     return None
 
 
@@ -246,20 +248,22 @@ def _targets_before_run(loaded: LoadedScenario) -> Quantity | None:
     return loaded.family.plugin_hooks.target(loaded.game())
 
 
-def _to_convergence_target(wanted: Quantity | None) -> ConvergenceTarget | None:
-    if wanted is None or not wanted.targets:
+def _to_convergence_target(quantity: Quantity | None) -> ConvergenceTarget | None:
+    if quantity is None or not quantity.targets:
         return None
-    values = {i: [float(x) for x in own] for i, own in wanted.targets.items()}
-    largest = max((abs(x) for own in values.values() for x in own), default=0.0)
-    return ConvergenceTarget(wanted.name, values, (largest if wanted.relative else wanted.scale) or 1.0)
+    values = {i: [float(x) for x in targets] for i, targets in quantity.targets.items()}
+    largest = max((abs(x) for targets in values.values() for x in targets), default=0.0)
+    return ConvergenceTarget(quantity.name, values, (largest if quantity.relative else quantity.scale) or 1.0)
 
 
 def _membership_can_change(loaded: LoadedScenario) -> bool:
     """Return whether agents may join or permanently leave during the run."""
-    spec = loaded.spec
-    events = spec.faults.event if spec.faults is not None else ()
-    for_good = any(e.kind in ("leave", "join") or getattr(e, "down", None) == "forever" for e in events)
-    return for_good or spec.recovery.on_down == "continue"
+    scenario = loaded.spec
+    events = scenario.faults.event if scenario.faults is not None else ()
+    has_permanent_change = any(
+        e.kind in ("leave", "join") or getattr(e, "down", None) == "forever" for e in events
+    )
+    return has_permanent_change or scenario.recovery.on_down == "continue"
 
 
 def result_from_outcome(scene: RunScene, outcome: Mapping[str, Any] | None) -> Result | None:

@@ -65,20 +65,20 @@ def open_listening_socket(host: str, port: int) -> socket.socket:
     Raises:
         UserError: if the port is in use or binding it is not permitted.
     """
-    made = socket.socket(socket.AF_INET, socket.SOCK_STREAM)
+    sock = socket.socket(socket.AF_INET, socket.SOCK_STREAM)
     # Allow reuse of a port that still has connections in TIME_WAIT, as uvicorn does. Do not set the option on
     # Windows, where it would let two servers share one port.
     if is_posix():
-        made.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
     try:
-        made.bind((host, port))
-        made.listen(64)
+        sock.bind((host, port))
+        sock.listen(64)
     except OSError as error:
-        made.close()
+        sock.close()
         raise UserError(
             f"port {port} at {host}: {error.strerror or error}; choose a free port, or --port 0 for any"
         ) from None
-    return made
+    return sock
 
 
 def socket_url(sock: socket.socket) -> str:
@@ -115,35 +115,39 @@ def create_application(home: UpdateBroadcaster | RunGallery | LedgerSource) -> A
         async def found(request: Request) -> Response:
             assert not isinstance(home, LedgerSource)
             try:
-                pusher = (
+                broadcaster = (
                     await home.open_by_name(request.path_params["run"])
                     if isinstance(home, RunGallery)
                     else home
                 )
             except UserError as error:
                 return PlainTextResponse(f"{error}\n", 422)
-            return answer(pusher) if pusher is not None else PlainTextResponse("no such run\n", 404)
+            return answer(broadcaster) if broadcaster is not None else PlainTextResponse("no such run\n", 404)
 
         return found
 
-    def private(pusher: UpdateBroadcaster) -> Response:
-        own = pusher.follower.scene.private
-        return plain(own) if own is not None else PlainTextResponse("this run has no private data\n", 404)
+    def private(broadcaster: UpdateBroadcaster) -> Response:
+        private_inputs = broadcaster.follower.scene.private
+        return (
+            plain(private_inputs)
+            if private_inputs is not None
+            else PlainTextResponse("this run has no private data\n", 404)
+        )
 
-    def events(pusher: UpdateBroadcaster) -> Response:
-        return StreamingResponse(pusher.events(), media_type="text/event-stream")
+    def events(broadcaster: UpdateBroadcaster) -> Response:
+        return StreamingResponse(broadcaster.events(), media_type="text/event-stream")
 
-    def frames(pusher: UpdateBroadcaster) -> Response:
-        return Response(encode_frames(pusher.follower), media_type="application/octet-stream")
+    def frames(broadcaster: UpdateBroadcaster) -> Response:
+        return Response(encode_frames(broadcaster.follower), media_type="application/octet-stream")
 
     async def asset(request: Request) -> Response:
         name = request.path_params.get("name", "index.html")
         parts = name.split("/")
-        kind = _CONTENT_TYPES.get(f".{name.rpartition('.')[2]}")
+        media_type = _CONTENT_TYPES.get(f".{name.rpartition('.')[2]}")
         file = static.joinpath(*parts)
-        if kind is None or any(part in ("", ".", "..") for part in parts) or not file.is_file():
+        if media_type is None or any(part in ("", ".", "..") for part in parts) or not file.is_file():
             return PlainTextResponse("no such file\n", 404)
-        return Response(file.read_bytes(), media_type=kind)
+        return Response(file.read_bytes(), media_type=media_type)
 
     async def runs(request: Request) -> Response:
         assert isinstance(home, RunGallery)
@@ -165,34 +169,37 @@ def create_application(home: UpdateBroadcaster | RunGallery | LedgerSource) -> A
             int(numbers["until"]) if "until" in numbers else None,
         )
         try:
-            found = await asyncio.to_thread(
+            page_data = await asyncio.to_thread(
                 home.read, query.get("member"), intervals, until, query.get("known", "")
             )
         except UserError as error:
             return PlainTextResponse(f"{error}\n", 422)
-        return plain(found)
+        return plain(page_data)
 
     if isinstance(home, LedgerSource):
         routes = [Route("/static/{name:path}", asset), Route("/", overview), Route("/ledger", ledger)]
         return restrict_to_local_hosts(Starlette(routes=routes))
-    several = isinstance(home, RunGallery)
-    at = "/runs/{run}" if several else ""
+    is_gallery = isinstance(home, RunGallery)
+    prefix = "/runs/{run}" if is_gallery else ""
     routes = [
         Route("/static/{name:path}", asset),
-        Route(f"{at}/", asset),
+        Route(f"{prefix}/", asset),
         Route(
-            f"{at}/run",
+            f"{prefix}/run",
             with_requested_run(
-                lambda pusher: plain({**initial_page_data(pusher.follower), "several": several})
+                lambda broadcaster: plain({**initial_page_data(broadcaster.follower), "several": is_gallery})
             ),
         ),
-        Route(f"{at}/frames", with_requested_run(frames)),
-        Route(f"{at}/links", with_requested_run(lambda pusher: plain(pusher.follower.links))),
-        Route(f"{at}/distance", with_requested_run(lambda pusher: plain(convergence_curve(pusher.follower)))),
-        Route(f"{at}/private", with_requested_run(private)),
-        Route(f"{at}/events", with_requested_run(events)),
+        Route(f"{prefix}/frames", with_requested_run(frames)),
+        Route(f"{prefix}/links", with_requested_run(lambda broadcaster: plain(broadcaster.follower.links))),
+        Route(
+            f"{prefix}/distance",
+            with_requested_run(lambda broadcaster: plain(convergence_curve(broadcaster.follower))),
+        ),
+        Route(f"{prefix}/private", with_requested_run(private)),
+        Route(f"{prefix}/events", with_requested_run(events)),
     ]
-    if several:
+    if is_gallery:
         # Serve the URL /run even when showing a folder of runs, because Docker Compose projects request it as
         # their health check.
         routes += [Route("/", overview), Route("/runs", runs), Route("/run", runs)]
@@ -246,9 +253,9 @@ async def serve_until_cancelled(
         import uvicorn
     except ImportError:
         raise UserError(MISSING_PACKAGES_MESSAGE) from None
-    home = shown if isinstance(shown, RunGallery | LedgerSource) else UpdateBroadcaster(shown)
+    content_source = shown if isinstance(shown, RunGallery | LedgerSource) else UpdateBroadcaster(shown)
     config = uvicorn.Config(
-        create_application(home),
+        create_application(content_source),
         log_config=None,
         access_log=False,
         lifespan="off",
@@ -264,10 +271,10 @@ async def serve_until_cancelled(
     async with asyncio.TaskGroup() as group:
         serving = group.create_task(server.serve(sockets=[sock]), name="page-server")
         helpers = []
-        if isinstance(home, UpdateBroadcaster):
+        if isinstance(content_source, UpdateBroadcaster):
             helpers = [
-                group.create_task(home.push_periodically(), name="page-push"),
-                group.create_task(home.follower.follow(), name="page-follow"),
+                group.create_task(content_source.push_periodically(), name="page-push"),
+                group.create_task(content_source.follower.follow(), name="page-follow"),
             ]
         ready(socket_url(sock))
         try:
@@ -276,7 +283,7 @@ async def serve_until_cancelled(
             server.should_exit = True
             for helper in helpers:
                 helper.cancel()
-            if isinstance(home, RunGallery):
-                await home.close()
-            elif isinstance(home, UpdateBroadcaster):
-                home.close()
+            if isinstance(content_source, RunGallery):
+                await content_source.close()
+            elif isinstance(content_source, UpdateBroadcaster):
+                content_source.close()

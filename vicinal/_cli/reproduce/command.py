@@ -49,34 +49,34 @@ def main(arguments: argparse.Namespace) -> int:
     from rich.console import Console
 
     name = arguments.what
-    known = plugins.reproductions()
-    if name not in known:
-        raise UserError(f"{name}: expected one of {', '.join(known)}{did_you_mean(name, known)}")
+    available = plugins.reproductions()
+    if name not in available:
+        raise UserError(f"{name}: expected one of {', '.join(available)}{did_you_mean(name, available)}")
     reproduction = plugins.reproduction(name)
-    errors = Console(stderr=True, emoji=False)
-    can_plot = warn_unless_matplotlib(errors)
+    error_console = Console(stderr=True, emoji=False)
+    can_plot = warn_unless_matplotlib(error_console)
 
     def warn(text: str) -> None:
-        if can_plot:  # otherwise the warning above has said why there are no figures
-            errors.print(f"warning: {text}", markup=False, highlight=False)
+        if can_plot:  # otherwise the warning above has explained why there are no figures
+            error_console.print(f"warning: {text}", markup=False, highlight=False)
 
     if arguments.from_ is None:
-        folder = _run_experiments(reproduction, arguments, errors)
+        folder = _run_experiments(reproduction, arguments, error_console)
     else:
         folder = _find_stored_runs(arguments)
     try:
-        with ProgressCounter(errors, "evaluating and plotting", quiet=arguments.quiet):
+        with ProgressCounter(error_console, "evaluating and plotting", quiet=arguments.quiet):
             claims, figures = reproduction.report(folder, warn)
         directory.write_json(folder / TABLE_FILE, [asdict(claim) for claim in claims])
     except (RecordError, OSError) as error:
         raise RunFailed(str(error)) from error
     if arguments.json:
-        plain = {
+        data = {
             "directory": str(folder),
             "figures": [str(path) for path in figures],
             "lines": [asdict(claim) for claim in claims],
         }
-        sys.stdout.write(json.dumps(plain, allow_nan=False, ensure_ascii=False) + "\n")
+        sys.stdout.write(json.dumps(data, allow_nan=False, ensure_ascii=False) + "\n")
     else:
         print_comparison(claims, figures, Console(emoji=False))
     return 1 if any(claim.verdict == "differs" and not claim.known for claim in claims) else 0
@@ -92,7 +92,9 @@ def _find_stored_runs(arguments: argparse.Namespace) -> Path:
     return folder
 
 
-def _run_experiments(reproduction: Reproduction, arguments: argparse.Namespace, errors: Console) -> Path:
+def _run_experiments(
+    reproduction: Reproduction, arguments: argparse.Namespace, error_console: Console
+) -> Path:
     """Run a publication's experiments with a display of their progress, and return their directory."""
     if not 1 <= arguments.jobs <= MAX_JOBS:
         raise UserError(f"--jobs {arguments.jobs}: expected 1 to {MAX_JOBS}")
@@ -101,7 +103,7 @@ def _run_experiments(reproduction: Reproduction, arguments: argparse.Namespace, 
     began = time.monotonic()
 
     def print_progress(text: str) -> None:
-        errors.print(text, markup=False, highlight=False)
+        error_console.print(text, markup=False, highlight=False)
 
     options = ReproduceOptions(
         folder,
@@ -115,7 +117,7 @@ def _run_experiments(reproduction: Reproduction, arguments: argparse.Namespace, 
     if not options.quiet:
         print_progress(f"running {name}; writing to {folder}")
     shows_own_progress = getattr(reproduction, "bars", False)
-    with ProgressCounter(errors, f"running {name}", quiet=options.quiet or shows_own_progress):
+    with ProgressCounter(error_console, f"running {name}", quiet=options.quiet or shows_own_progress):
         reproduction.play(options)
     if not options.quiet:
         print_progress(f"finished in {time.monotonic() - began:.0f} s")
@@ -128,19 +130,19 @@ def print_comparison(lines: Sequence[Claim], drawn: Sequence[Path], console: Con
     Values that the source does not print have a table and a count of their own.
     """
     published = [claim for claim in lines if not claim.own_reference]
-    own = [claim for claim in lines if claim.own_reference]
+    own_expectations = [claim for claim in lines if claim.own_reference]
     notes: dict[str, int] = {}
     if published:
         console.print(_build_table(published, "published", _PUBLISHED_WORDS, notes, console))
-    if own:
+    if own_expectations:
         console.print("vicinal's own expectations, which the source does not print", style="bold")
-        console.print(_build_table(own, "expected", _OWN_WORDS, notes, console))
+        console.print(_build_table(own_expectations, "expected", _OWN_WORDS, notes, console))
     for note, k in notes.items():
         console.print(f"({k}) {note}", style="dim", highlight=False, markup=False)
     counts = Counter(claim.verdict for claim in published)
     summary = f"\npublished: {counts['same']} same, {counts['differs']} differ, {counts['open']} open"
-    if own:
-        counts = Counter(claim.verdict for claim in own)
+    if own_expectations:
+        counts = Counter(claim.verdict for claim in own_expectations)
         summary += f"\nvicinal's own: {counts['same']} met, {counts['differs']} missed, {counts['open']} open"
     console.print(summary, highlight=False)
     for path in drawn:
@@ -148,30 +150,34 @@ def print_comparison(lines: Sequence[Claim], drawn: Sequence[Path], console: Con
 
 
 def _build_table(
-    claims: Sequence[Claim], heading: str, words: Mapping[str, str], notes: dict[str, int], console: Console
+    claims: Sequence[Claim],
+    heading: str,
+    verdict_labels: Mapping[str, str],
+    notes: dict[str, int],
+    console: Console,
 ) -> Table:
     """Return a table of claims, and add their notes to ``notes``, each with the next free number.
 
     Args:
         heading: the title of the column of expected values.
-        words: the word for each verdict.
+        verdict_labels: the word for each verdict.
     """
     from rich import box
     from rich.table import Table
     from rich.text import Text
 
-    plain = console.options.ascii_only
-    table = Table(box=box.ASCII if plain else box.SIMPLE_HEAD, pad_edge=False)
+    ascii_only = console.options.ascii_only
+    table = Table(box=box.ASCII if ascii_only else box.SIMPLE_HEAD, pad_edge=False)
     for title in ("", "claim", heading, "ours", "verdict"):
         table.add_column(title)
     last = ""
     for claim in claims:
-        where = claim.where if claim.where != last else ""
-        if where and last:
+        location = claim.where if claim.where != last else ""
+        if location and last:
             table.add_section()
         last = claim.where
         number = f" ({notes.setdefault(claim.note, len(notes) + 1)})" if claim.note else ""
-        mark = _MARKS[claim.verdict][plain]
-        verdict = Text(f"{mark} {words[claim.verdict]}{number}", style=_STYLES[claim.verdict])
-        table.add_row(where, Text(claim.claim), Text(claim.published), Text(claim.ours), verdict)
+        mark = _MARKS[claim.verdict][ascii_only]
+        verdict = Text(f"{mark} {verdict_labels[claim.verdict]}{number}", style=_STYLES[claim.verdict])
+        table.add_row(location, Text(claim.claim), Text(claim.published), Text(claim.ours), verdict)
     return table

@@ -88,8 +88,8 @@ def _print_json(statement: LedgerStatement) -> None:
     sys.stdout.write(f"\n], {json.dumps(tail)[1:]}\n")
 
 
-def _print_table(statement: LedgerStatement, most: int | None) -> None:
-    newest = deque(statement.read(), maxlen=most)
+def _print_table(statement: LedgerStatement, limit: int | None) -> None:
+    newest = deque(statement.read(), maxlen=limit)
     lines = _summarise_statement(statement)
     count = sum(
         totals.confirmed + totals.unconfirmed + totals.fallback for totals in statement.totals.values()
@@ -101,7 +101,7 @@ def _print_table(statement: LedgerStatement, most: int | None) -> None:
         lines.append("")
         for row in rows:
             cells = zip(row, "<<<>>>><", widths, strict=True)
-            lines.append("  ".join(f"{cell:{side}{width}}" for cell, side, width in cells).rstrip())
+            lines.append("  ".join(f"{cell:{alignment}{width}}" for cell, alignment, width in cells).rstrip())
     if count > len(newest):
         lines.append(f"These are the newest {len(newest)} of {count:,} entries; --all lists every one.")
     sys.stdout.write("".join(f"{line}\n" for line in lines))
@@ -116,24 +116,25 @@ def _summarise_statement(statement: LedgerStatement) -> list[str]:
             f"{member} in {statement.network}{money}: {totals.confirmed:,} confirmed, "
             f"{totals.unconfirmed:,} unconfirmed{pending}, {totals.fallback:,} fallback"
         )
-    found = statement.comparison
+    comparison = statement.comparison
     if len(statement.totals) > 1:
         lines.append(
-            f"Confirmed decisions in several ledgers: {found.shared:,}; conflicts: {len(found.conflicts):,}"
+            f"Confirmed decisions in several ledgers: {comparison.shared:,}; "
+            f"conflicts: {len(comparison.conflicts):,}"
         )
-        if statement.resources and found.complete:
+        if statement.resources and comparison.complete:
             lines.append(
-                f"Decisions with every participant's ledger: {found.complete:,}; "
-                f"their payments sum to {found.balance:.3g}"
+                f"Decisions with every participant's ledger: {comparison.complete:,}; "
+                f"their payments sum to {comparison.balance:.3g}"
             )
-        if found.rebuilt or any(bill.confirmed_by_others for bill in found.bills.values()):
+        if comparison.rebuilt or any(bill.confirmed_by_others for bill in comparison.bills.values()):
             recorded = math.fsum(totals.due for totals in statement.totals.values())
             lines.append(f"The totals above sum to {recorded:.8g}. By all ledgers together:")
-            lines += [f"  {line}" for line in describe_bills(found)]
+            lines += [f"  {line}" for line in describe_bills(comparison)]
         elif statement.resources:
-            lines.append(describe_total(found))
-        if found.peak:
-            lines.append(f"Largest sum of the recorded limits: {_format_numbers(found.peak)}")
+            lines.append(describe_total(comparison))
+        if comparison.peak:
+            lines.append(f"Largest sum of the recorded limits: {_format_numbers(comparison.peak)}")
     lines += map(replace_control_characters, describe_findings(statement.findings, None))
     if len(statement.resources) > 1:
         lines.append(f"Amounts are listed as {replace_control_characters(' / '.join(statement.resources))}")

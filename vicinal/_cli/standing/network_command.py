@@ -39,10 +39,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     actions = parser.add_subparsers(title="actions", required=True, metavar="ACTION", dest="action")
 
     def action(name: str, summary: str) -> argparse.ArgumentParser:
-        made = actions.add_parser(name, help=summary, description=f"{summary.capitalize()}.")
+        subparser = actions.add_parser(name, help=summary, description=f"{summary.capitalize()}.")
         if name not in ("init", "key", "digest"):
-            made.add_argument("folder", type=Path, metavar="DIR", help="the folder made by network init")
-        return made
+            subparser.add_argument("folder", type=Path, metavar="DIR", help="the folder made by network init")
+        return subparser
 
     add = action("init", "create logins and a broker configuration for a network file").add_argument
     add("file", type=Path, metavar="FILE", help="the network file")
@@ -78,8 +78,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
     update = action("update", "replace the network file with an edited copy")
     update.add_argument("file", type=Path, metavar="FILE", help="the edited copy")
-    for each in (remove, update):
-        each.add_argument(
+    for subparser in (remove, update):
+        subparser.add_argument(
             "--device-off",
             action="store_true",
             help="the removed member's device is disconnected, so its agent need not give up the share",
@@ -108,8 +108,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
     set_keys = action("set-keys", "put members' public keys into the network file, which encrypts all links")
     set_keys.add_argument("keys", nargs="+", metavar="NAME=KEY", help="the output of network key")
-    for each in (admit, remove, update, set_keys):
-        each.add_argument(
+    for subparser in (admit, remove, update, set_keys):
+        subparser.add_argument(
             "--switch-in",
             type=float,
             metavar="SECONDS",

@@ -52,41 +52,43 @@ def main(arguments: argparse.Namespace) -> int:
     files = read_statements(arguments.files)
     merged = LedgerStatement(files, needs_everyone=True)
     deque(merged.read(), maxlen=0)
-    found = merged.comparison
-    decisions = found.complete + len(found.rebuilt)
+    comparison = merged.comparison
+    decisions = comparison.complete + len(comparison.rebuilt)
     if arguments.json:
         periods = [[time.isoformat() for time in period] for period in covered_periods(files)]
         head = {"format": _FORMAT, "network": merged.network, "periods": periods}
-        body = {**found.as_dict(), "findings": [asdict(finding) for finding in merged.findings]}
-        sys.stdout.write(json.dumps({**head, "settled": not found.conflicts, **body}) + "\n")
+        body = {**comparison.as_dict(), "findings": [asdict(finding) for finding in merged.findings]}
+        sys.stdout.write(json.dumps({**head, "settled": not comparison.conflicts, **body}) + "\n")
     else:
-        counts = f"{decisions:,} confirmed decisions; conflicts: {len(found.conflicts):,}"
+        counts = f"{decisions:,} confirmed decisions; conflicts: {len(comparison.conflicts):,}"
         lines = [
-            *describe_bills(found),
+            *describe_bills(comparison),
             f"{merged.network}, {describe_periods(files)}: {counts}",
             *describe_findings(merged.findings, files[0].since.tzinfo),
-            *_list_conflicts(found, files[0].since.tzinfo, None if arguments.all else _LISTED_CONFLICTS),
+            *_list_conflicts(comparison, files[0].since.tzinfo, None if arguments.all else _LISTED_CONFLICTS),
         ]
         sys.stdout.write("".join(f"{replace_control_characters(line)}\n" for line in lines))
-    if found.conflicts:
-        first = replace_control_characters(found.conflicts[0])
+    if comparison.conflicts:
+        first = replace_control_characters(comparison.conflicts[0])
         return print_error(
-            f"the statements disagree; conflict 1 of {len(found.conflicts):,}: {first}", EXIT_FAILED
+            f"the statements disagree; conflict 1 of {len(comparison.conflicts):,}: {first}", EXIT_FAILED
         )
     if not decisions:
         log_unchecked(f"the statements hold no confirmed decision in {describe_periods(files)}")
     return EXIT_OK
 
 
-def _list_conflicts(found: LedgerComparison, zone: datetime.tzinfo | None, most: int | None) -> list[str]:
+def _list_conflicts(
+    comparison: LedgerComparison, zone: datetime.tzinfo | None, limit: int | None
+) -> list[str]:
     """Return a line for each conflict. Those that could not be repaired by rebuilding rows come first."""
-    repaired = {rows.describe() for rows in found.rebuilt}
-    lines = [text for text in found.conflicts if text not in repaired]
+    repaired = {rows.describe() for rows in comparison.rebuilt}
+    lines = [text for text in comparison.conflicts if text not in repaired]
     lines += [
         f"{datetime.datetime.fromtimestamp(rows.start, zone).isoformat(' ', 'seconds')}  "
         f"rebuilt {rows.payment:.8g}: {rows.describe_fault()}"
-        for rows in found.rebuilt
+        for rows in comparison.rebuilt
     ]
-    if most is not None and len(lines) > most:
-        lines[most:] = [f"These are the first {most} of {len(lines):,} conflicts; --all lists every one."]
+    if limit is not None and len(lines) > limit:
+        lines[limit:] = [f"These are the first {limit} of {len(lines):,} conflicts; --all lists every one."]
     return ["", *lines] if lines else []

@@ -59,8 +59,8 @@ def main(arguments: argparse.Namespace) -> int:
     seed = network.spec.seed if arguments.seed is None else arguments.seed
     folder = directory.create_run_directory(arguments.out, directory.new_run_id(network.config.name))
     try:
-        errors = Console(stderr=True, emoji=False)
-        with ProgressCounter(errors, "decisions", len(numbers), quiet=arguments.quiet) as progress:
+        error_console = Console(stderr=True, emoji=False)
+        with ProgressCounter(error_console, "decisions", len(numbers), quiet=arguments.quiet) as progress:
             study = simulate_study(network, table, numbers, folder, seed, progress.advance)
     # An interrupted simulation has written no ledgers. Remove its folder, so that another simulation can use
     # the same folder name.
@@ -91,13 +91,13 @@ def _load_network_and_inputs(arguments: argparse.Namespace) -> tuple[NetworkFile
     """Read the network file and the table of inputs. Command-line overrides of the form ``inputs.KEY`` set
     the table's options; all others apply to the network file.
     """
-    of_table = [each for each in arguments.overrides if each.strip().startswith("inputs.")]
-    overrides = [each for each in arguments.overrides if each not in of_table]
+    table_overrides = [override for override in arguments.overrides if override.strip().startswith("inputs.")]
+    overrides = [override for override in arguments.overrides if override not in table_overrides]
     overrides += ["mechanism.unguaranteed=true"] if arguments.unguaranteed else []
     options: dict[str, Any] = {"inputs": {}}
     notes: list[str] = []
     try:
-        apply_overrides(options, of_table)
+        apply_overrides(options, table_overrides)
         network = load_network(arguments.scenario, overrides)
         return network, load_input_table(network, arguments.inputs, options["inputs"], notes)
     except ScenarioError as error:

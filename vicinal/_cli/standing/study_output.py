@@ -30,9 +30,9 @@ def format_summary(summary: StudySummary, *, everybody: bool) -> str:
     decisions = f"{count:,} decision{'' if count == 1 else 's'}, one every {summary['interval']:g} s"
     lines = [f"{summary['network']}: {decisions}, from {start:{clock}} to {end:{clock}} ({start.tzname()})"]
     members = dict(list(summary["members"].items())[: None if everybody else _MAX_MEMBERS])
-    several = len(summary["resources"]) > 1
+    has_several_resources = len(summary["resources"]) > 1
     if summary["resources"]:
-        lines += _format_rows(list(_limit_rows(members, several=several)))
+        lines += _format_rows(list(_limit_rows(members, has_several_resources=has_several_resources)))
     else:
         lines += _format_rows(list(_outcome_rows(members, None if everybody else _MAX_OUTCOMES)))
     if omitted := len(summary["members"]) - len(members):
@@ -50,31 +50,39 @@ def format_summary(summary: StudySummary, *, everybody: bool) -> str:
     return "".join(f"{line}\n" for line in lines)
 
 
-def _limit_rows(members: Mapping[str, Any], *, several: bool) -> Iterator[dict[str, Any]]:
+def _limit_rows(members: Mapping[str, Any], *, has_several_resources: bool) -> Iterator[dict[str, Any]]:
     """Yield a row for each member and each resource that it uses."""
-    for member, own in members.items():
-        charging = {key: own.get(key) for key in ("charged", "starts", "shortfall")}
-        first = {"pays": own["due"], **charging, **_count_decisions(members, member)}
-        for resource, figures in own["resources"].items() or [("", {})]:
+    for member, member_summary in members.items():
+        charging = {key: member_summary.get(key) for key in ("charged", "starts", "shortfall")}
+        first = {"pays": member_summary["due"], **charging, **_count_decisions(members, member)}
+        for resource, figures in member_summary["resources"].items() or [("", {})]:
             named = {key.replace("_", " "): value for key, value in figures.items()}
             share = {"fallback share": named.pop("fallback", None)}
-            yield {"member": member, "resource": resource if several else None, **share, **named, **first}
+            yield {
+                "member": member,
+                "resource": resource if has_several_resources else None,
+                **share,
+                **named,
+                **first,
+            }
             first = {}
 
 
-def _outcome_rows(members: Mapping[str, Any], most: int | None) -> Iterator[dict[str, Any]]:
-    """Yield a table row for each member, with the mean of each outcome quantity. If ``most`` is given,
+def _outcome_rows(members: Mapping[str, Any], limit: int | None) -> Iterator[dict[str, Any]]:
+    """Yield a table row for each member, with the mean of each outcome quantity. If ``limit`` is given,
     include only that many quantities, choosing those of largest magnitude.
     """
     sizes: dict[str, float] = {}
-    for own in members.values():
-        for name, mean in own["mean_outcome"].items():
+    for member_summary in members.values():
+        for name, mean in member_summary["mean_outcome"].items():
             sizes[name] = sizes.get(name, 0.0) + abs(mean)
-    largest = sorted(sizes, key=sizes.__getitem__, reverse=True)[:most]
-    paying = any(own["due"] for own in members.values())
-    for member, own in members.items():
-        means = {f"mean {name}": own["mean_outcome"].get(name) for name in sizes if name in largest}
-        pays = own["due"] if paying else None
+    largest = sorted(sizes, key=sizes.__getitem__, reverse=True)[:limit]
+    paying = any(member_summary["due"] for member_summary in members.values())
+    for member, member_summary in members.items():
+        means = {
+            f"mean {name}": member_summary["mean_outcome"].get(name) for name in sizes if name in largest
+        }
+        pays = member_summary["due"] if paying else None
         yield {"member": member, **means, "pays": pays, **_count_decisions(members, member)}
 
 
@@ -82,7 +90,9 @@ def _count_decisions(members: Mapping[str, Any], member: str) -> dict[str, int]:
     """Count a member's decisions by status. A status other than "confirmed" is included only if at least
     one member has a decision with that status.
     """
-    statuses = [key for key in _UNCONFIRMED if any(own[key] for own in members.values())]
+    statuses = [
+        key for key in _UNCONFIRMED if any(member_summary[key] for member_summary in members.values())
+    ]
     return {key: members[member][key] for key in ("confirmed", *statuses)}
 
 
