@@ -89,20 +89,22 @@ def main(control_fd: int, host_fds: list[int], played: Sequence[str] = ()) -> in
         if wake in ready:
             os.read(wake, 4096)
         if control.fileno() in ready:
-            orders, fds = _read_runner_commands(control)
-            if not orders:
+            commands, fds = _read_runner_commands(control)
+            if not commands:
                 code = _wait_or_kill_children(children, control)
                 for folder in temporary:
                     shutil.rmtree(folder, ignore_errors=True)
                 return code
-            waiting.update(zip([order for order in orders if isinstance(order, int)], fds, strict=True))
-            for order in orders:
-                if isinstance(order, int):
-                    fork(order)
+            waiting.update(
+                zip([command for command in commands if isinstance(command, int)], fds, strict=True)
+            )
+            for command in commands:
+                if isinstance(command, int):
+                    fork(command)
                 else:
-                    temporary += order.get("temporary", ())
-                    resource.setrlimit(resource.RLIMIT_NOFILE, order["files"])
-                    _preload_modules(order["played"])
+                    temporary += command.get("temporary", ())
+                    resource.setrlimit(resource.RLIMIT_NOFILE, command["files"])
+                    _preload_modules(command["played"])
 
 
 def _preload_modules(modules: Sequence[str]) -> None:
@@ -122,7 +124,7 @@ def _preload_modules(modules: Sequence[str]) -> None:
     gc.freeze()
 
 
-def _run_host_process(play: Callable[[socket.socket], int], fd: int) -> int:
+def _run_host_process(run_host: Callable[[socket.socket], int], fd: int) -> int:
     # Reset the signal handlers inherited from the fork server. Ignore Ctrl-C: the runner handles it by
     # closing the control socket, which shuts this process down cleanly.
     signal.set_wakeup_fd(-1)
@@ -132,7 +134,7 @@ def _run_host_process(play: Callable[[socket.socket], int], fd: int) -> int:
     signal.pthread_sigmask(signal.SIG_UNBLOCK, _HANDLED_SIGNALS)
     try:
         _reseed_numpy()
-        return play(socket.socket(fileno=fd))
+        return run_host(socket.socket(fileno=fd))
     except BaseException:
         # Print the traceback here, because the caller's os._exit prints nothing.
         import traceback
@@ -188,12 +190,12 @@ def _read_runner_commands(control: socket.socket) -> tuple[list[Any], list[int]]
     fds: list[int] = []
     while not data.endswith(b"\n"):  # a long command takes several reads
         try:
-            piece, attached, _, _ = socket.recv_fds(control, 4096, 64)
+            chunk, attached, _, _ = socket.recv_fds(control, 4096, 64)
         except ConnectionError:
             return [], []
-        if not piece:
+        if not chunk:
             return [], []
-        data += piece
+        data += chunk
         fds += attached
     return [json.loads(line) for line in data.splitlines()], fds
 

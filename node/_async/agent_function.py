@@ -29,8 +29,10 @@ def require_agent(function: object) -> None:
     if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
         raise TypeError(f"agent: {function_name(function)} is a generator; {expected}, without `yield`")
     if not inspect.iscoroutinefunction(function):
-        got = f"the plain function {function.__name__}" if inspect.isfunction(function) else repr(function)
-        raise TypeError(f"agent: got {got:.100}; {expected}")
+        description = (
+            f"the plain function {function.__name__}" if inspect.isfunction(function) else repr(function)
+        )
+        raise TypeError(f"agent: got {description:.100}; {expected}")
     signature = inspect.signature(function)
     try:
         signature.bind(None)
@@ -50,17 +52,17 @@ def require_seconds(name: str, value: object, *, zero: bool = False) -> None:
         raise ValueError(f"{name}: got {value!r:.100}; expected a finite number of seconds {bound}")
 
 
-def to_json_data(value: object, what: str) -> Any:
+def to_json_data(value: object, subject: str) -> Any:
     """Convert a result or a state to JSON data, so that it has the same types wherever the agent ran.
 
     Raises:
-        ValueError: if that is impossible. The message starts with ``what``.
+        ValueError: if that is impossible. The message starts with ``subject``.
     """
     try:
         return json.loads(json.dumps(value, allow_nan=False, default=to_plain_type))
     except (TypeError, ValueError, RecursionError) as error:
         raise ValueError(
-            f"{what} is {value!r:.100} ({error}); expected finite JSON data, sets, arrays or dataclasses"
+            f"{subject} is {value!r:.100} ({error}); expected finite JSON data, sets, arrays or dataclasses"
         ) from None
 
 

@@ -20,12 +20,12 @@ def has_unretrieved_exception(task: asyncio.Future[object]) -> bool:
 
 def find_outer_futures(callbacks: Iterable[object]) -> Iterator[asyncio.Future[object]]:
     """Yield the pending futures that ``gather`` and ``shield`` complete in these callbacks, at any depth."""
-    seen: set[int] = set()  # the two callbacks of a shield refer to each other's future
+    visited: set[int] = set()  # the two callbacks of a shield refer to each other's future
     waiting = _list_pending_futures(callbacks)[::-1]
     while waiting:
         future = waiting.pop()
-        if id(future) not in seen:
-            seen.add(id(future))
+        if id(future) not in visited:
+            visited.add(id(future))
             yield future
             waiting += _list_pending_futures(function for function, _ in future._callbacks or ())[::-1]
 

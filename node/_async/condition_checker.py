@@ -120,8 +120,8 @@ def _may_assert(function: Any) -> bool:
     if any(name.startswith("assert") for name in function.__code__.co_names):
         return True  # such as the methods of unittest
     try:
-        outside = inspect.getclosurevars(function)
+        closure = inspect.getclosurevars(function)
     except ValueError:  # it refers to a variable that has no value now, and may be anything
         return True
-    values = [*outside.nonlocals.values(), *outside.globals.values(), *(function.__defaults__ or ())]
+    values = [*closure.nonlocals.values(), *closure.globals.values(), *(function.__defaults__ or ())]
     return not all(type(value) in _PLAIN_TYPES for value in values)

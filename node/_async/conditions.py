@@ -124,16 +124,16 @@ def is_misled_by_json(condition: Condition, converted: Snapshot, live: Snapshot)
     function = inspect.unwrap(condition)
     if not inspect.isfunction(function):
         return False
-    outside = inspect.getclosurevars(function)
-    if not all(callable(value) or inspect.ismodule(value) for value in outside.nonlocals.values()):
+    closure = inspect.getclosurevars(function)
+    if not all(callable(value) or inspect.ismodule(value) for value in closure.nonlocals.values()):
         return False
-    if not all(isinstance(value, Hashable) for value in outside.globals.values()):
+    if not all(isinstance(value, Hashable) for value in closure.globals.values()):
         return False
     try:
         if repr(converted.states) == repr(live.states):
             return False
-        copies = [copy.deepcopy(replace(net, history=None)) for net in (converted, live)]
-        return len({find_violation(function, net, explain=False) is None for net in copies}) > 1
+        copies = [copy.deepcopy(replace(snapshot, history=None)) for snapshot in (converted, live)]
+        return len({find_violation(function, snapshot, explain=False) is None for snapshot in copies}) > 1
     except Exception:  # there is no verdict to compare; the real check reports the condition's exceptions
         return False
 

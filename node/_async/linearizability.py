@@ -74,7 +74,7 @@ def linearizable(model: Any, *, limit: int = DEFAULT_LIMIT) -> Condition:
 
 def list_history_checks(conditions: Iterable[Condition]) -> list[Condition]:
     """Return the conditions that ``linearizable`` has created, also if they are wrapped."""
-    return [each for each in conditions if isinstance(inspect.unwrap(each), Linearizable)]
+    return [condition for condition in conditions if isinstance(inspect.unwrap(condition), Linearizable)]
 
 
 def check_linearizable(operations: Iterable[Operation], model: Any, *, limit: int = DEFAULT_LIMIT) -> None:
@@ -256,7 +256,7 @@ class _Search:
         keys = _count_key_arguments(self._model)
         calls = [(getattr(self._model, op.name), op.args[keys:]) for op in timeline.operations]
         furthest = 0
-        seen: set[tuple[int, Hashable]] = set()
+        visited: set[tuple[int, Hashable]] = set()
         stack: list[Iterator[tuple[int, Any]]] = [iter([(0, self._model.initial)])]
         while stack:
             if self._steps < 0:
@@ -268,8 +268,8 @@ class _Search:
             unexplained = _lowest_clear_bit(done)
             if unexplained >= timeline.closed:
                 return None
-            if (configuration := (done, _to_hashable(state))) not in seen:
-                seen.add(configuration)
+            if (configuration := (done, _to_hashable(state))) not in visited:
+                visited.add(configuration)
                 furthest = max(furthest, unexplained)
                 stack.append(self._list_moves(timeline, calls, done, state))
         return timeline.operations[furthest]
@@ -409,6 +409,6 @@ def _describe(operations: list[Operation], culprit: Operation) -> str:
     lines = [f"\n  {op}  <- impossible" if op is culprit else f"\n  {op}" for op in operations]
     position = next(k for k, op in enumerate(operations) if op is culprit)
     end = max(_SHOWN_OPERATIONS, position + 1)
-    cut = f" ({_SHOWN_OPERATIONS} are shown)" if len(lines) > _SHOWN_OPERATIONS else ""
-    what = f"these {len(lines)} operations" if len(lines) > 1 else "this operation"
-    return f"no order explains {what}{cut}:{''.join(lines[end - _SHOWN_OPERATIONS : end])}"
+    truncation_note = f" ({_SHOWN_OPERATIONS} are shown)" if len(lines) > _SHOWN_OPERATIONS else ""
+    subject = f"these {len(lines)} operations" if len(lines) > 1 else "this operation"
+    return f"no order explains {subject}{truncation_note}:{''.join(lines[end - _SHOWN_OPERATIONS : end])}"

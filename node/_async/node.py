@@ -157,14 +157,14 @@ class Node:
             TypeError: if a value is neither a number nor an array of numbers.
             ValueError: if it is not finite or too long, or the recorder does not accept its name.
         """
-        known = self._port.measurements
+        measurements = self._port.measurements
         for name, value in _list_entries(numbers):
-            if name not in known:
+            if name not in measurements:
                 if not is_measurement_name(name):
                     raise ValueError(
                         f"record: got the name {name!r:.100}; expected {MEASUREMENT_NAME_RULE}, all ASCII"
                     )
-                if len(known) >= MAX_COLUMNS:
+                if len(measurements) >= MAX_COLUMNS:
                     raise ValueError(f"record: {name} exceeds the limit of {MAX_COLUMNS:,} different names")
             try:
                 finite = math.isfinite(value)
@@ -173,7 +173,7 @@ class Node:
             if not finite:
                 raise ValueError(f"record: {name} is {value!r}; expected a finite number")
             if not self._port.closed:
-                known[name] = float(value)
+                measurements[name] = float(value)
 
 
 def _list_entries(measurements: Mapping[str, Any]) -> Iterator[tuple[str, Any]]:

@@ -190,8 +190,8 @@ class AgentDriver:
         self.telemetry.restore(stored.telemetry, stored.round)
         self.protocol_instance = self._create_protocol_instance(stored.epoch, stored)
         self.synchroniser.replay_log(stored)
-        for measured in self.protocol_instance.replayed_measurements:
-            self.telemetry.add_round(*measured)
+        for measurements in self.protocol_instance.replayed_measurements:
+            self.telemetry.add_round(*measurements)
         self.protocol_instance.replayed_measurements.clear()
 
     def _mark_state_as_lost(self) -> None:
@@ -263,8 +263,8 @@ class AgentDriver:
     def reports_early_returns(self) -> bool:
         """Whether the run fails if a neighbour returns before this agent.
 
-        That is a mistake in a user's protocol. But where agents are missing and may return, a new epoch can
-        still mend it.
+        That is an error in a user's protocol. But where agents are missing and may return, a new epoch can
+        still fix it.
         """
         may_be_incomplete = self._config.on_down == "continue" and (self.epoch or self.neighbours.absent)
         return self._config._is_user_protocol and not may_be_incomplete
@@ -316,13 +316,13 @@ class AgentDriver:
 
     def subscriptions(self) -> dict[str, AgentId]:
         """Return the topics that this agent subscribes to, each mapped to the agent that publishes on it."""
-        wanted = {self.status_publisher.topic: self.id}
+        publishers = {self.status_publisher.topic: self.id}
         for j in self.neighbours.everybody:
-            wanted[topics.status(self.run, j)] = j
-            wanted[topics.to(self.run, j, self.id)] = j
+            publishers[topics.status(self.run, j)] = j
+            publishers[topics.to(self.run, j, self.id)] = j
         for j in self._config.hears:
-            wanted[topics.say(self.run, j)] = j
-        return wanted
+            publishers[topics.say(self.run, j)] = j
+        return publishers
 
     def announce_ready(self) -> None:
         """Announce to the neighbours that this agent is ready to receive.
@@ -392,17 +392,17 @@ class AgentDriver:
             # agent has left the run.
             return
         try:
-            heard = status.decode_status(payload)
+            received_status = status.decode_status(payload)
         except Malformed as error:
             return self.count_dropped_message(error.kind)
-        if heard.launch_id != self._config.seal:
+        if received_status.launch_id != self._config.seal:
             # The broker has retained this status from an earlier run that had the same run id.
             return self.count_dropped_message("foreign-run")
         if src == self.id:
-            if self.status_publisher.handle_own_status(heard):
+            if self.status_publisher.handle_own_status(received_status):
                 self.start_when_ready()
         elif src in self.neighbours.lives:
-            self.membership.handle_status(src, heard)
+            self.membership.handle_status(src, received_status)
         else:
             self.count_dropped_message("stranger")
 
@@ -623,9 +623,9 @@ class AgentDriver:
             self._publish(topic, payload)
             self.traffic.sent_bytes += len(payload)
         self.traffic.sent += len(instance.recent_messages[-1])
-        if (measured := instance.current_measurements) is not None:
+        if (measurements := instance.current_measurements) is not None:
             # They belong to the round that ended when this step began.
-            self.telemetry.add_round(*measured, at=instance.step_began_at)
+            self.telemetry.add_round(*measurements, at=instance.step_began_at)
 
     def retransmit(self, messages: Outgoing) -> None:
         """Retransmit messages."""
@@ -637,12 +637,12 @@ class AgentDriver:
         """Save a snapshot of the protocol for crash recovery, replacing the earlier snapshot and message log.
         Do nothing if no snapshot is due or the protocol offers none.
         """
-        saved = self.protocol_instance.snapshot(self._snapshot_every)
-        if saved is not None:
-            saved.telemetry = self.telemetry.serialise()
-            saved.absent = tuple(self.neighbours.absent)
-            self.synchroniser.add_state_to_snapshot(saved)
-            self.recovery_storage.replace_saved_state(saved)
+        stored = self.protocol_instance.snapshot(self._snapshot_every)
+        if stored is not None:
+            stored.telemetry = self.telemetry.serialise()
+            stored.absent = tuple(self.neighbours.absent)
+            self.synchroniser.add_state_to_snapshot(stored)
+            self.recovery_storage.replace_saved_state(stored)
 
     def finish(self) -> None:
         """Mark the protocol as finished. The agent stays in the state ``lingering``, so that neighbours
@@ -696,8 +696,8 @@ class AgentDriver:
             if self.sends_heartbeats_when_done and now >= self.status_publisher.due:
                 self.status_publisher.publish_heartbeat(now)
             return
-        wanted = now >= self.membership.look_at and self.membership.check_silent_neighbours(now)
-        self.status_publisher.publish_heartbeat_if_due(now, wanted=wanted)
+        needs_heartbeats = now >= self.membership.look_at and self.membership.check_silent_neighbours(now)
+        self.status_publisher.publish_heartbeat_if_due(now, wanted=needs_heartbeats)
         if self.state is LINGERING:
             silence = self.neighbours.liveness.seconds_of_silence(self.waiting_for(), now)
             if silence > LINGER_SECONDS * self.timeout_factor:

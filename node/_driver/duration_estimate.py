@@ -27,9 +27,9 @@ class DurationEstimate:
         if not self.mean:
             self.mean, self.deviation = took, 0.5 * took
             return
-        off = took - self.mean
-        self.deviation += DEVIATION_GAIN * (abs(off) - self.deviation)
-        self.mean += MEAN_GAIN * off
+        error = took - self.mean
+        self.deviation += DEVIATION_GAIN * (abs(error) - self.deviation)
+        self.mean += MEAN_GAIN * error
 
     @property
     def upper_estimate(self) -> float:

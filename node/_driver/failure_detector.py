@@ -45,86 +45,98 @@ class FailureDetector:
     """
 
     __slots__ = (
-        "_born",
+        "_checked_at",
         "_grace",
-        "_heard",
-        "_longest",
-        "_looked",
-        "_mates",
-        "_myself",
-        "_pace",
+        "_last_echo_at",
+        "_last_message_at",
+        "_local_agents",
+        "_longest_silence",
         "_peers",
         "_silences",
-        "_since",
+        "_started_at",
+        "_suspected_since",
+        "_timeout_factor",
         "sheltered",
     )
 
     def __init__(
         self, peers: Iterable[AgentId], now: float, pace: float = 1.0, grace: float = SUSPICION_GRACE_SECONDS
     ) -> None:
-        self._pace, self._grace = pace, grace * pace
-        self._peers, self._born = tuple(peers), now
-        self._heard: dict[AgentId, float] = {}
-        self._since: dict[AgentId, float] = {}  # suspected neighbour -> time of first suspicion
-        self._looked = self._myself = now
+        self._timeout_factor, self._grace = pace, grace * pace
+        self._peers, self._started_at = tuple(peers), now
+        self._last_message_at: dict[AgentId, float] = {}
+        self._suspected_since: dict[AgentId, float] = {}  # suspected neighbour -> time of first suspicion
+        self._checked_at = self._last_echo_at = now
         # The longest gap between two messages from one neighbour. Only gaps that ended after the last check
         # for silent neighbours are considered.
-        self._longest = 0.0
-        self._mates: frozenset[AgentId] = frozenset()
+        self._longest_silence = 0.0
+        self._local_agents: frozenset[AgentId] = frozenset()
         self._silences = DurationEstimate()
         self.sheltered = not self._peers
 
     def trust_local_agents(self, names: frozenset[AgentId], now: float) -> None:
         """Register the agents that run in the same process. Their silence never causes suspicion."""
-        self._mates, self.sheltered = names, names.issuperset(self._peers)
-        self._heard = dict.fromkeys(self._heard, now)
+        self._local_agents, self.sheltered = names, names.issuperset(self._peers)
+        self._last_message_at = dict.fromkeys(self._last_message_at, now)
 
     def record_own_echo(self, now: float) -> None:
         """Record that the broker echoed this agent's own status, which proves that it is connected."""
-        self._myself = now
+        self._last_echo_at = now
 
     def record_message(self, peer: AgentId, now: float) -> None:
         """Record that a message arrived from a neighbour's current process, and stop suspecting that
         neighbour.
         """
-        silence = now - self._heard.get(peer, now)
-        if silence > self._longest and peer not in self._mates:
-            self._longest = silence
-        self._heard[peer] = now
-        if self._since:
-            self._since.pop(peer, None)
+        silence = now - self._last_message_at.get(peer, now)
+        if silence > self._longest_silence and peer not in self._local_agents:
+            self._longest_silence = silence
+        self._last_message_at[peer] = now
+        if self._suspected_since:
+            self._suspected_since.pop(peer, None)
 
     def record_last_will(self, peer: AgentId, now: float) -> None:
         """Suspect a neighbour because the broker has published its last will."""
-        self._since.setdefault(peer, now)
+        self._suspected_since.setdefault(peer, now)
 
     def suspect_silent_neighbours(self, now: float) -> None:
-        """Suspect neighbours that have been silent too long. Call every ``LOOK_EVERY * pace`` seconds."""
-        least = self._pace * MISSED_HEARTBEATS_LIMIT * HEARTBEAT_SECONDS
-        if self._longest:
+        """Suspect neighbours that have been silent too long. Call this every
+        ``SILENCE_CHECK_INTERVAL * pace`` seconds.
+        """
+        min_timeout = self._timeout_factor * MISSED_HEARTBEATS_LIMIT * HEARTBEAT_SECONDS
+        if self._longest_silence:
             # Update the estimate of how long neighbours are usually silent. If this method was called late,
             # the machine is busy and messages will probably be late too, so let that delay raise the
             # estimate.
             self._silences.add_sample(
-                min(max(self._longest, 2.0 * (now - self._looked)), MAX_TIMEOUT_FACTOR * least)
+                min(
+                    max(self._longest_silence, 2.0 * (now - self._checked_at)),
+                    MAX_TIMEOUT_FACTOR * min_timeout,
+                )
             )
-            self._longest = 0.0
-        limit = min(max(least, self._silences.upper_estimate), MAX_TIMEOUT_FACTOR * least)
-        stood_still = now - self._looked - 2.0 * self._pace * SILENCE_CHECK_INTERVAL
-        if stood_still > 0.0:  # this agent was stalled itself, so do not count that time as silence
-            for times in (self._heard, self._since):
-                times.update({peer: min(at + stood_still, now) for peer, at in times.items()})
-        self._looked = now
+            self._longest_silence = 0.0
+        timeout = min(max(min_timeout, self._silences.upper_estimate), MAX_TIMEOUT_FACTOR * min_timeout)
+        stalled_seconds = now - self._checked_at - 2.0 * self._timeout_factor * SILENCE_CHECK_INTERVAL
+        if stalled_seconds > 0.0:  # this agent was stalled itself, so do not count that time as silence
+            for times in (self._last_message_at, self._suspected_since):
+                times.update({peer: min(at + stalled_seconds, now) for peer, at in times.items()})
+        self._checked_at = now
         for peer in self._peers:
-            if peer in self._mates:
+            if peer in self._local_agents:
                 continue
-            at = self._heard.get(peer)
-            if now - at > limit if at is not None else now - self._born > FIRST_MESSAGE_TIMEOUT * self._pace:
-                self._since.setdefault(peer, now)
-        if self._since and now - max(self._myself, self._born, *self._heard.values()) > limit:
+            at = self._last_message_at.get(peer)
+            if (
+                now - at > timeout
+                if at is not None
+                else now - self._started_at > FIRST_MESSAGE_TIMEOUT * self._timeout_factor
+            ):
+                self._suspected_since.setdefault(peer, now)
+        if (
+            self._suspected_since
+            and now - max(self._last_echo_at, self._started_at, *self._last_message_at.values()) > timeout
+        ):
             # No messages arrive at all, so the fault lies with this agent's connection or the broker. Restart
             # each suspected neighbour's grace period, so that none is wrongly declared down.
-            self._since = dict.fromkeys(self._since, now)
+            self._suspected_since = dict.fromkeys(self._suspected_since, now)
 
     def seconds_of_silence(self, peers: Iterable[AgentId], now: float) -> float:
         """Return the seconds since the last message from any of these neighbours, or infinity if ``peers`` is
@@ -134,22 +146,22 @@ class FailureDetector:
 
     def last_message_time(self, peer: AgentId) -> float:
         """Return the time of a neighbour's last message, or this agent's start time if there was none."""
-        return self._heard.get(peer, self._born)
+        return self._last_message_at.get(peer, self._started_at)
 
     @property
     def has_suspects(self) -> bool:
         """Whether any neighbour is suspected of having failed."""
-        return bool(self._since)
+        return bool(self._suspected_since)
 
     def suspected_longer_than(self, now: float, seconds: float) -> list[AgentId]:
         """Return the neighbours that have been suspected for more than ``seconds``, sorted."""
-        return [peer for peer, since in sorted(self._since.items()) if now - since > seconds]
+        return [peer for peer, since in sorted(self._suspected_since.items()) if now - since > seconds]
 
     def suspected_neighbours(self) -> dict[AgentId, str]:
         """Map each neighbour that seems to have failed to ``suspect``, or to ``down`` once the suspicion has
         outlasted the grace period. Healthy neighbours are omitted.
         """
         return {
-            peer: "down" if self._looked - since > self._grace else "suspect"
-            for peer, since in sorted(self._since.items())
+            peer: "down" if self._checked_at - since > self._grace else "suspect"
+            for peer, since in sorted(self._suspected_since.items())
         }

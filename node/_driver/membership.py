@@ -40,12 +40,12 @@ class MembershipHandler:
         look_at: the clock time at which ``check_silent_neighbours`` is next due.
     """
 
-    __slots__ = ("_agent", "_ask", "_asked_at", "_digest", "look_at")
+    __slots__ = ("_agent", "_asked_at", "_digest", "_request_retained", "look_at")
 
     def __init__(self, agent: AgentDriver, digest: str, ask: Callable[[Sequence[str]], None]) -> None:
         self._agent = agent
         self._digest = digest
-        self._ask = ask
+        self._request_retained = ask
         self.look_at = agent.clock()
         self._asked_at = self.look_at - STATUS_REQUEST_INTERVAL
 
@@ -181,15 +181,15 @@ class MembershipHandler:
         neighbours = agent.neighbours
         self.look_at = now + SILENCE_CHECK_INTERVAL * agent.timeout_factor
         neighbours.liveness.suspect_silent_neighbours(now)
-        wanted = neighbours.needs_extra_heartbeats
+        needs_heartbeats = neighbours.needs_extra_heartbeats
         joining = agent.state is JOINING
         if agent.state in (JOINING, PLAYING) and (
             overdue := neighbours.due_for_exclusion(now, joining=joining)
         ):
             agent.exclude_neighbours(overdue)
         elif now >= self._asked_at + STATUS_REQUEST_INTERVAL * agent.timeout_factor and (
-            missed := neighbours.awaited_failed_neighbours()
+            failed := neighbours.awaited_failed_neighbours()
         ):
             self._asked_at = now
-            self._ask([topics.status(agent.run, j) for j in missed])
-        return wanted
+            self._request_retained([topics.status(agent.run, j) for j in failed])
+        return needs_heartbeats

@@ -52,13 +52,13 @@ class NeighbourStates:
     """
 
     __slots__ = (
-        "_dropped_at",
-        "_left",
+        "_announced_at",
+        "_config",
+        "_departed",
+        "_excluded_at",
+        "_excluded_by",
         "_me",
-        "_pace",
-        "_part",
-        "_shunned",
-        "_since",
+        "_timeout_factor",
         "absent",
         "done",
         "epochs",
@@ -73,9 +73,9 @@ class NeighbourStates:
     def __init__(
         self, part: AgentConfig, now: float, pace: float = 1.0, absent: Iterable[AgentId] = ()
     ) -> None:
-        self._part = part
+        self._config = part
         self._me = part.agent
-        self._pace = pace
+        self._timeout_factor = pace
         self.everybody: tuple[AgentId, ...] = tuple(sorted({*part.hears, *part.heard_by}))
         self.lives = dict.fromkeys(self.everybody, 0)
         self.epochs = dict.fromkeys(self.everybody, 0)
@@ -83,19 +83,19 @@ class NeighbourStates:
         self.done: set[AgentId] = set()
         self.liveness = FailureDetector(self.everybody, now, pace, part.grace)
         self.absent: dict[AgentId, str] = dict.fromkeys(absent, "was absent before the restart")
-        self._since = math.inf  # the time of this agent's first announcement
+        self._announced_at = math.inf  # the time of this agent's first announcement
         # These neighbours have left permanently.
-        self._left: set[AgentId] = set()
+        self._departed: set[AgentId] = set()
         # A neighbour may exclude this agent from the computation while this agent still includes it. This
         # field maps each such neighbour to the time at which this agent first noticed the exclusion.
-        self._shunned: dict[AgentId, float] = {}
-        self._dropped_at: dict[AgentId, float] = {}
+        self._excluded_by: dict[AgentId, float] = {}
+        self._excluded_at: dict[AgentId, float] = {}
         self._update_active_lists()
 
     def _update_active_lists(self) -> None:
         absent = self.absent
         self.peers = tuple(j for j in self.everybody if j not in absent) if absent else self.everybody
-        self.hears = tuple(j for j in sorted(self._part.hears) if j not in absent)
+        self.hears = tuple(j for j in sorted(self._config.hears) if j not in absent)
 
     @property
     def current_config(self) -> AgentConfig:
@@ -103,11 +103,11 @@ class NeighbourStates:
         from its neighbour lists and listed in the field ``absent``.
         """
         if not self.absent:
-            return self._part
+            return self._config
         return replace(
-            self._part,
+            self._config,
             hears=self.hears,
-            heard_by=tuple(j for j in self._part.heard_by if j not in self.absent),
+            heard_by=tuple(j for j in self._config.heard_by if j not in self.absent),
             absent=tuple(sorted(self.absent)),
         )
 
@@ -126,14 +126,14 @@ class NeighbourStates:
     def record_departure(self, src: AgentId) -> None:
         """Record a neighbour's permanent departure. Its further messages are ignored unless it restarts."""
         self.lives[src] += 1
-        self._left.add(src)
+        self._departed.add(src)
 
     def record_participation(self, src: AgentId, epoch: int) -> None:
         """Record that a neighbour is taking part in attempt number ``epoch`` of the computation. If it had
         left the run, it now counts as present again.
         """
         self.epochs[src] = max(self.epochs[src], epoch)
-        self._left.discard(src)
+        self._departed.discard(src)
 
     def may_be_readmitted(self, said: AgentStatus) -> bool:
         """Return whether an excluded neighbour may be readmitted. Its status message must show that it
@@ -146,41 +146,41 @@ class NeighbourStates:
         this agent.
         """
         if self._me in said.without:
-            self._shunned.setdefault(src, now)
+            self._excluded_by.setdefault(src, now)
         else:
-            self._shunned.pop(src, None)
+            self._excluded_by.pop(src, None)
 
     # Exclusion and readmission
 
     def start_grace_period(self, now: float) -> None:
         """Start the grace period within which neighbours must announce themselves."""
-        self._since = min(self._since, now)
+        self._announced_at = min(self._announced_at, now)
 
     def due_for_exclusion(self, now: float, *, joining: bool) -> dict[AgentId, str]:
         """Return the neighbours that should now be excluded from the computation, each with the reason. The
         result is empty unless the run may go on without failed agents (``on_down = "continue"``).
         """
-        if self._part.on_down != "continue":
+        if self._config.on_down != "continue":
             return {}
-        grace = self._part.grace * self._pace
-        down = self.liveness.suspected_neighbours()
-        found: dict[AgentId, str] = {}
+        grace = self._config.grace * self._timeout_factor
+        suspects = self.liveness.suspected_neighbours()
+        reasons: dict[AgentId, str] = {}
         for j in self.peers:
             if joining and j not in self.greeted:
-                if now - self._since > grace:
-                    found[j] = f"did not connect within {grace:g} s"
-            elif down.get(j) == "down":
-                found[j] = f"has been silent for at least {grace:g} s"
-            elif now - self._shunned.get(j, math.inf) > grace:
-                found[j] = "continues without this agent"
-        return found
+                if now - self._announced_at > grace:
+                    reasons[j] = f"did not connect within {grace:g} s"
+            elif suspects.get(j) == "down":
+                reasons[j] = f"has been silent for at least {grace:g} s"
+            elif now - self._excluded_by.get(j, math.inf) > grace:
+                reasons[j] = "continues without this agent"
+        return reasons
 
     def exclude(self, who: dict[AgentId, str], now: float) -> None:
         """Exclude these neighbours from the computation."""
         self.absent.update(who)
         for j in who:
-            self._dropped_at[j] = now
-            self._shunned.pop(j, None)
+            self._excluded_at[j] = now
+            self._excluded_by.pop(j, None)
             self.greeted.discard(j)
             self.done.discard(j)
         self._update_active_lists()
@@ -188,7 +188,7 @@ class NeighbourStates:
     def readmit(self, src: AgentId) -> None:
         """Make an excluded neighbour active again."""
         del self.absent[src]
-        self._left.discard(src)
+        self._departed.discard(src)
         self._update_active_lists()
 
     def prepare_restart(self, now: float) -> dict[AgentId, str]:
@@ -198,28 +198,30 @@ class NeighbourStates:
         Returns neighbour -> reason for the newly excluded neighbours.
         """
         self.done.clear()
-        self._shunned.clear()
-        who = {j: "has left permanently" for j in self.peers if j in self._left}
-        if self._part.on_down == "continue":
-            for j in self.liveness.suspected_longer_than(now, 0.5 * self._part.grace * self._pace):
+        self._excluded_by.clear()
+        reasons = {j: "has left permanently" for j in self.peers if j in self._departed}
+        if self._config.on_down == "continue":
+            for j in self.liveness.suspected_longer_than(
+                now, 0.5 * self._config.grace * self._timeout_factor
+            ):
                 if j not in self.absent:
-                    who.setdefault(j, "has been silent for over half the grace period")
-        if who:
-            self.exclude(who, now)
-        return who
+                    reasons.setdefault(j, "has been silent for over half the grace period")
+        if reasons:
+            self.exclude(reasons, now)
+        return reasons
 
     # Suspected neighbours
 
     def suspected_neighbours(self) -> dict[AgentId, str]:
         """Map each active neighbour that seems to have failed to its status, ``suspect`` or ``down``."""
-        found, absent = self.liveness.suspected_neighbours(), self.absent
-        return {j: how for j, how in found.items() if j not in absent} if absent else found
+        suspects, absent = self.liveness.suspected_neighbours(), self.absent
+        return {j: state for j, state in suspects.items() if j not in absent} if absent else suspects
 
     def awaited_failed_neighbours(self) -> Sequence[AgentId]:
         """Return the neighbours that seem to have failed, if the agent is configured to wait for them
         (``on_down = "wait"``). Otherwise return an empty tuple.
         """
-        return tuple(self.suspected_neighbours()) if self._part.on_down == "wait" else ()
+        return tuple(self.suspected_neighbours()) if self._config.on_down == "wait" else ()
 
     # The following members provide the data for this agent's own status messages.
 
@@ -229,7 +231,7 @@ class NeighbourStates:
 
         This is the case while a neighbour is suspected of failure, is excluded, or has excluded this agent.
         """
-        return bool(self.absent) or bool(self._shunned) or self.liveness.has_suspects
+        return bool(self.absent) or bool(self._excluded_by) or self.liveness.has_suspects
 
     @property
     def may_still_restart(self) -> bool:
@@ -238,26 +240,26 @@ class NeighbourStates:
 
         Always False with ``on_down = "wait"``, where no agent finishes without its neighbours.
         """
-        if self._part.on_down != "continue":
+        if self._config.on_down != "continue":
             return False
-        return any(j not in self._left for j in self.absent) or not self.done.issuperset(self.peers)
+        return any(j not in self._departed for j in self.absent) or not self.done.issuperset(self.peers)
 
     def temporarily_excluded(self) -> tuple[AgentId, ...]:
         """Return the excluded neighbours, except those that have left permanently."""
-        return tuple(j for j in sorted(self.absent) if j not in self._left)
+        return tuple(j for j in sorted(self.absent) if j not in self._departed)
 
     def excluded_but_sending(self, now: float) -> tuple[AgentId, ...]:
         """Return the excluded neighbours that have sent something recently."""
-        recent = now - MISSED_HEARTBEATS_LIMIT * HEARTBEAT_SECONDS * self._pace
+        recent = now - MISSED_HEARTBEATS_LIMIT * HEARTBEAT_SECONDS * self._timeout_factor
         return tuple(
             j
             for j in self.temporarily_excluded()
-            if self.liveness.last_message_time(j) > max(recent, self._dropped_at.get(j, -1.0))
+            if self.liveness.last_message_time(j) > max(recent, self._excluded_at.get(j, -1.0))
         )
 
     def waiting_for(self, there: Iterable[AgentId]) -> Sequence[AgentId]:
         """Return the neighbours that take part in the computation but are not listed in ``there``. The
         agent is still waiting for these.
         """
-        seen = set(there)
-        return tuple(j for j in self.peers if j not in seen)
+        responded = set(there)
+        return tuple(j for j in self.peers if j not in responded)

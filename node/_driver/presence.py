@@ -41,13 +41,13 @@ class StatusPublisher:
     """
 
     __slots__ = (
-        "_above",
         "_agent",
-        "_called_at",
         "_digest",
+        "_heartbeat_at",
         "_nonce",
         "_publish",
-        "_told_at",
+        "_rival_nonce",
+        "_status_at",
         "due",
         "echoed",
         "topic",
@@ -62,13 +62,13 @@ class StatusPublisher:
         self.echoed = False
         # The token (nonce) of the last other process that used this agent's id with a higher incarnation
         # (restart) number. Seeing the same token again reveals a duplicate process.
-        self._above = ""
-        self._told_at, self._called_at = -MIN_STATUS_REPLY_INTERVAL, agent.clock()
-        self.postpone_heartbeat(self._called_at)
+        self._rival_nonce = ""
+        self._status_at, self._heartbeat_at = -MIN_STATUS_REPLY_INTERVAL, agent.clock()
+        self.postpone_heartbeat(self._heartbeat_at)
 
     def publish_status(self) -> None:
         """Publish the agent's current status as a retained message."""
-        self._told_at = self._agent.clock()
+        self._status_at = self._agent.clock()
         self._publish(self.topic, self._encode_status(self._standing()).pack(), retain=True)
 
     def answer_status_request(self) -> None:
@@ -77,7 +77,7 @@ class StatusPublisher:
 
         The limit prevents a flood of replies. An ignored neighbour gets the previous reply or asks again.
         """
-        if self._agent.clock() >= self._told_at + MIN_STATUS_REPLY_INTERVAL:
+        if self._agent.clock() >= self._status_at + MIN_STATUS_REPLY_INTERVAL:
             self.publish_status()
 
     def last_will(self) -> bytes:
@@ -87,8 +87,10 @@ class StatusPublisher:
     def postpone_heartbeat(self, now: float) -> None:
         """Postpone the next heartbeat because the agent has just published."""
         agent = self._agent
-        quiet = agent.neighbours.liveness.sheltered and agent.has_joined
-        self.due = now + HEARTBEAT_SECONDS * agent.timeout_factor * (LOCAL_HEARTBEAT_FACTOR if quiet else 1.0)
+        has_only_local_neighbours = agent.neighbours.liveness.sheltered and agent.has_joined
+        self.due = now + HEARTBEAT_SECONDS * agent.timeout_factor * (
+            LOCAL_HEARTBEAT_FACTOR if has_only_local_neighbours else 1.0
+        )
 
     def publish_heartbeat(self, now: float) -> None:
         """Publish a heartbeat."""
@@ -100,9 +102,9 @@ class StatusPublisher:
         true, publish one per interval even while the agent sends other messages.
         """
         if now >= self.due or (
-            wanted and now >= self._called_at + HEARTBEAT_SECONDS * self._agent.timeout_factor
+            wanted and now >= self._heartbeat_at + HEARTBEAT_SECONDS * self._agent.timeout_factor
         ):
-            self._called_at = now
+            self._heartbeat_at = now
             self.publish_heartbeat(now)
 
     def handle_own_status(self, heard: AgentStatus) -> bool:
@@ -124,12 +126,12 @@ class StatusPublisher:
             # be forged or older than a clock reset, so at first this process only raises its own number above
             # that one. If the same sender then reports a higher number again, that sender is a running
             # duplicate of this agent, and this process exits.
-            if heard.nonce == self._above and heard.state in (JOIN, UP):
+            if heard.nonce == self._rival_nonce and heard.state in (JOIN, UP):
                 raise DuplicateAgent(
                     f"agent {agent.id}: another process runs this agent in run {agent.run} and is newer "
                     f"(incarnation {heard.incarnation}, here {agent.incarnation}); this process exits"
                 )
-            self._above = heard.nonce
+            self._rival_nonce = heard.nonce
             agent.count_dropped_message("later-life")
             agent.raise_incarnation(heard.incarnation)
         elif heard.incarnation >= agent.incarnation and heard.state in (JOIN, UP):
@@ -154,9 +156,9 @@ class StatusPublisher:
         return QUIT if self._agent.has_quit else _STATUS_OF_STATE[self._agent.state]
 
     def _encode_status(self, state: str, *, beat: bool = False) -> AgentStatus:
-        agent, known = self._agent, self._agent.neighbours
-        without = known.temporarily_excluded() if known.absent else ()
-        hears = known.excluded_but_sending(agent.clock()) if without else ()
+        agent, neighbours = self._agent, self._agent.neighbours
+        without = neighbours.temporarily_excluded() if neighbours.absent else ()
+        hears = neighbours.excluded_but_sending(agent.clock()) if without else ()
         return AgentStatus(
             *(state, agent.incarnation, agent.epoch, self._digest, self._nonce, without, hears, beat),
             words=agent.protocol_instance.rounds_sent,

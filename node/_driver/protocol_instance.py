@@ -286,8 +286,8 @@ class ProtocolInstance:
                     if j in messages:
                         bodies[j] = messages[j].body
                 for j in self._direct_senders:
-                    if j in messages and (own := messages[j].told) is not None:
-                        direct[j] = own
+                    if j in messages and (direct_message := messages[j].told) is not None:
+                        direct[j] = direct_message
                 say = self._protocol.send(Heard(bodies, direct, gone))
             if not isinstance(say, Say):
                 require_say(say, self._protocol)
@@ -412,8 +412,8 @@ class ProtocolInstance:
             self._keep_replayed_measurements()
 
     def _keep_replayed_measurements(self) -> None:
-        if (measured := self.current_measurements) is not None:
-            self.replayed_measurements.append(measured)
+        if (measurements := self.current_measurements) is not None:
+            self.replayed_measurements.append(measurements)
 
 
 def _describe_suspicious_messages(error: Exception, received: Mapping[AgentId, Message]) -> list[str]:

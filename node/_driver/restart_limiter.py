@@ -18,12 +18,12 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.agent_config import AgentId
 
 # Each restart of the computation gets a higher number (epoch), which agents adopt from their neighbours. An
-# agent refuses an epoch that is more than FAR ahead of its own. Without this limit, a single message could
+# agent refuses an epoch that is more than this far ahead of its own. Without the limit, one message could
 # use up all epochs (``codec.COUNT_LIMIT``). With it, that takes 2^42 messages, or 70,000 years at the allowed
 # rate of restarts.
 #
 # An agent that restarts at epoch 0 can still catch up: even at ten restarts per second, an honest network
-# needs over a day to reach epoch FAR.
+# needs over a day to reach an epoch this high.
 MAX_EPOCH_JUMP = 1 << 20
 # A token bucket limits how often neighbours can restart this agent's computation: BURST times at once, then
 # once per EVERY seconds. A series of crashes would cause fewer than BURST restarts. If a restart is refused,
@@ -43,21 +43,21 @@ class RestartLimiter:
             originator's own neighbours name the originator.
     """
 
-    __slots__ = ("_every", "_left", "_since", "by")
+    __slots__ = ("_interval", "_refilled_at", "_tokens", "by")
 
     def __init__(self, now: float, pace: float = 1.0) -> None:
         self.by: Counter[AgentId] = Counter()
-        self._every = RESTART_INTERVAL * pace
-        self._left, self._since = float(MAX_RESTART_BURST), now
+        self._interval = RESTART_INTERVAL * pace
+        self._tokens, self._refilled_at = float(MAX_RESTART_BURST), now
 
     def admit_restart(self, src: AgentId, now: float) -> bool:
         """Return whether the rate limit lets the neighbour ``src`` restart this agent's computation now.
         If it does, count the restart.
         """
-        self._left = min(MAX_RESTART_BURST, self._left + (now - self._since) / self._every)
-        self._since = now
-        if self._left < 1.0:
+        self._tokens = min(MAX_RESTART_BURST, self._tokens + (now - self._refilled_at) / self._interval)
+        self._refilled_at = now
+        if self._tokens < 1.0:
             return False
-        self._left -= 1.0
+        self._tokens -= 1.0
         self.by[src] += 1
         return True

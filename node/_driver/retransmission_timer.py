@@ -3,7 +3,7 @@
 A working connection loses nothing, so a slow reply does not indicate loss, and retransmissions would only add
 load. An agent therefore waits indefinitely unless it has evidence of loss: its connection broke, a
 retransmission arrived before the original, or a neighbour reports more messages than have arrived. The agent
-is then *eager* for some rounds, and requests a message after waiting one typical round trip. Round trips are
+is then *eager* for some rounds: it requests a message after waiting one typical round trip. Round trips are
 measured, so retransmissions slow down on a busy machine.
 """
 
@@ -59,12 +59,21 @@ class RetransmissionTimer:
         answer: the typical round-trip time. An earlier retransmission would cross the reply.
     """
 
-    __slots__ = ("_answers", "_eager_rounds", "_jitter", "_pace", "_seed", "answer", "deadline", "pause")
+    __slots__ = (
+        "_eager_rounds",
+        "_jitter",
+        "_round_trips",
+        "_seed",
+        "_timeout_factor",
+        "answer",
+        "deadline",
+        "pause",
+    )
 
     def __init__(self, seed: str, pace: float = 1.0) -> None:
-        self._seed, self._pace = seed, pace
+        self._seed, self._timeout_factor = seed, pace
         self._jitter: random.Random | None = None  # created on demand, because it takes 2.5 kB
-        self._answers = DurationEstimate()
+        self._round_trips = DurationEstimate()
         self._eager_rounds = 0
         self.answer = self.pause = INITIAL_TIMEOUT * pace
         self.deadline = math.inf
@@ -112,16 +121,16 @@ class RetransmissionTimer:
             took: the round trip in seconds; nan if the request was sent more than once.
         """
         if not math.isnan(took):
-            self._answers.add_sample(took)
+            self._round_trips.add_sample(took)
             # The timeout is the mean round trip plus one deviation, not four as in TCP. An early
             # retransmission request is cheap, but a late one delays all agents.
-            self.answer = max(MIN_TIMEOUT, self._answers.mean + self._answers.deviation)
-        elif not self._answers.mean:
-            self.answer = min(BACKOFF_FACTOR * self.answer, TIMEOUT_CEILING * self._pace)
+            self.answer = max(MIN_TIMEOUT, self._round_trips.mean + self._round_trips.deviation)
+        elif not self._round_trips.mean:
+            self.answer = min(BACKOFF_FACTOR * self.answer, TIMEOUT_CEILING * self._timeout_factor)
 
     def back_off(self, now: float) -> None:
         """Increase the timeout after sending a retransmission request, and schedule the next request."""
-        self.pause = min(BACKOFF_FACTOR * self.pause, TIMEOUT_CEILING * self._pace)
+        self.pause = min(BACKOFF_FACTOR * self.pause, TIMEOUT_CEILING * self._timeout_factor)
         if self._jitter is None:
             self._jitter = random.Random(self._seed)
         self.deadline = now + self.pause * (1.0 + JITTER * self._jitter.uniform(-1.0, 1.0))

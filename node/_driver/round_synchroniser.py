@@ -215,7 +215,7 @@ class RoundSynchroniser(Synchroniser):
             return self._timer.reset_after_send(now)
         self._timer.back_off(now)
         for j in missing:
-            self._retransmit_to(j, now, asks=True)
+            self._retransmit_to(j, now, wants_answer=True)
 
     def handle_retransmit_request(self, newest: Message) -> None:
         """Answer a retransmission request for the current or the previous round.
@@ -232,9 +232,9 @@ class RoundSynchroniser(Synchroniser):
         if src in self._asked_at:
             self._timer.record_round_trip(self.agent.clock() - self._asked_at.pop(src))
 
-    def _retransmit_to(self, j: AgentId, now: float, *, asks: bool) -> None:
-        """Retransmit this agent's last two messages to neighbour ``j``. If ``asks`` is true, also request
-        that the neighbour retransmit its own.
+    def _retransmit_to(self, j: AgentId, now: float, *, wants_answer: bool) -> None:
+        """Retransmit this agent's last two messages to neighbour ``j``. If ``wants_answer`` is true, also
+        request that the neighbour retransmit its own.
         """
         agent = self.agent
         topic, payloads = agent.protocol_instance.retransmission_for(j)
@@ -243,10 +243,10 @@ class RoundSynchroniser(Synchroniser):
             return
         self._retransmitted_at[j] = now
         if payloads:
-            if asks:
+            if wants_answer:
                 self._asked_at[j] = math.nan if j in self._asked_at else now
             copies = 1 if is_large else self._timer.copies_to_send
-            agent.retransmit([(topic, codec.encode_retransmission(asks, payloads))] * copies)
+            agent.retransmit([(topic, codec.encode_retransmission(wants_answer, payloads))] * copies)
 
     def _answer_retransmit_request(self, j: AgentId) -> None:
         """Answer a neighbour's retransmission request, unless the messages were sent so recently that they
@@ -259,7 +259,7 @@ class RoundSynchroniser(Synchroniser):
         may_be_in_transit = now - max(self._sent_at, retransmitted_at) <= self._timer.answer
         is_first_request = retransmitted_at < self._sent_at
         if not may_be_in_transit or (self._timer.has_recent_loss and is_first_request):
-            self._retransmit_to(j, now, asks=False)
+            self._retransmit_to(j, now, wants_answer=False)
 
     def awaited_neighbours(self) -> Collection[AgentId]:
         """Return the neighbours whose message for this round is missing."""

@@ -87,9 +87,9 @@ def decode_status(payload: bytes) -> AgentStatus:
 
 
 def _decode_uncached(payload: bytes) -> AgentStatus:
-    said = codec.unpack(payload)
+    decoded = codec.unpack(payload)
     # Version 0.1.0 sends no message count (`words`), so default it to 0.
-    match {"words": 0, **said} if type(said) is dict else said:
+    match {"words": 0, **decoded} if type(decoded) is dict else decoded:
         case {
             # Check that the state is a string first. A malformed status could hold a NumPy array here, and
             # matching that against a string raises an error.
@@ -100,14 +100,16 @@ def _decode_uncached(payload: bytes) -> AgentStatus:
             "nonce": str(nonce),
             "without": tuple() as without,
             "hears": tuple() as hears,
-            "beat": bool(beat),
-            "words": words,
+            "beat": bool(is_heartbeat),
+            "words": sent_count,
         } if (
             # Require exactly int: True would pass isinstance and be forwarded as a bool.
-            all(type(n) is int and 0 <= n < codec.COUNT_LIMIT for n in (incarnation, epoch, words))
+            all(type(n) is int and 0 <= n < codec.COUNT_LIMIT for n in (incarnation, epoch, sent_count))
             and all(type(j) is str for j in (*without, *hears))
         ):
-            return AgentStatus(state, incarnation, epoch, digest, nonce, without, hears, beat, words)
+            return AgentStatus(
+                state, incarnation, epoch, digest, nonce, without, hears, is_heartbeat, sent_count
+            )
         case other:
             raise Malformed("status", f"not a status: {reprlib.repr(other)}")
 

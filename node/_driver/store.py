@@ -141,8 +141,12 @@ class DiskStore:
         Raises:
             StoreMismatch: if the files belong to another run, agent or format version.
         """
-        life = self._read_record_file("life")
-        incarnation = life[0] if life is not None and type(life[0]) is int else -1
+        incarnation_record = self._read_record_file("life")
+        incarnation = (
+            incarnation_record[0]
+            if incarnation_record is not None and type(incarnation_record[0]) is int
+            else -1
+        )
         saved = self._load_saved_state()
         if saved is not None:
             saved.log = self._read_log(saved)
@@ -162,9 +166,9 @@ class DiskStore:
         """Replace the stored state atomically: a crash leaves either the old state or the new one."""
         # The header of the message log names the snapshot that the log continues. If a crash leaves the old
         # log beside the new snapshot, the old log is therefore ignored.
-        where, words = (saved.epoch, saved.round), (saved.snapshot, saved.previous)
+        position, packed = (saved.epoch, saved.round), (saved.snapshot, saved.previous)
         self._write_snapshot_file(
-            (*where, *words, saved.telemetry, saved.newest, saved.absent, saved.sent, self._inputs)
+            (*position, *packed, saved.telemetry, saved.newest, saved.absent, saved.sent, self._inputs)
         )
         self._open_log(saved, fresh=True)
 
@@ -273,10 +277,10 @@ class DiskStore:
         path = self.directory / "log"
         if not fresh:
             # Remove a partly written last entry, which would make later entries unreadable.
-            entries, whole = _decode_intact_entries(path.read_bytes()) if path.exists() else ([], 0)
+            entries, intact_size = _decode_intact_entries(path.read_bytes()) if path.exists() else ([], 0)
             fresh = not entries or entries[0] != (_LOG_VERSION, saved.epoch, saved.round)
             if not fresh:
-                os.truncate(path, whole)
+                os.truncate(path, intact_size)
         flags = os.O_WRONLY | os.O_CREAT | os.O_APPEND | (os.O_TRUNC if fresh else 0)
         self._log = os.open(path, flags | O_BINARY, 0o600)
         if fresh:
@@ -303,9 +307,9 @@ def _decode_intact_entries(data: bytes) -> tuple[list[tuple[Any, ...]], int]:
     """Return the intact entries at the start of a file, and their total size in bytes."""
     entries, start = [], 0
     while start + _ENTRY_HEADER.size <= len(data):
-        length, check = _ENTRY_HEADER.unpack_from(data, start)
+        length, checksum = _ENTRY_HEADER.unpack_from(data, start)
         body = data[start + _ENTRY_HEADER.size : start + _ENTRY_HEADER.size + length]
-        if length > ENTRY_LIMIT or len(body) < length or zlib.crc32(body) != check:
+        if length > ENTRY_LIMIT or len(body) < length or zlib.crc32(body) != checksum:
             break
         try:
             content = codec.unpack(body, limit=ENTRY_LIMIT)

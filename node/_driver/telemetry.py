@@ -33,8 +33,8 @@ MAX_BUFFER_BYTES = 1 << 20
 # The maximum number of rows (each holds one round's measurements) per published batch. With 64 values per
 # row, a batch then takes a quarter of the message size limit.
 MAX_BATCH_ROWS = 512
-# The batch size (ROWS) and the buffer size (LIMIT) assume that an agent measures this many values per round.
-# If it measures k times as many, a batch holds only ROWS / k rounds, so that the batch still fits in a
+# MAX_BATCH_ROWS and MAX_BUFFER_BYTES assume that an agent measures this many values per round. If it measures
+# k times as many, a batch holds only MAX_BATCH_ROWS / k rounds, so that the batch still fits in a
 # message. The buffer then grows by the factor k, so that it holds the same number of rounds.
 _NOMINAL_COLUMNS = 64
 # The initial and maximum retransmission timeouts in seconds; the timeout doubles each time. The recorder
@@ -88,12 +88,12 @@ class TelemetryBuffer:
         self.latest: dict[str, float] = {}
         self.skipped = self.dropped = 0
         self._incarnation, self._every = incarnation, every
-        self._kept: list[_MeasurementBatch] = []  # a list, because even an empty deque takes 600 bytes
+        self._batches: list[_MeasurementBatch] = []  # a list, because even an empty deque takes 600 bytes
         self._bytes = 0
         # The factor by which batches shrink and the buffer grows when rounds have many measured values. It is
-        # the largest number of values measured in one round so far, divided by _COLUMNS and rounded up.
+        # the largest number of values measured in one round, divided by _NOMINAL_COLUMNS and rounded up.
         self._width = 1
-        self._again_at, self._pause = math.inf, RETRANSMIT_DELAY_RANGE[0]
+        self._retransmit_at, self._pause = math.inf, RETRANSMIT_DELAY_RANGE[0]
         self._columns: tuple[str, ...] = ()
         self._open_batch()
         self.begin_stream(0)
@@ -141,12 +141,12 @@ class TelemetryBuffer:
 
     def __len__(self) -> int:
         """Return the number of rounds whose measurements are waiting to be published."""
-        return len(self._rows) + sum(batch.count for batch in self._kept if not batch.sent)
+        return len(self._rows) + sum(batch.count for batch in self._batches if not batch.sent)
 
     @property
     def all_acknowledged(self) -> bool:
         """Whether the recorder has acknowledged all measurements."""
-        return not self._rows and not self._kept
+        return not self._rows and not self._batches
 
     def take_due_payloads(self, now: float, *, last: bool = False) -> list[bytes]:
         """Return the payloads to publish now: new batches and overdue retransmissions.
@@ -161,12 +161,12 @@ class TelemetryBuffer:
                 _MeasurementBatch(self._stream, self._next, 1, True, _encode_batch_body((), [], [], []))
             )
             self._next, self._ended = self._next + 1, True
-        if now >= self._again_at:
+        if now >= self._retransmit_at:
             self.mark_for_retransmission()
             self._pause = min(2.0 * self._pause, RETRANSMIT_DELAY_RANGE[1])
         payloads = []
         floors: dict[StreamId, int] = {}
-        for batch in self._kept:
+        for batch in self._batches:
             floor = floors.setdefault(batch.stream, batch.first)
             if not batch.sent:
                 batch.sent = True
@@ -175,14 +175,14 @@ class TelemetryBuffer:
                 # MessagePack array. The byte 0x9b starts an array of 11 values.
                 payloads.append(b"\x9b" + codec.pack(head)[1:] + batch.body[1:])
         if payloads:
-            self._again_at = now + self._pause
+            self._retransmit_at = now + self._pause
         return payloads
 
     def mark_for_retransmission(self) -> None:
         """Mark all unacknowledged batches for retransmission, after the agent or the recorder reconnects."""
-        for batch in self._kept:
+        for batch in self._batches:
             batch.sent = False
-        self._again_at = math.inf
+        self._retransmit_at = math.inf
 
     def drop_acknowledged(self, stream: StreamId, rows: int) -> None:
         """Drop the buffered measurements that the recorder has acknowledged. The acknowledgement covers the
@@ -190,19 +190,19 @@ class TelemetryBuffer:
         """
         if stream == self._stream:
             self._recorded = max(self._recorded, rows)
-        before = len(self._kept)
-        self._kept = [b for b in self._kept if b.stream != stream or b.first + b.count > rows]
-        if len(self._kept) < before:
-            self._bytes = sum(len(batch.body) for batch in self._kept)
+        before = len(self._batches)
+        self._batches = [b for b in self._batches if b.stream != stream or b.first + b.count > rows]
+        if len(self._batches) < before:
+            self._bytes = sum(len(batch.body) for batch in self._batches)
             self._pause = RETRANSMIT_DELAY_RANGE[0]
-        if not self._kept:
-            self._again_at = math.inf
+        if not self._batches:
+            self._retransmit_at = math.inf
 
     def discard(self) -> None:
         """Discard all buffered measurements. Used when there is no recorder."""
-        self._kept.clear()
+        self._batches.clear()
         self._open_batch()
-        self._bytes, self._again_at = 0, math.inf
+        self._bytes, self._retransmit_at = 0, math.inf
 
     # Crash recovery
 
@@ -211,11 +211,11 @@ class TelemetryBuffer:
         inverse.
         """
         self._close_batch()
-        kept = tuple((*b.stream, b.first, b.count, b.last, b.body) for b in self._kept)
-        return codec.pack((*self._stream, self._next, self._columns, kept))
+        batches = tuple((*b.stream, b.first, b.count, b.last, b.body) for b in self._batches)
+        return codec.pack((*self._stream, self._next, self._columns, batches))
 
     def restore(self, state: bytes | None, round_: int = 0) -> None:
-        """Restore the measurement buffer from the bytes that ``state()`` returned in the given round. If
+        """Restore the measurement buffer from the bytes that ``serialise`` returned in the given round. If
         ``state`` is None, start from the initial state.
 
         Raises:
@@ -225,16 +225,16 @@ class TelemetryBuffer:
             self._stream = (0, 0)
             return
         match codec.unpack(state, len(state)):
-            case (int(epoch), int(origin), int(following), tuple() as columns, tuple() as kept):
+            case (int(epoch), int(origin), int(next_row), tuple() as columns, tuple() as batches):
                 self._stream = (epoch, origin)
-                self._next = following
+                self._next = next_row
                 self._columns = columns
                 self._measured = round_ - 1 if round_ else None
                 self._widen(columns)
                 self._width = max(
-                    self._width, math.ceil(sum(len(batch[-1]) for batch in kept) / MAX_BUFFER_BYTES)
+                    self._width, math.ceil(sum(len(batch[-1]) for batch in batches) / MAX_BUFFER_BYTES)
                 )
-                for epoch, origin, first, count, last, body in kept:
+                for epoch, origin, first, count, last, body in batches:
                     self._buffer_batch(_MeasurementBatch((epoch, origin), first, count, last, body))
             case _:
                 raise Malformed("telemetry", "not the state of an agent's telemetry")
@@ -257,10 +257,10 @@ class TelemetryBuffer:
             self._open_batch()
 
     def _buffer_batch(self, batch: _MeasurementBatch) -> None:
-        self._kept.append(batch)
+        self._batches.append(batch)
         self._bytes += len(batch.body)
         while self._bytes > MAX_BUFFER_BYTES * self._width:
-            oldest = self._kept.pop(0)
+            oldest = self._batches.pop(0)
             self._bytes -= len(oldest.body)
             self.dropped += oldest.count
 

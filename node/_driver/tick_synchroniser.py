@@ -125,16 +125,16 @@ class TickSynchroniser(Synchroniser):
     def receive_message(self, message: Message) -> None:
         """Replace a neighbour's stored message if the new message is newer and valid."""
         agent, src = self.agent, message.src
-        known = self._newest.get(src)
-        if known is not None:
-            if message.incarnation > known.incarnation:
-                if message.since < known.round and not agent.rejoins:
+        previous = self._newest.get(src)
+        if previous is not None:
+            if message.incarnation > previous.incarnation:
+                if message.since < previous.round and not agent.rejoins:
                     # The neighbour restarted from an outdated state and would contradict its earlier
                     # messages, so start the computation over.
                     return agent.open_epoch() if agent.admit_restart_request(src) else None
-            elif message.round <= known.round:
+            elif message.round <= previous.round:
                 return agent.count_dropped_message(
-                    "duplicate" if message.round == known.round else "overtaken"
+                    "duplicate" if message.round == previous.round else "overtaken"
                 )
         if not self._is_valid_message(message):
             # An agent that needs every neighbour's message stalls if a neighbour keeps sending invalid ones,
@@ -165,8 +165,8 @@ class TickSynchroniser(Synchroniser):
             agent.retransmit([(topic, payload) for payload in payloads])
 
     def _is_valid_message(self, message: Message) -> bool:
-        heard = message.src in self.agent.hears
-        return self.agent.protocol_instance.accepts(message, heard=heard)
+        is_in_neighbour = message.src in self.agent.hears
+        return self.agent.protocol_instance.accepts(message, heard=is_in_neighbour)
 
     def advance(self) -> None:
         """Do nothing, since the protocol advances only at ticks."""
@@ -181,8 +181,8 @@ class TickSynchroniser(Synchroniser):
             return None
         gone, self._gone = self._gone, ()
         if agent.recovery_storage:
-            news = [self._newest[j].raw for j in sorted(self._unlogged)]
-            agent.recovery_storage.log_messages([codec.pack(gone), *news])
+            new_payloads = [self._newest[j].raw for j in sorted(self._unlogged)]
+            agent.recovery_storage.log_messages([codec.pack(gone), *new_payloads])
         self._unlogged = set()
         complete_step = partial(self._complete_step, gone)
         if agent.begin_step(self._newest, gone, complete_step):

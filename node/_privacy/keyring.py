@@ -63,11 +63,11 @@ def draw_keyrings(agents: Sequence[AgentId], settings: MaskSettings) -> dict[Age
     reach = count_partners_per_side(settings) + max(0, size - settings.get("min_participants", size))
     keyrings = {}
     for position, (agent, secret) in enumerate(zip(sorted(agents), secrets, strict=True)):
-        first, near = 0, public
+        first, nearby_keys = 0, public
         if 2 * reach + 1 < size:  # giving everybody all keys would take quadratic space
             first = (position - reach) % size
-            near = [public[(first + step) % size] for step in range(2 * reach + 1)]
+            nearby_keys = [public[(first + step) % size] for step in range(2 * reach + 1)]
         keyrings[agent] = Keyring(
-            secret=secret.to_hex(), agents=size, position=position, first=first, public=near
+            secret=secret.to_hex(), agents=size, position=position, first=first, public=nearby_keys
         )
     return keyrings

@@ -88,10 +88,10 @@ def check_public_keys(keys: Mapping[str, object]) -> dict[str, str]:
     # Several encodings can denote one key. Comparing the keys derived from them detects that too.
     probe, checked = SecretKey.generate(), {}
     owners: dict[bytes, str] = {}
-    for owner, given in keys.items():
-        if not isinstance(given, str):
+    for owner, key in keys.items():
+        if not isinstance(key, str):
             raise InvalidPublicKey(owner, "is not text in quotes")
-        public = checked[owner] = given.strip().lower()
+        public = checked[owner] = key.strip().lower()
         if len(public) != 64:
             raise InvalidPublicKey(owner, f"has {len(public)} characters")
         if not re.fullmatch("[0-9a-f]+", public):

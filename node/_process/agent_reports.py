@@ -72,9 +72,9 @@ def simulated_message_counts(part: AgentConfig, rounds: int, private: int) -> Me
             take one broadcast, plus an acknowledgement for each one-way incoming edge.
     """
     peers, listeners = {*part.hears, *part.heard_by}, set(part.heard_by)
-    public = bool(listeners) + sum(j not in listeners for j in part.hears)
+    messages_per_broadcast = bool(listeners) + sum(j not in listeners for j in part.hears)
     return {
-        "sent": private * len(peers) + (rounds - private) * public,
+        "sent": private * len(peers) + (rounds - private) * messages_per_broadcast,
         "received": rounds * len(peers),
         "heard_from": dict.fromkeys(sorted(peers), rounds),
     }
@@ -124,5 +124,8 @@ def plain_result_and_size(result: object) -> ReportedResult:
     """Return a protocol's result as plain data, together with the size of the agent's connected component.
     The size is the result's ``agents`` field, or None if it has no such field.
     """
-    told = None if result is None else to_plain_data(result)
-    return {"result": told, "component_size": told.get("agents") if isinstance(told, dict) else None}
+    plain_result = None if result is None else to_plain_data(result)
+    return {
+        "result": plain_result,
+        "component_size": plain_result.get("agents") if isinstance(plain_result, dict) else None,
+    }

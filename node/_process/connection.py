@@ -78,7 +78,7 @@ class ReconnectingConnection:
         self._on_message = on_message
         self._make_transport = make
         self._transport: Transport | None = None
-        self._asking: set[asyncio.Task[None]] = set()
+        self._resubscriptions: set[asyncio.Task[None]] = set()
         self._batched = True  # whether subscriptions are split into small packets
         self._sizes: dict[str, int] = {}  # topic -> the largest payload published on it, in bytes
         self._recent_losses = 0
@@ -178,8 +178,8 @@ class ReconnectingConnection:
     def request_retained_messages(self, topics: Sequence[str]) -> None:
         """Resubscribe in the background to get the topics' retained messages. Callers retry on failure."""
         task = asyncio.create_task(self._resubscribe(topics), name="ask")
-        self._asking.add(task)
-        task.add_done_callback(self._asking.discard)
+        self._resubscriptions.add(task)
+        task.add_done_callback(self._resubscriptions.discard)
 
     async def _resubscribe(self, topics: Sequence[str]) -> None:
         # Ignore the error, because the method ``keep`` detects a lost connection and reconnects.
@@ -188,9 +188,9 @@ class ReconnectingConnection:
 
     async def close(self) -> None:
         """Flush pending messages and disconnect cleanly."""
-        for task in list(self._asking):
+        for task in list(self._resubscriptions):
             task.cancel()
-        await asyncio.gather(*self._asking, return_exceptions=True)
+        await asyncio.gather(*self._resubscriptions, return_exceptions=True)
         if self._transport is not None:
             await self._transport.close()
             self._transport = None

@@ -78,18 +78,18 @@ async def _serve_runner(control: socket.socket) -> int:
         start = json.loads(line)
     names = [entry["part"]["agent"] for entry in start["agents"]]
     runner_gone = asyncio.create_task(runner_has_gone(), name="runner-gone")
-    playing: asyncio.Task[None] | None = None
+    running: asyncio.Task[None] | None = None
     host: Host | None = None
     try:
         host = Host(cast("StartMessage", start), send_to_runner)
         # On SIGTERM the agents announce their departure, so that neighbours do not wait for them.
         with contextlib.suppress(NotImplementedError):  # Windows has no such signal
             asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, host.remove_agents)
-        playing = asyncio.create_task(host.run_agents(), name="play")
-        await asyncio.wait({playing, runner_gone}, return_when=asyncio.FIRST_COMPLETED)
-        if not playing.done():
+        running = asyncio.create_task(host.run_agents(), name="play")
+        await asyncio.wait({running, runner_gone}, return_when=asyncio.FIRST_COMPLETED)
+        if not running.done():
             return 1
-        playing.result()
+        running.result()
         await send_last_message({"type": "bye"})
         return 0
     except Exception as error:
@@ -98,7 +98,7 @@ async def _serve_runner(control: socket.socket) -> int:
             await send_last_message(_describe_failure(error, names))
         return 1
     finally:
-        for task in (playing, runner_gone):
+        for task in (running, runner_gone):
             if task is not None and not task.done():
                 task.cancel()
                 await asyncio.gather(task, return_exceptions=True)

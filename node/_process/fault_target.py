@@ -81,31 +81,31 @@ class _FaultTarget:
         asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, self._handle_sigterm)
         reader, writer = await asyncio.open_connection(address.host, address.port, ssl=tls.context(address))
         writer.write(_encode_line(agent=self._start["agents"][0]["part"]["agent"]))
-        hearing = asyncio.create_task(self._read_orders(reader, writer), name="hearing")
+        reading = asyncio.create_task(self._read_orders(reader, writer), name="hearing")
         try:
-            ends: set[asyncio.Future[Any]] = {hearing, self._over}
+            ends: set[asyncio.Future[Any]] = {reading, self._over}
             await asyncio.wait(ends, return_when=asyncio.FIRST_COMPLETED)
-            if hearing.done():
-                hearing.result()
+            if reading.done():
+                reading.result()
             # No more faults will be injected, so resume the child if it is paused.
             self._signal_child(signal.SIGCONT)
             return await self._over
         finally:
-            hearing.cancel()
+            reading.cancel()
             writer.close()
 
     async def _read_orders(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         with contextlib.suppress(ConnectionError):  # treat a broken connection like a closed one
             while line := await reader.readline():
                 match json.loads(line):
-                    case {"start": list(forget)}:
-                        await self._start_child(forget, writer)
+                    case {"start": list(agents_to_erase)}:
+                        await self._start_child(agents_to_erase, writer)
                     case {"signal": int(number)}:
                         self._killed = self._killed or number == signal.SIGKILL
                         self._signal_child(number)
 
-    async def _start_child(self, forget: list[str], writer: asyncio.StreamWriter) -> None:
-        for agent in forget:
+    async def _start_child(self, agents_to_erase: list[str], writer: asyncio.StreamWriter) -> None:
+        for agent in agents_to_erase:
             if (store := self._start["stores"].get(agent)) is not None:
                 await asyncio.to_thread(shutil.rmtree, store, ignore_errors=True)
         self._killed = False

@@ -96,7 +96,7 @@ class Host:
     """
 
     def __init__(self, start: StartMessage, tell: Callable[[dict[str, object]], None]) -> None:
-        self._tell = tell
+        self._send_to_runner = tell
         self.released = bool(start.get("released"))
         self.recorded = bool(start.get("recorded"))
         self._failure: asyncio.Future[None] = asyncio.get_running_loop().create_future()
@@ -105,7 +105,7 @@ class Host:
             self._recorder_started.set()
         self._start = start
         extend_import_path(start.get("import_path", ()))
-        self._gate = ConnectionAttemptLimiter(MAX_CONCURRENT_CONNECTS)
+        self._attempt_limiter = ConnectionAttemptLimiter(MAX_CONCURRENT_CONNECTS)
         self._connections: list[tuple[ReconnectingConnection, Dispatcher, list[HostedDriver]]] = []
         # This field maps each agent to the last attempt at the computation (epoch) whose result was sent to
         # the runner. It prevents sending a result twice.
@@ -114,17 +114,19 @@ class Host:
         self._activity = asyncio.Event()  # set if a message arrived since the last timer pass
         self.outlets: dict[str, tuple[HostedDriver, ReconnectingConnection]] = {}
         shared = start["shared"]
-        parts = [(AgentConfig.from_dict(entry["part"]), entry.get("access")) for entry in start["agents"]]
-        rules = parts[0][0].contract  # Share one copy of the common rules among possibly thousands of agents.
-        parts = [(replace(p, contract=rules) if p.contract == rules else p, own) for p, own in parts]
-        self._shared_state = _watch_shared_state([part for part, _ in parts])
-        self.clock = RunClock(start, parts[0][0].voice)
-        self._crowd = max(1 if "party" in start else len(parts), start.get("crowd", 0))
+        entries = [(AgentConfig.from_dict(entry["part"]), entry.get("access")) for entry in start["agents"]]
+        rules = entries[0][
+            0
+        ].contract  # Share one copy of the common rules among possibly thousands of agents.
+        entries = [(replace(p, contract=rules) if p.contract == rules else p, login) for p, login in entries]
+        self._shared_state = _watch_shared_state([config for config, _ in entries])
+        self.clock = RunClock(start, entries[0][0].voice)
+        self._agents_in_process = max(1 if "party" in start else len(entries), start.get("crowd", 0))
         if shared is not None:
-            self._prepare_connection(shared, [part for part, _ in parts])
+            self._prepare_connection(shared, [config for config, _ in entries])
         else:
-            for part, access in parts:
-                self._prepare_connection(cast("BrokerLogin", access), [part])
+            for config, login in entries:
+                self._prepare_connection(cast("BrokerLogin", login), [config])
         self.set_blocked_links(start.get("cut", ()))
         self._hosted_connections = [
             (hosted, connection) for connection, _, sharing in self._connections for hosted in sharing
@@ -132,10 +134,10 @@ class Host:
         self._hosted = [hosted for hosted, _ in self._hosted_connections]
         del start["agents"][1:]  # free the raw configurations, which take as much memory as the agents
 
-    def _prepare_connection(self, access: BrokerLogin, parts: list[AgentConfig]) -> None:
+    def _prepare_connection(self, login: BrokerLogin, configs: list[AgentConfig]) -> None:
         """Prepare one connection for these agents."""
         broker, run = self._start["broker"], self._start["run"]
-        address = Address.at(broker, access["user"], access["password"])
+        address = Address.at(broker, login["user"], login["password"])
 
         def deliver(topic: str, payload: bytes) -> None:
             if self._failure.done():
@@ -152,58 +154,60 @@ class Host:
                 failed.__cause__ = error
                 self._fail(failed)
 
-        connection = ReconnectingConnection(self._start["client"], address, access["client_id"], deliver)
-        wire = wire_format_of(parts[0])
+        connection = ReconnectingConnection(self._start["client"], address, login["client_id"], deliver)
+        wire = wire_format_of(configs[0])
         connection.workload = Workload(wire.size_limit_mib, self._start.get("step_timeout"))
         # Send all subscriptions to the embedded broker in a single SUBSCRIBE packet. For each such packet,
         # nats-server does work that grows with the number of the client's subscriptions.
         connection._batched = not self._start.get("embedded")
         sharing: list[HostedDriver]
-        if (together := self._start.get("party")) is not None:
-            sharing = [self._create_host_group(together, parts, connection)]
-        elif has_async_agents(parts[0].rules):
+        if (group_settings := self._start.get("party")) is not None:
+            sharing = [self._create_host_group(group_settings, configs, connection)]
+        elif has_async_agents(configs[0].rules):
             from vicinal.node._process.async_agents.hosted_agent import HostedAsyncAgent
 
             sharing = [
-                HostedAsyncAgent(part, self._start, self.clock, connection.publish, self._fail, self._warn)
-                for part in parts
+                HostedAsyncAgent(config, self._start, self.clock, connection.publish, self._fail, self._warn)
+                for config in configs
             ]
         else:
             protocol = _import_protocol(self._start["protocol"])
-            sharing = [SingleAgent(self._create_driver(part, protocol, connection)) for part in parts]
+            sharing = [SingleAgent(self._create_driver(config, protocol, connection)) for config in configs]
         self.outlets.update((i, (hosted, connection)) for hosted in sharing for i in hosted.agents)
         # An MQTT connection has only one last will, which can announce the failure of only one network node.
         # Set none if several nodes share the connection.
         if len(sharing) == 1:
             driver = sharing[0].driver
             connection.will = Will(topics.status(run, driver.id), driver.last_will())
-        dispatcher = Dispatcher(parts[0].voice, [hosted.driver for hosted in sharing], wire)
+        dispatcher = Dispatcher(configs[0].voice, [hosted.driver for hosted in sharing], wire)
         self._connections.append((connection, dispatcher, sharing))
 
     def _create_host_group(
-        self, together: HostGroupSettings, parts: list[AgentConfig], connection: ReconnectingConnection
+        self, settings: HostGroupSettings, configs: list[AgentConfig], connection: ReconnectingConnection
     ) -> HostGroup:
         """Create a group that steps all agents of this process together and communicates as a single network
         node.
         """
-        members = {part.agent: part for part in sorted(parts, key=lambda part: part.agent)}
-        make = partial(import_object(together["block"]), protocol=_import_protocol(self._start["protocol"]))
-        hosted = HostGroup(members, together["host"], together["homes"], together["hosts"], make)
+        members = {config.agent: config for config in sorted(configs, key=lambda config: config.agent)}
+        block_factory = partial(
+            import_object(settings["block"]), protocol=_import_protocol(self._start["protocol"])
+        )
+        hosted = HostGroup(members, settings["host"], settings["homes"], settings["hosts"], block_factory)
         hosted.driver = self._create_driver(hosted.seat, hosted.create_protocol, connection)
         return hosted
 
     def _create_driver(
-        self, part: AgentConfig, protocol: ProtocolFactory, connection: ReconnectingConnection
+        self, config: AgentConfig, protocol: ProtocolFactory, connection: ReconnectingConnection
     ) -> AgentDriver:
         """Create the driver that runs an agent's protocol, restoring the agent's saved state if
         there is any.
         """
-        directory = self._start.get("stores", {}).get(part.agent)
+        directory = self._start.get("stores", {}).get(config.agent)
         store = None
         if directory is not None:
-            store = open_store(part, Path(directory), sync=self._start["sync"])
+            store = open_store(config, Path(directory), sync=self._start["sync"])
         return AgentDriver(
-            part,
+            config,
             protocol,
             connection.publish,
             time.monotonic,
@@ -212,7 +216,7 @@ class Host:
             # the wall clock supplies one.
             incarnation_if_state_lost=time.time_ns() if self._start.get("life", 0) else 0,
             store=store,
-            agents_in_process=self._crowd,
+            agents_in_process=self._agents_in_process,
             ask=connection.request_retained_messages,
         )
 
@@ -226,18 +230,22 @@ class Host:
             asyncio.create_task(self._run_timer_loop(), name="heartbeat"),
             asyncio.create_task(self._wait_for_departures(), name="leaving"),
         ]
-        if free := [hosted.driver for hosted in self._hosted if hosted.driver.is_asynchronous]:
-            tasks.append(asyncio.create_task(tick_agents_forever(free, time.monotonic), name="ticks"))
+        if asynchronous_drivers := [
+            hosted.driver for hosted in self._hosted if hosted.driver.is_asynchronous
+        ]:
+            tasks.append(
+                asyncio.create_task(tick_agents_forever(asynchronous_drivers, time.monotonic), name="ticks")
+            )
         for connection, dispatcher, sharing in self._connections:
-            joined = partial(_notify_reconnection, sharing)
+            on_open = partial(_notify_reconnection, sharing)
             patient = self._start.get("patient", False)
-            unstable = partial(self._warn_unstable, sharing[0].driver.id)
+            on_unstable = partial(self._warn_unstable, sharing[0].driver.id)
             keeping = connection.keep(
                 dispatcher.subscribed_topics(),
-                joined,
+                on_open,
                 patient=patient,
-                gate=self._gate,
-                on_unstable=unstable,
+                gate=self._attempt_limiter,
+                on_unstable=on_unstable,
             )
             tasks.append(asyncio.create_task(keeping, name=f"connection-{sharing[0].driver.id}"))
         if self._start.get("external"):
@@ -268,7 +276,7 @@ class Host:
                 await connection.close()
 
     def _warn(self, kind: str, text: str) -> None:
-        self._tell({"type": "warning", "kind": kind, "text": text})
+        self._send_to_runner({"type": "warning", "kind": kind, "text": text})
 
     def _warn_unstable(self, agent: str, text: str) -> None:
         # Do not warn if the run injects faults, because those break connections on purpose.
@@ -292,7 +300,7 @@ class Host:
                 self._report_results(hosted)  # report any result before leaving
                 driver.leave_permanently()
                 for i in hosted.agents:
-                    self._tell({"type": "left", "agent": i, **hosted.message_counters(i)})
+                    self._send_to_runner({"type": "left", "agent": i, **hosted.message_counters(i)})
         if all(hosted.driver.has_quit for hosted in self._hosted):
             self._leaving.set()
 
@@ -301,25 +309,25 @@ class Host:
         computation.
         """
         driver = hosted.driver
-        there = driver.state in (LINGERING, GONE) and not driver.has_quit
-        if there and self._reported.get(driver.id) != driver.epoch:
+        has_result = driver.state in (LINGERING, GONE) and not driver.has_quit
+        if has_result and self._reported.get(driver.id) != driver.epoch:
             self._reported[driver.id] = driver.epoch
             for i in hosted.agents:
-                self._tell({"type": "result", **hosted.final_report(i)})
+                self._send_to_runner({"type": "result", **hosted.final_report(i)})
 
     def set_blocked_links(self, links: Iterable[Sequence[str]]) -> None:
         """Block incoming messages on these links (pairs of agents), and unblock all other links."""
-        severed = {(i, j) for i, j in links}
+        blocked = {(i, j) for i, j in links}
         for _, dispatcher, sharing in self._connections:
             dispatcher.set_blocked_links(
-                {link for hosted in sharing for link in hosted.to_node_links(severed)}
+                {link for hosted in sharing for link in hosted.to_node_links(blocked)}
             )
         # Agents in one process need no heartbeats from each other unless link faults are injected.
         drivers = [hosted.driver for _, _, sharing in self._connections for hosted in sharing]
-        safe = not severed and not self._start.get("lossy")
-        mates = frozenset(driver.id for driver in drivers) if safe else frozenset()
+        safe = not blocked and not self._start.get("lossy")
+        local_agents = frozenset(driver.id for driver in drivers) if safe else frozenset()
         for driver in drivers:
-            driver.trust_local_agents(mates)
+            driver.trust_local_agents(local_agents)
 
     def allow_exit(self) -> None:
         """Allow the process to exit, because every agent of the run has a result."""
@@ -335,17 +343,17 @@ class Host:
         """
         self._recorder_started.set()
         self._activity.set()
-        telemetry = {i: own for hosted in self._hosted for i, own in hosted.telemetry.items()}
+        telemetry = {i: buffer for hosted in self._hosted for i, buffer in hosted.telemetry.items()}
         if message["type"] == "recorded":
             for name, epoch, origin, rows in message["marks"]:
                 telemetry[name].drop_acknowledged((epoch, origin), rows)
         elif message["state"] == "listening":
-            for own in telemetry.values():
-                own.mark_for_retransmission()
+            for buffer in telemetry.values():
+                buffer.mark_for_retransmission()
         else:
             self.recorded = False
-            for own in telemetry.values():
-                own.discard()
+            for buffer in telemetry.values():
+                buffer.discard()
 
     def _fail(self, error: AgentError) -> None:
         if not self._failure.done():
@@ -365,8 +373,8 @@ class Host:
         """
         drivers = [hosted.driver for hosted in self._hosted]
         always_active = any(driver.is_asynchronous for driver in drivers)
-        pacer = TimerPacer(drivers, self._crowd, self._activity)
-        progress = ProgressReporter(self._hosted, self._tell)
+        pacer = TimerPacer(drivers, self._agents_in_process, self._activity)
+        progress = ProgressReporter(self._hosted, self._send_to_runner)
         next_telemetry = 0.0
         ending_since: float | None = None
         while True:
@@ -404,12 +412,12 @@ class Host:
             if not self.recorded:
                 for telemetry in hosted.telemetry.values():
                     telemetry.discard()
-            elif flush or any(len(own) >= TELEMETRY_ROWS for own in hosted.telemetry.values()):
+            elif flush or any(len(buffer) >= TELEMETRY_ROWS for buffer in hosted.telemetry.values()):
                 _publish_due_telemetry(hosted, connection, now, last=last)
             self._report_results(hosted)
 
     def _is_telemetry_acknowledged(self) -> bool:
-        return all(own.all_acknowledged for hosted in self._hosted for own in hosted.telemetry.values())
+        return all(buffer.all_acknowledged for hosted in self._hosted for buffer in hosted.telemetry.values())
 
 
 def _watch_shared_state(configs: Sequence[AgentConfig]) -> SharedStateWatch | None:
@@ -445,7 +453,7 @@ def _import_protocol(name: str) -> ProtocolFactory:
         ValueError: if it cannot be imported.
     """
     try:
-        found: ProtocolFactory = import_object(name)
+        protocol: ProtocolFactory = import_object(name)
     except ValueError as error:
         raise ValueError(f"protocol {error}") from error
-    return add_resume_parameter(found)
+    return add_resume_parameter(protocol)

@@ -136,18 +136,18 @@ class HostGroup:
         self.seat = build_host_config(host, members, homes)
         self.telemetry: dict[AgentId, TelemetryBuffer] = {}
         self._members = members
-        self._homes = homes
+        self._host_of = homes
         self._hosts = hosts
-        self._make = make
+        self._block_factory = make
         self._first = next(iter(members))
-        self._abroad = {
-            i: near
-            for i, part in members.items()
-            if (near := [j for j in sorted({*part.hears, *part.heard_by}) if j not in members])
+        self._remote_neighbours = {
+            i: remote
+            for i, config in members.items()
+            if (remote := [j for j in sorted({*config.hears, *config.heard_by}) if j not in members])
         }
         self._epoch = -1
         self._kind = ""
-        self._private: Counter[AgentId] = Counter()
+        self._direct_rounds: Counter[AgentId] = Counter()
 
     @property
     def agents(self) -> Sequence[AgentId]:
@@ -162,55 +162,55 @@ class HostGroup:
         # The stopping rule needs an upper bound on the number of hops between any two processes. Use the
         # number of processes minus one. This bound remains valid if some processes fail.
         stopping = counters(self._hosts - 1)
-        return run_host_group(own, self._members, self._homes, self._make, observe, stopping)
+        return run_host_group(own, self._members, self._host_of, self._block_factory, observe, stopping)
 
     def to_node_links(self, agents: Set[tuple[AgentId, AgentId]]) -> Set[tuple[AgentId, AgentId]]:
         """Given the links between agents that are cut (blocked), return the links to cut between their
         processes. A cut between two agents of this process disconnects it from all other processes.
         """
-        own = {**self._homes, **dict.fromkeys(self._members, self.seat.agent)}
-        cut = {(own.get(i, ""), own.get(j, "")) for i, j in agents}
+        host_of = {**self._host_of, **dict.fromkeys(self._members, self.seat.agent)}
+        cut = {(host_of.get(i, ""), host_of.get(j, "")) for i, j in agents}
         if (self.seat.agent, self.seat.agent) in cut:
-            cut |= {(self.seat.agent, host) for host in self._homes.values()}
+            cut |= {(self.seat.agent, host) for host in self._host_of.values()}
         return cut
 
-    def _record_round(self, epoch: int, round_: int, spoken: BlockMessages) -> None:
+    def _record_round(self, epoch: int, round_: int, messages: BlockMessages) -> None:
         if epoch != self._epoch:
             self._begin_epoch(epoch)
-        self._kind = spoken.kind
-        if spoken.private:
-            self._private.update(spoken.private)
+        self._kind = messages.kind
+        if messages.private:
+            self._direct_rounds.update(messages.private)
         for i, telemetry in self.telemetry.items():
-            if i in spoken.says and (record := spoken.says[i].record) is not None:
+            if i in messages.says and (record := messages.says[i].record) is not None:
                 telemetry.add_round(max(round_ - 1, 0), record)
 
     def _begin_epoch(self, epoch: int) -> None:
         self._epoch = epoch
-        self._private.clear()
+        self._direct_rounds.clear()
         if not self.telemetry:
-            life = self.driver.incarnation
+            incarnation = self.driver.incarnation
             self.telemetry.update(
-                (i, TelemetryBuffer(part.run, i, life, part.record_every))
-                for i, part in self._members.items()
-                if part.record_every
+                (i, TelemetryBuffer(config.run, i, incarnation, config.record_every))
+                for i, config in self._members.items()
+                if config.record_every
             )
         for telemetry in self.telemetry.values():
             telemetry.begin_stream(epoch)
 
     def progress_report(self, agent: AgentId) -> ProgressReport:
         """Return one agent's progress. Its state and round are those of the whole group."""
-        driver, abroad = self.driver, self._abroad.get(agent, ())
+        driver, remote = self.driver, self._remote_neighbours.get(agent, ())
         suspects = driver.suspected_neighbours()
-        awaited = driver.waiting_for() if abroad else ()
+        awaited = driver.waiting_for() if remote else ()
         return {
             "state": driver.state,
             "round": driver.round,
             "kind": self._kind,
             "free": False,
             "record": self.telemetry[agent].latest if agent in self.telemetry else {},
-            "waiting_for": [j for j in abroad if self._homes[j] in awaited][:5],
+            "waiting_for": [j for j in remote if self._host_of[j] in awaited][:5],
             "stalled_by": driver.protocol_instance.rejections.stall,
-            "suspects": {j: suspects[home] for j in abroad if (home := self._homes[j]) in suspects},
+            "suspects": {j: suspects[host] for j in remote if (host := self._host_of[j]) in suspects},
             "absent": self._absent_neighbours(agent),
             "not_durable": None,
             "epoch": driver.epoch,
@@ -222,25 +222,28 @@ class HostGroup:
         retransmissions and dropped messages are attributed to the agent with the smallest id.
         """
         rounds = self._ended.rounds.get(agent, 0) if self._ended else self.driver.round
-        own = agent_counters(self.driver)
+        host_counters = agent_counters(self.driver)
         if agent != self._first:
-            own.update(
+            host_counters.update(
                 {"sent_bytes": 0, "received_bytes": 0, "resent": 0, "rejected": {}, "restarted_by": {}}
             )
-        return {**own, **simulated_message_counts(self._members[agent], rounds, self._private[agent])}
+        return {
+            **host_counters,
+            **simulated_message_counts(self._members[agent], rounds, self._direct_rounds[agent]),
+        }
 
     def final_report(self, agent: AgentId) -> FinalReport:
         """Return a finished agent's result, active neighbours and message counters."""
-        ended, driver = self._ended, self.driver
+        result, driver = self._ended, self.driver
         absent = self._absent_neighbours(agent)
-        part = self._members[agent]
+        config = self._members[agent]
         return {
             "agent": agent,
-            **plain_result_and_size(ended.results.get(agent) if ended else None),
-            "stranded": ended.stranded.get(agent) if ended else driver.protocol_instance.stranded,
-            "rounds": ended.rounds[agent] if ended else driver.round + 1,
+            **plain_result_and_size(result.results.get(agent) if result else None),
+            "stranded": result.stranded.get(agent) if result else driver.protocol_instance.stranded,
+            "rounds": result.rounds[agent] if result else driver.round + 1,
             "epoch": driver.epoch,
-            "neighbours": tuple(j for j in sorted({*part.hears, *part.heard_by}) if j not in absent),
+            "neighbours": tuple(j for j in sorted({*config.hears, *config.heard_by}) if j not in absent),
             "absent": absent,
             "replayed": 0,
             "not_durable": None,
@@ -253,5 +256,9 @@ class HostGroup:
         return result
 
     def _absent_neighbours(self, agent: AgentId) -> dict[AgentId, str]:
-        gone = self.driver.neighbours.absent
-        return {j: gone[home] for j in self._abroad.get(agent, ()) if (home := self._homes[j]) in gone}
+        absent_hosts = self.driver.neighbours.absent
+        return {
+            j: absent_hosts[host]
+            for j in self._remote_neighbours.get(agent, ())
+            if (host := self._host_of[j]) in absent_hosts
+        }

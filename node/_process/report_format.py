@@ -80,8 +80,10 @@ def decode_report(payload: bytes, agent: str) -> tuple[str, dict[str, Any]]:
         Malformed: for any invalid payload; with kind ``report`` if it decodes but is not a report.
     """
     match codec.unpack(payload):
-        case (int(2), str(what), {**content}) if _finite(content) and _is_valid_report(what, content, agent):
-            return what, {str(name): value for name, value in content.items()}
+        case (int(2), str(report_type), {**content}) if _finite(content) and _is_valid_report(
+            report_type, content, agent
+        ):
+            return report_type, {str(name): value for name, value in content.items()}
     raise Malformed("report", f"{agent}: not a report of version {VERSION}")
 
 
@@ -92,12 +94,12 @@ def _finite(content: Mapping[object, object]) -> bool:
         return False
 
 
-def _is_valid_report(what: str, content: Mapping[Any, Any], agent: str) -> bool:
-    if what == RESULT:
+def _is_valid_report(report_type: str, content: Mapping[Any, Any], agent: str) -> bool:
+    if report_type == RESULT:
         return _is_valid_result(content) and content["agent"] == agent
-    if what == PROGRESS:
+    if report_type == PROGRESS:
         return _is_valid_progress(content)
-    return what == FAILED and type(content.get("error")) is str
+    return report_type == FAILED and type(content.get("error")) is str
 
 
 def _is_valid_result(content: Mapping[Any, Any]) -> bool:

@@ -63,13 +63,13 @@ class MessageSizeMonitor:
         histories = [deque[int](maxlen=CHECKS_UNTIL_STALLED + 1) for _ in connections]
         while True:
             await asyncio.sleep(CHECK_INTERVAL)
-            for (connection, players), rounds in zip(connections, histories, strict=True):
-                rounds.append(min(p.driver.round for p in players))
+            for (connection, hosted_drivers), rounds in zip(connections, histories, strict=True):
+                rounds.append(min(hosted.driver.round for hosted in hosted_drivers))
                 stalled = rounds.count(rounds[-1]) > CHECKS_UNTIL_STALLED
                 # Always check asynchronous agents. They advance even if no message arrives, so they never
                 # appear stalled.
-                if stalled or connection._unstable or players[0].driver.is_asynchronous:
-                    finished = all(p.driver.state in (LINGERING, GONE) for p in players)
+                if stalled or connection._unstable or hosted_drivers[0].driver.is_asynchronous:
+                    finished = all(hosted.driver.state in (LINGERING, GONE) for hosted in hosted_drivers)
                     await self._check(connection, finished=finished)
 
     async def _check(self, connection: ReconnectingConnection, *, finished: bool) -> None:

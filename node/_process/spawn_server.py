@@ -99,7 +99,7 @@ def _run_server(order: dict[str, Any], grace_seconds: float) -> int:
 
 def _run_host(order: dict[str, Any], import_modules: Callable[[Sequence[str]], None]) -> int:
     signal.signal(signal.SIGINT, signal.SIG_IGN)
-    # Connect before the slow imports, so that a fault can already strike this process.
+    # Connect before the slow imports, so that a fault can already be injected into this process.
     control = connect_to_runner(order["ticket"])
     gc.disable()  # imports leave hardly any garbage
     from vicinal.node._process import control_socket

@@ -132,9 +132,9 @@ def read_start_message(path: Path) -> StartMessage:
     except ValueError as error:
         raise InvalidStartFile(f"part file {path}: not JSON: {error}") from None
     if not isinstance(start, dict) or (missing := _START_MESSAGE_KEYS - set(start)):
-        found = f"missing keys {sorted(missing)}" if isinstance(start, dict) else "not an object"
+        problem = f"missing keys {sorted(missing)}" if isinstance(start, dict) else "not an object"
         raise InvalidStartFile(
-            f"part file {path}: {found}; expected a start message, as `vicinal compose` writes it"
+            f"part file {path}: {problem}; expected a start message, as `vicinal compose` writes it"
         )
     return cast("StartMessage", start)
 
@@ -160,7 +160,7 @@ class StandaloneHost:
         self._stay = stay
         self._quiet = quiet
         self._results: dict[str, bytes] = {}
-        self._news = asyncio.Event()
+        self._new_result = asyncio.Event()
         self._stopped = asyncio.Event()
 
     async def run_agents(self) -> int:
@@ -182,7 +182,7 @@ class StandaloneHost:
             raise InvalidStartFile(f"start message: {type(error).__name__}: {error}") from None
         if self._alive is not None:
             _touch(self._alive)
-        playing = asyncio.create_task(self._host.run_agents(), name="play")
+        running = asyncio.create_task(self._host.run_agents(), name="play")
         stopped = asyncio.create_task(self._stopped.wait(), name="stopped")
         others = [stopped, asyncio.create_task(self._publish_reports(), name="report")]
         if self._alive is not None:
@@ -190,8 +190,8 @@ class StandaloneHost:
         if self._cuts is not None:
             others.append(asyncio.create_task(self._poll_blocked_links(self._cuts), name="cuts"))
         try:
-            await asyncio.wait({playing, *others}, return_when=asyncio.FIRST_COMPLETED)
-            for task in (playing, *others):
+            await asyncio.wait({running, *others}, return_when=asyncio.FIRST_COMPLETED)
+            for task in (running, *others):
                 if task.done():
                     task.result()
         except BrokerError:
@@ -202,9 +202,9 @@ class StandaloneHost:
             await self._publish_failure(error)
             raise
         finally:
-            for task in (playing, *others):
+            for task in (running, *others):
                 task.cancel()
-            await asyncio.gather(playing, *others, return_exceptions=True)
+            await asyncio.gather(running, *others, return_exceptions=True)
         missing = [agent for agent in self._host.outlets if agent not in self._results]
         if missing:
             return _print_error(f"ended by a signal before {', '.join(missing[:5])} had a result", 1)
@@ -219,13 +219,13 @@ class StandaloneHost:
         if message["type"] != "result":
             return
         agent = message["agent"]
-        player, connection = self._host.outlets[agent]
+        hosted, connection = self._host.outlets[agent]
         # End the telemetry stream now, so that the recorder need not wait for this process to exit.
-        if (telemetry := player.telemetry.get(agent)) is not None:
+        if (telemetry := hosted.telemetry.get(agent)) is not None:
             for batch in telemetry.take_due_payloads(time.monotonic(), last=True):
                 connection.publish(telemetry.topic, batch)
         self._results[agent] = report_format.encode_report(report_format.RESULT, message)
-        self._news.set()
+        self._new_result.set()
         if not self._quiet:
             sys.stdout.write(json.dumps(message) + "\n")
             sys.stdout.flush()
@@ -246,41 +246,43 @@ class StandaloneHost:
         published, allow the process to exit, unless ``--stay`` was given.
         """
         run = self._start["run"]
-        said = set[str]()
+        published = set[str]()
         due = 0.0
-        repeat = min(SLOW_REPORT_INTERVAL, REPORT_INTERVAL * timeout_stretch_factor(len(self._host.outlets)))
+        interval = min(
+            SLOW_REPORT_INTERVAL, REPORT_INTERVAL * timeout_stretch_factor(len(self._host.outlets))
+        )
         while True:
-            self._news.clear()
-            if again := time.monotonic() >= due:
-                due = time.monotonic() + repeat
-            for agent, (player, connection) in self._host.outlets.items():
+            self._new_result.clear()
+            if is_due := time.monotonic() >= due:
+                due = time.monotonic() + interval
+            for agent, (hosted, connection) in self._host.outlets.items():
                 result, topic = self._results.get(agent), topics.report(run, agent)
                 if not connection.is_open:
                     continue
-                if result is not None and (again or agent not in said):
+                if result is not None and (is_due or agent not in published):
                     connection.publish(topic, result, retain=not self._start.get("watched"))
-                    said.add(agent)
-                elif result is None and again:
+                    published.add(agent)
+                elif result is None and is_due:
                     connection.publish(
                         topic,
-                        report_format.encode_report(report_format.PROGRESS, player.progress_report(agent)),
+                        report_format.encode_report(report_format.PROGRESS, hosted.progress_report(agent)),
                     )
-            if not self._stay and len(said) == len(self._host.outlets):
+            if not self._stay and len(published) == len(self._host.outlets):
                 # Do not wait for telemetry acknowledgements, since the recorder has no permission to publish
                 # them.
                 self._host.recorded = False
                 self._host.allow_exit()
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(due - time.monotonic()):
-                    await self._news.wait()
+                    await self._new_result.wait()
 
     async def _publish_failure(self, error: Exception) -> None:
         """Publish a failure report over a new connection, since the agents' connections are closed."""
         first = self._start["agents"][0]
-        access, name = self._start["shared"] or first["access"], first["part"]["agent"]
-        address = Address.at(self._start["broker"], access["user"], access["password"])
+        login, name = self._start["shared"] or first["access"], first["part"]["agent"]
+        address = Address.at(self._start["broker"], login["user"], login["password"])
         transport = make_transport(
-            self._start["client"], address, access["client_id"], lambda topic, payload: None
+            self._start["client"], address, login["client_id"], lambda topic, payload: None
         )
         try:
             await transport.open()

@@ -17,12 +17,14 @@ if TYPE_CHECKING:
     from vicinal.node.protocol import AgentConfig
 
 
-def open_store(part: AgentConfig, directory: Path, *, sync: bool) -> DiskStore:
+def open_store(config: AgentConfig, directory: Path, *, sync: bool) -> DiskStore:
     """Return the on-disk crash-recovery storage for the agent with this configuration."""
-    digest = hashlib.sha256(json.dumps([part.utility, part.hears, part.heard_by], sort_keys=True).encode())
-    if isinstance(part.utility, dict) and part.utility.get("family") == "custom":
-        digest.update(_read_module_source(part.utility.get("class", "")))
-    identity = f"{part.run}/{part.agent}/{part.digest()}"
+    digest = hashlib.sha256(
+        json.dumps([config.utility, config.hears, config.heard_by], sort_keys=True).encode()
+    )
+    if isinstance(config.utility, dict) and config.utility.get("family") == "custom":
+        digest.update(_read_module_source(config.utility.get("class", "")))
+    identity = f"{config.run}/{config.agent}/{config.digest()}"
     return DiskStore(directory, identity, sync=sync, inputs=digest.hexdigest())
 
 

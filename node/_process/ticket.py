@@ -40,8 +40,8 @@ def connect_to_runner(ticket: Ticket) -> socket.socket:
         control.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         control.sendall(GREETING.pack(bytes.fromhex(ticket["secret"]), os.getpid()))
         reply = b""
-        while len(reply) < SECRET_BYTES and (piece := control.recv(SECRET_BYTES - len(reply))):
-            reply += piece
+        while len(reply) < SECRET_BYTES and (chunk := control.recv(SECRET_BYTES - len(reply))):
+            reply += chunk
         if reply.hex() != ticket["reply"]:
             raise ConnectionAbortedError(f"the runner no longer listens on port {ticket['port']}")
     except OSError:

@@ -37,18 +37,18 @@ class TimerPacer:
 
     Args:
         drivers: the host's drivers.
-        crowd: the run's load on the machine, as an equivalent number of agents in one process.
+        agents_in_process: the run's load on the machine, as an equivalent number of agents in one process.
         activity: set when a message arrives.
     Attributes:
         backoff: the seconds by which intervals are lengthened because the machine is busy.
     """
 
-    def __init__(self, drivers: Sequence[Driver], crowd: int, activity: asyncio.Event) -> None:
+    def __init__(self, drivers: Sequence[Driver], agents_in_process: int, activity: asyncio.Event) -> None:
         self.backoff = 0.0
         self._drivers = drivers
         self._activity = activity
         self._has_rounds = not all(driver.is_asynchronous for driver in drivers)
-        self._interval = timeout_stretch_factor(crowd) * TIMER_INTERVAL
+        self._interval = timeout_stretch_factor(agents_in_process) * TIMER_INTERVAL
         self._min_sleep = max(MIN_SLEEP_SECONDS, MIN_SLEEP_SECONDS_PER_AGENT * len(drivers))
 
     async def sleep(self, *, idle: bool, next_telemetry: float) -> None:
@@ -82,10 +82,12 @@ class ProgressReporter:
         has_news: whether a report is waiting to be sent.
     """
 
-    def __init__(self, hosted: Sequence[HostedDriver], send: Callable[[dict[str, object]], None]) -> None:
+    def __init__(
+        self, hosted_drivers: Sequence[HostedDriver], send: Callable[[dict[str, object]], None]
+    ) -> None:
         self.has_news = True
-        self._drivers = [each.driver for each in hosted]
-        self._agents = [(each, i) for each in hosted for i in each.agents]
+        self._drivers = [hosted.driver for hosted in hosted_drivers]
+        self._agents = [(hosted, i) for hosted in hosted_drivers for i in hosted.agents]
         self._send = send
         self._due = 0.0
         self._first = 0  # the index of the first agent of the next report

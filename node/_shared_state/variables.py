@@ -179,9 +179,9 @@ class _Mentions:
 def _list_mentions(code: CodeType) -> _Mentions:
     mentions = _Mentions(set(), set(), set())
     codes = [code]
-    for each in codes:
-        codes.extend(constant for constant in each.co_consts if isinstance(constant, CodeType))
-        for instruction in dis.get_instructions(each):
+    for nested_code in codes:
+        codes.extend(constant for constant in nested_code.co_consts if isinstance(constant, CodeType))
+        for instruction in dis.get_instructions(nested_code):
             if instruction.opname in _GLOBAL_ACCESSES:
                 mentions.globals.add(instruction.argval)
             elif instruction.opname == "IMPORT_NAME":

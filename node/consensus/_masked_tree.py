@@ -51,13 +51,17 @@ def elect_masked_tree(
         raise AgentError(f"agent {config.agent} has no keys for masked sums")
     settings: MaskSettings = config.rules[MASKED_SUMS]
     size, position = keyring["agents"], keyring["position"]
-    least = max(settings.get("min_participants", size), MIN_PARTICIPANTS)
-    bitmap = [0] * (size // _BITS_PER_WORD + 1 if least < size else 0)  # not needed if all must take part
+    min_participants = max(settings.get("min_participants", size), MIN_PARTICIPANTS)
+    bitmap = [0] * (
+        size // _BITS_PER_WORD + 1 if min_participants < size else 0
+    )  # not needed if all must take part
     if bitmap:
         bitmap[position // _BITS_PER_WORD] = 1 << position % _BITS_PER_WORD
     tree = yield from convergecast(config.agent, [*sums, *bitmap, *_draw_nonce()], maxima)
-    if tree.agents < least:
-        raise ComponentTooSmall(f"{tree.agents} take part, and privacy.min_participants is {least}")
+    if tree.agents < min_participants:
+        raise ComponentTooSmall(
+            f"{tree.agents} take part, and privacy.min_participants is {min_participants}"
+        )
 
     common = [int(word) for word in tree.total[len(sums) :]]
     present: Sequence[int] = range(size)
@@ -70,8 +74,8 @@ def elect_masked_tree(
     for partner in choose_partners(position, present, count_partners_per_side(settings)):
         public = keyring["public"][(partner - keyring["first"]) % size]
         pair_keys.append((secret.derive_pair_key(public, "masks", context), 1 if position < partner else -1))
-    place = {field.name: getattr(tree, field.name) for field in fields(tree)}
-    return MaskedTree(**place | {"total": tree.total[: len(sums)]}, masks=Masks(pair_keys, tree.agents))
+    tree_fields = {field.name: getattr(tree, field.name) for field in fields(tree)}
+    return MaskedTree(**tree_fields | {"total": tree.total[: len(sums)]}, masks=Masks(pair_keys, tree.agents))
 
 
 def _draw_nonce() -> tuple[int, ...]:
@@ -82,5 +86,5 @@ def _draw_nonce() -> tuple[int, ...]:
 def choose_partners(position: int, present: Sequence[int], per_side: int) -> list[int]:
     """Return the nearest places on either side of ``position`` in the sorted ring ``present``."""
     index = bisect.bisect_left(present, position)
-    near = {present[(index + step) % len(present)] for step in range(-per_side, per_side + 1)}
-    return sorted(near - {position})
+    nearest = {present[(index + step) % len(present)] for step in range(-per_side, per_side + 1)}
+    return sorted(nearest - {position})

@@ -209,8 +209,8 @@ class StallMonitor:
                 say.body, say.accepts = (say.body, maxima), pair_validator(say.accepts, TRACE_SUMMARY_SHAPE)
             heard = yield say
             if maxima:
-                for _, theirs in heard.said.values():
-                    maxima = tuple(map(max, maxima, theirs))
+                for _, neighbour_maxima in heard.said.values():
+                    maxima = tuple(map(max, maxima, neighbour_maxima))
                 heard = Heard(
                     {j: body[0] for j, body in heard.said.items()}, {}, heard.gone, report=heard.report
                 )

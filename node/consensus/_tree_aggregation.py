@@ -1,7 +1,7 @@
 """Sum arrays over all agents repeatedly, by passing them up and down a fixed spanning tree.
 
-A *wave* carries sums and maxima up the tree and the root's reply down. It takes twice the tree's depth in
-rounds. Children are added in the order of their ids, and every agent receives the same bits.
+An aggregation carries sums and maxima up the tree and the root's reply down. It takes twice the tree's depth
+in rounds. Children are added in the order of their ids, and every agent receives the same bits.
 
 On a ``MaskedTree`` the sums travel up masked, so that only the root's total has a meaning.
 """
@@ -38,7 +38,7 @@ AGGREGATION_KIND = "wave"
 
 @dataclass(frozen=True, slots=True)
 class TreeAggregation:
-    """One agent's input to an aggregation over the spanning tree (a wave). Values are combined on their way
+    """One agent's input to an aggregation over the spanning tree. Values are combined on their way
     up the tree, and the result is sent back down. All agents must use the same array shapes.
 
     Attributes:
@@ -67,7 +67,7 @@ class MaskedTree(ConvergecastResult):
 
 def aggregate_over_tree(
     tree: ConvergecastResult,
-    wave: TreeAggregation,
+    aggregation: TreeAggregation,
     record: Mapping[str, float] | None = None,
     resume: tuple[int, Packed] | None = None,
 ) -> Generator[Say, Heard, AggregationReply]:
@@ -76,63 +76,65 @@ def aggregate_over_tree(
 
     Args:
         tree: this agent's position, from ``convergecast`` or ``elect_masked_tree``.
-        wave: this agent's contribution.
+        aggregation: this agent's contribution.
         record: measurements to attach to the first message.
-        resume: a snapshot of the same wave, or None. Masked waves offer no snapshots.
+        resume: a snapshot of the same aggregation, or None. Masked ones offer no snapshots.
     Raises:
         FloatingPointError: at all agents in the same round, if any number is not finite, or too large for a
             masked sum.
         AgentError: if a child sends no sums, or masks do not cancel.
     """
-    member = _WaveMember(tree, wave)
+    member = _WaveMember(tree, aggregation)
     # `value` is what this agent passes on: first its subtree's sums on their way up the tree, then the
     # overall result on its way down. False signals that some number was not finite.
     value: Any
-    now, value = resume or (0, member.pack_own_terms())
+    round_, value = resume or (0, member.pack_own_terms())
     send_up = tree.depth - tree.hops
     send_down = tree.depth + tree.hops
     end = 2 * tree.depth
     busy_rounds = sorted((send_up - 1, send_up, send_down - 1, send_down, end))
     if end == 0:  # the agent is alone
         value = member.build_reply(value)
-    while now < end:
-        idle_rounds = max(busy_rounds[bisect_left(busy_rounds, now)] - now - 1, 0)
-        measurements = record if now == 0 else None
+    while round_ < end:
+        idle_rounds = max(busy_rounds[bisect_left(busy_rounds, round_)] - round_ - 1, 0)
+        measurements = record if round_ == 0 else None
         heard = yield Say(
-            value if now == send_down and tree.children else None,
-            to={tree.parent: value} if now == send_up and tree.parent is not None else {},
+            value if round_ == send_down and tree.children else None,
+            to={tree.parent: value} if round_ == send_up and tree.parent is not None else {},
             kind=AGGREGATION_KIND,
-            accepts=member.accepts_reply if now == send_down - 1 else member.accepts_any,
+            accepts=member.accepts_reply if round_ == send_down - 1 else member.accepts_any,
             accepts_told=member.accepts_sums,
             record=measurements,
-            snapshot=None if member.masks else (now, value),
+            snapshot=None if member.masks else (round_, value),
             steady=0 if measurements else idle_rounds,
         )
-        if now == send_up - 1:
+        if round_ == send_up - 1:
             value = member.add_subtotals(value, heard.direct)
             if tree.parent is None:
                 value = member.build_reply(value)
-        elif now == send_down - 1 and tree.parent is not None:
+        elif round_ == send_down - 1 and tree.parent is not None:
             value = heard.messages[tree.parent]
-        now += 1 + heard.skipped
+        round_ += 1 + heard.skipped
     return member.read_reply(value)
 
 
 class _WaveMember:
-    """What one agent computes and accepts in a wave, with or without masks."""
+    """What one agent computes and accepts in an aggregation, with or without masks."""
 
-    def __init__(self, tree: ConvergecastResult, wave: TreeAggregation) -> None:
+    def __init__(self, tree: ConvergecastResult, aggregation: TreeAggregation) -> None:
         self._tree = tree
-        self._wave = wave
-        self._summed = sum(array.size for array in wave.sums)
-        replied = self._summed if wave.shapes is None else sum(map(math.prod, wave.shapes))
-        self._reply_size = replied + len(wave.maxima)
+        self._aggregation = aggregation
+        self._summed = sum(array.size for array in aggregation.sums)
+        replied = self._summed if aggregation.shapes is None else sum(map(math.prod, aggregation.shapes))
+        self._reply_size = replied + len(aggregation.maxima)
         self.masks = tree.masks if isinstance(tree, MaskedTree) else None
-        self._masked_terms = None if self.masks is None else self.masks.hide(_flatten_for_masking(wave))
+        self._masked_terms = (
+            None if self.masks is None else self.masks.hide(_flatten_for_masking(aggregation))
+        )
 
     def pack_own_terms(self) -> Packed | bytes:
         """Return the agent's own sums and maxima in the form in which they travel up the tree."""
-        return self._masked_terms or pack_sums_and_maxima(self._wave.sums, self._wave.maxima)
+        return self._masked_terms or pack_sums_and_maxima(self._aggregation.sums, self._aggregation.maxima)
 
     def add_subtotals(self, total: Any, subtotals: Mapping[AgentId, Any]) -> Any:
         """Add the subtotals of the agent's children, in the order of their ids."""
@@ -147,17 +149,19 @@ class _WaveMember:
 
     def build_reply(self, total: Any) -> Packed:
         """Return what the root sends down, given the total of all agents."""
-        return build_root_reply(self._wave, _unmask(self._wave, self.masks, total) if self.masks else total)
+        return build_root_reply(
+            self._aggregation, _unmask(self._aggregation, self.masks, total) if self.masks else total
+        )
 
     def read_reply(self, reply: Packed) -> AggregationReply:
-        """Unpack the root's reply, and move on to the masks of the next wave."""
+        """Unpack the root's reply, and move on to the masks of the next aggregation."""
         if self.masks:
             if reply is False:
                 raise FloatingPointError(
                     "a term of a masked sum is not finite or exceeds 2^107; use other units"
                 )
             self.masks.advance(reply.tobytes())
-        return unpack_root_reply(self._wave, reply)
+        return unpack_root_reply(self._aggregation, reply)
 
     def accepts_sums(self, body: object, src: AgentId) -> bool:
         """Return whether a direct message is the subtotal of a child."""
@@ -165,7 +169,7 @@ class _WaveMember:
             return False
         if self._masked_terms is not None:
             return type(body) is bytes and len(body) == len(self._masked_terms)
-        return _has_size(body, self._summed + len(self._wave.maxima))
+        return _has_size(body, self._summed + len(self._aggregation.maxima))
 
     def accepts_any(self, body: object, src: AgentId) -> bool:
         """Return whether a broadcast is empty or the root's reply."""
@@ -176,37 +180,37 @@ class _WaveMember:
         return src != self._tree.parent if body is None else self.accepts_any(body, src)
 
 
-def _flatten_for_masking(wave: TreeAggregation) -> Array:
-    maxima = np.asarray(wave.maxima, dtype=np.float64)
-    if wave.threshold is not None:
-        maxima = np.where(np.isfinite(maxima), maxima > wave.threshold, np.nan)
+def _flatten_for_masking(aggregation: TreeAggregation) -> Array:
+    maxima = np.asarray(aggregation.maxima, dtype=np.float64)
+    if aggregation.threshold is not None:
+        maxima = np.where(np.isfinite(maxima), maxima > aggregation.threshold, np.nan)
     if (maxima < 0.0).any():
         raise ValueError("a masked sum cannot bound the maximum of negative numbers")
-    return np.concatenate([*(array.ravel() for array in wave.sums), maxima], dtype=np.float64)
+    return np.concatenate([*(array.ravel() for array in aggregation.sums), maxima], dtype=np.float64)
 
 
-def _unmask(wave: TreeAggregation, masks: Masks, total: bytes) -> Packed:
+def _unmask(aggregation: TreeAggregation, masks: Masks, total: bytes) -> Packed:
     if (numbers := masks.reveal(total)) is None:
         return False
-    if wave.threshold is not None:
-        counts = numbers[len(numbers) - len(wave.maxima) :]
+    if aggregation.threshold is not None:
+        counts = numbers[len(numbers) - len(aggregation.maxima) :]
         counts[counts > 0.0] = sys.float_info.max
     return numbers
 
 
-def build_root_reply(wave: TreeAggregation, total: Packed) -> Packed:
+def build_root_reply(aggregation: TreeAggregation, total: Packed) -> Packed:
     """Return the message that the root sends down, given the packed sums and maxima of all agents."""
-    if total is False or wave.finish is None:
+    if total is False or aggregation.finish is None:
         return total
-    sums = _split_into_arrays(total, [array.shape for array in wave.sums])
-    return pack_sums_and_maxima(wave.finish(sums), total[len(total) - len(wave.maxima) :])
+    sums = _split_into_arrays(total, [array.shape for array in aggregation.sums])
+    return pack_sums_and_maxima(aggregation.finish(sums), total[len(total) - len(aggregation.maxima) :])
 
 
-def unpack_root_reply(wave: TreeAggregation, body: Packed) -> AggregationReply:
+def unpack_root_reply(aggregation: TreeAggregation, body: Packed) -> AggregationReply:
     if body is False:
         raise FloatingPointError("a sum on the spanning tree is not finite")
-    shapes = [array.shape for array in wave.sums] if wave.shapes is None else wave.shapes
-    return _split_into_arrays(body, shapes), body[len(body) - len(wave.maxima) :].tolist()
+    shapes = [array.shape for array in aggregation.sums] if aggregation.shapes is None else aggregation.shapes
+    return _split_into_arrays(body, shapes), body[len(body) - len(aggregation.maxima) :].tolist()
 
 
 def _has_size(body: object, size: int) -> bool:

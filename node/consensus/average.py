@@ -41,8 +41,8 @@ class AverageResult:
     stalled: str | None = None
 
 
-# Doubles overflow at 2^1024, and these limits keep averaging below that. Inputs above LARGEST_INPUT and
-# received values above PLAUSIBLE are rejected. Honest messages always stay below PLAUSIBLE.
+# Doubles overflow at 2^1024, and these limits keep averaging below that. Larger inputs and larger received
+# values are rejected. Honest messages always stay below MAX_PLAUSIBLE_MAGNITUDE.
 MAX_INPUT_MAGNITUDE = 2.0**960
 MAX_PLAUSIBLE_MAGNITUDE = 2.0**1000
 
@@ -56,7 +56,7 @@ def validate_input(x: float) -> float:
     """Validate an input and return it as a float.
 
     Raises:
-        ValueError: if it is not finite, or larger than LARGEST_INPUT.
+        ValueError: if it is not finite, or larger than MAX_INPUT_MAGNITUDE.
     """
     if not abs(x) <= MAX_INPUT_MAGNITUDE:  # also refuses NaN
         raise ValueError(f"only finite numbers up to 2^960 can be averaged, got {x}")

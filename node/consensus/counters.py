@@ -87,10 +87,10 @@ def tree_counters(
             report=stop if round_ > stop else None,
             snapshot=(count, stop, round_),
         )
-        said = heard.said
-        count = 1 + min([count, *[said[j][0] for j in children]]) if heard.report else 0
+        bodies = heard.said
+        count = 1 + min([count, *[bodies[j][0] for j in children]]) if heard.report else 0
         if parent is not None:
-            stop = said[parent][1]
+            stop = bodies[parent][1]
         elif count > depth and stop == NEVER:
             stop = round_ + depth
         round_ += 1

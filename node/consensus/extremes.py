@@ -48,9 +48,9 @@ def _flood_extremes(
         idle = remaining - 1 if skip_idle and remaining < rounds else 0
         heard = yield Say(best, kind=kind, accepts=accepts, steady=idle)
         remaining -= 1 + heard.skipped
-        found = best
+        merged = best
         for other in heard.said.values():
-            found = tuple(map(pick, found, other))
-        if found != best:  # a simulator recognises an unchanged message by its identity
-            best = found
+            merged = tuple(map(pick, merged, other))
+        if merged != best:  # a simulator recognises an unchanged message by its identity
+            best = merged
     return best

@@ -66,45 +66,63 @@ def flow_updating(
     links: dict[AgentId, tuple[float, float | None, int]]
     if resume is None:
         tick = 0
-        quiet = False
+        converged = False
         residual = math.inf
         links = dict.fromkeys(sorted(neighbours), (0.0, None, -1))
     else:
-        tick, quiet, residual, ledger = resume
-        links = {j: (flow, theirs, seen) for j, flow, theirs, seen in ledger}
+        tick, converged, residual, packed_links = resume
+        links = {
+            j: (flow, neighbour_estimate, last_tick)
+            for j, flow, neighbour_estimate, last_tick in packed_links
+        }
     while True:
-        snapshot = (tick, quiet, residual, tuple((j, *link) for j, link in links.items()))
+        snapshot = (tick, converged, residual, tuple((j, *link) for j, link in links.items()))
         # Average this agent's estimate with those received from its neighbours. Then adjust the value
         # transferred to each of them (the flow), so that all these estimates equal that average.
-        own = x - math.fsum(flow for flow, _, _ in links.values())
-        known = [theirs for _, theirs, _ in links.values() if theirs is not None]
-        average = (own + sum(known)) / (1 + len(known))
-        for j, (flow, theirs, seen) in links.items():
-            if theirs is not None:
-                links[j] = (flow + average - theirs, average, seen)
-        stands = len(known) == len(links)
-        report: float | bool = average if stands else NO_ESTIMATE
+        local_estimate = x - math.fsum(flow for flow, _, _ in links.values())
+        estimates = [
+            neighbour_estimate
+            for _, neighbour_estimate, _ in links.values()
+            if neighbour_estimate is not None
+        ]
+        average = (local_estimate + sum(estimates)) / (1 + len(estimates))
+        for j, (flow, neighbour_estimate, last_tick) in links.items():
+            if neighbour_estimate is not None:
+                links[j] = (flow + average - neighbour_estimate, average, last_tick)
+        is_valid = len(estimates) == len(links)
+        report: float | bool = average if is_valid else NO_ESTIMATE
         heard = yield Say(
             (tick, average),
-            to={j: flow for j, (flow, theirs, _) in links.items() if theirs is not None},
+            to={
+                j: flow
+                for j, (flow, neighbour_estimate, _) in links.items()
+                if neighbour_estimate is not None
+            },
             kind="flow",
             accepts=is_flow_message,
-            report=report if tolerance is None else quiet and stands,
-            record=round_measurements(average if stands else None, residual, facts if tick == 0 else None),
+            report=report if tolerance is None else converged and is_valid,
+            record=round_measurements(average if is_valid else None, residual, facts if tick == 0 else None),
             snapshot=snapshot,
             survives=True,
         )
         tick += 1
         for j, body in heard.said.items():
-            then, theirs = body
-            flow, _, seen = links.get(j, (0.0, None, -1))
-            if then != seen and j not in heard.gone:
-                told = heard.told.get(j)
-                links[j] = (-told if is_plausible_value(told) else flow, theirs, then)
+            sent_tick, neighbour_estimate = body
+            flow, _, last_tick = links.get(j, (0.0, None, -1))
+            if sent_tick != last_tick and j not in heard.gone:
+                received_flow = heard.told.get(j)
+                links[j] = (
+                    -received_flow if is_plausible_value(received_flow) else flow,
+                    neighbour_estimate,
+                    sent_tick,
+                )
         for j in heard.gone:
             links.pop(j, None)
-        residual = max((abs(theirs - average) for _, theirs in heard.said.values()), default=math.inf)
-        quiet = is_within(residual, tolerance, tick)
+        residual = max(
+            (abs(neighbour_estimate - average) for _, neighbour_estimate in heard.said.values()),
+            default=math.inf,
+        )
+        converged = is_within(residual, tolerance, tick)
         if heard.verdict is not None or tick == max_rounds:
             return AverageResult(average, tick, heard.verdict is not None)
 

@@ -60,50 +60,50 @@ def metropolis(
     squared = squared_eigenvalue_bound(rho)
     weights: dict[AgentId, float] | None = None
     if resume is None:
-        now = before = validate_input(x)
+        estimate = previous = validate_input(x)
         omega = 1.0
         rounds = 0
-        quiet = False
+        converged = False
         residual = math.inf
     else:
-        now, before, omega, rounds, quiet, residual, known = resume
-        weights = dict(known) if known is not None else None
+        estimate, previous, omega, rounds, converged, residual, packed_weights = resume
+        weights = dict(packed_weights) if packed_weights is not None else None
     if weights is None:
         degree = len(neighbours)
         heard = yield Say(
             degree,
             kind="metropolis-degrees",
             accepts=is_degree,
-            report=now if tolerance is None else quiet,
-            record=round_measurements(now, residual, facts),
-            snapshot=(now, before, omega, rounds, quiet, residual, None),
+            report=estimate if tolerance is None else converged,
+            record=round_measurements(estimate, residual, facts),
+            snapshot=(estimate, previous, omega, rounds, converged, residual, None),
         )
         _require_all_messages(heard)
         weights = {j: 1.0 / (1 + max(degree, other)) for j, other in heard.said.items()}
-    own, pairs = 1.0 - math.fsum(weights.values()), tuple(weights.items())
+    self_weight, pairs = 1.0 - math.fsum(weights.values()), tuple(weights.items())
     while True:
         heard = yield Say(
-            now,
+            estimate,
             kind="metropolis",
             accepts=lambda body, src: is_plausible_value(body),
-            report=now if tolerance is None else quiet,
-            record=round_measurements(now, residual, None),
-            snapshot=(now, before, omega, rounds, quiet, residual, pairs),
+            report=estimate if tolerance is None else converged,
+            record=round_measurements(estimate, residual, None),
+            snapshot=(estimate, previous, omega, rounds, converged, residual, pairs),
         )
         _require_all_messages(heard)
-        residual = max((abs(other - now) for other in heard.said.values()), default=0.0)
-        quiet = is_within(residual, tolerance, rounds + 1)
-        mixed = own * now
+        residual = max((abs(other - estimate) for other in heard.said.values()), default=0.0)
+        converged = is_within(residual, tolerance, rounds + 1)
+        mixed = self_weight * estimate
         for j, other in heard.said.items():
             mixed += weights[j] * other
         if squared is None:
-            now = mixed
+            estimate = mixed
         else:
-            now, before = omega * (mixed - before) + before, now
+            estimate, previous = omega * (mixed - previous) + previous, estimate
             omega = next_chebyshev_weight(omega, squared, rounds)
         rounds += 1
         if heard.verdict is not None or rounds == max_rounds:
-            return AverageResult(now, rounds, heard.verdict is not None)
+            return AverageResult(estimate, rounds, heard.verdict is not None)
 
 
 def squared_eigenvalue_bound(rho: float | None) -> float | None:

@@ -112,7 +112,7 @@ def ratio(
             estimate = current
             # The residual is the largest difference between this agent's estimate and a neighbour's. Keep its
             # previous value if the neighbours sent nothing new.
-            residual = max((abs(theirs - current) for theirs in received_ratios), default=residual)
+            residual = max((abs(share_ratio - current) for share_ratio in received_ratios), default=residual)
         report = _estimate_to_report(current) if tolerance is None else is_within(residual, tolerance, rounds)
         if heard.verdict is not None or rounds == max_rounds:
             return AverageResult(estimate, rounds, heard.verdict is not None)

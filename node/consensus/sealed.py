@@ -88,10 +88,10 @@ def sealed(
     Raises:
         TypeError: if the value has an unsupported type.
     """
-    own = _create_commitment(me, value, secret, context)
-    seals = Records()
-    yield from _flood_for_rounds(me, own.record, seals, rounds, "sealing")
-    return (yield from own.reveal_and_verify(seals, agents, rounds, accepts))
+    committed = _create_commitment(me, value, secret, context)
+    commitments = Records()
+    yield from _flood_for_rounds(me, committed.record, commitments, rounds, "sealing")
+    return (yield from committed.reveal_and_verify(commitments, agents, rounds, accepts))
 
 
 def surveyed(
@@ -107,11 +107,11 @@ def surveyed(
         The routes, and the protocol for the reveal phase, which takes as many rounds as the diameter. All
             agents have committed by then.
     """
-    own, seals = _create_commitment(me, value, secret, context), Records()
+    committed, commitments = _create_commitment(me, value, secret, context), Records()
     routes: Routes = yield from together(
-        lambda _: survey(me), lambda _: _flood_indefinitely(me, own.record, seals, "sealing")
+        lambda _: survey(me), lambda _: _flood_indefinitely(me, committed.record, commitments, "sealing")
     )
-    return routes, own.reveal_and_verify(seals, routes.agents, routes.diameter, accepts)
+    return routes, committed.reveal_and_verify(commitments, routes.agents, routes.diameter, accepts)
 
 
 @dataclass(frozen=True, slots=True)
@@ -130,7 +130,7 @@ class _CommittedAgent:
 
     def reveal_and_verify(
         self,
-        seals: Records,
+        commitments: Records,
         agents: Sequence[AgentId],
         rounds: int,
         accepts: Callable[[Any], bool] | None,
@@ -138,7 +138,7 @@ class _CommittedAgent:
         """Reveal the value, and verify every agent's value against its commitment."""
         openings = Records()
         yield from _flood_for_rounds(self.me, (self.nonce, self.value), openings, rounds, "opening")
-        return _verify_revealed_values(self.context, agents, seals, openings, accepts)
+        return _verify_revealed_values(self.context, agents, commitments, openings, accepts)
 
 
 def _create_commitment(me: AgentId, value: object, secret: str, context: str) -> _CommittedAgent:
@@ -152,14 +152,14 @@ def _create_commitment(me: AgentId, value: object, secret: str, context: str) ->
 def _verify_revealed_values(
     context: str,
     agents: Sequence[AgentId],
-    seals: Records,
+    commitments: Records,
     openings: Records,
     accepts: Callable[[Any], bool] | None,
 ) -> RevealedValues:
     values: dict[AgentId, Any] = {}
     broken: dict[AgentId, str] = {}
     for i in sorted(agents):
-        fault = _find_commitment_fault(i, context, seals, openings, accepts)
+        fault = _find_commitment_fault(i, context, commitments, openings, accepts)
         if fault is None:
             values[i] = openings.values[i]
         else:
@@ -193,20 +193,22 @@ def derive_secret(seed: int, agent: AgentId) -> str:
 def _find_commitment_fault(
     agent: AgentId,
     context: str,
-    seals: Records,
+    commitments: Records,
     openings: Records,
     accepts: Callable[[Any], bool] | None,
 ) -> str | None:
-    if agent not in seals.digests:
+    if agent not in commitments.digests:
         return "did not commit to a value"
-    if agent in seals.equivocated:
+    if agent in commitments.equivocated:
         return "committed to different values towards different neighbours"
     if agent not in openings.digests:
         return "did not open its commitment"
     if agent in openings.equivocated:
         return "opened its commitment differently towards different neighbours"
     nonce, value = openings.digests[agent], openings.values[agent]
-    if (_cached_seal if type(value) is int else seal)(agent, context, nonce, value) != seals.digests[agent]:
+    if (_cached_seal if type(value) is int else seal)(agent, context, nonce, value) != commitments.digests[
+        agent
+    ]:
         return "opened another value than it had committed to"
     if accepts is not None and not accepts(value):
         return f"committed to {value!r:.100}, which is no well-formed value"
@@ -214,26 +216,28 @@ def _find_commitment_fault(
 
 
 def _flood_for_rounds(
-    me: AgentId, own: Record, held: Records, rounds: int, kind: str
+    me: AgentId, record: Record, records: Records, rounds: int, kind: str
 ) -> Generator[Say, Heard, None]:
     """Flood the agents' commitments or revealed values for a fixed number of rounds, collecting them in
-    ``held``.
+    ``records``.
     """
-    spreading = _flood_indefinitely(me, own, held, kind)
-    say = next(spreading)
+    flooding = _flood_indefinitely(me, record, records, kind)
+    say = next(flooding)
     for _ in range(rounds):
-        say = spreading.send((yield say))
-    spreading.close()
+        say = flooding.send((yield say))
+    flooding.close()
 
 
-def _flood_indefinitely(me: AgentId, own: Record, held: Records, kind: str) -> Generator[Say, Heard, None]:
-    """Flood the agents' records (commitments or revealed values) indefinitely, collecting them in ``held``.
+def _flood_indefinitely(
+    me: AgentId, record: Record, records: Records, kind: str
+) -> Generator[Say, Heard, None]:
+    """Flood the agents' records (commitments or revealed values) indefinitely, into ``records``.
     If two different records of one agent arrive, forward both as proof that it equivocated.
 
     Messages are flat sequences of ids and fields. For thousands of values, this decodes twice as fast as
     nested tuples.
     """
-    width = 1 + len(own)
+    width = 1 + len(record)
 
     def well_formed(body: object, src: AgentId) -> bool:
         return (
@@ -245,18 +249,18 @@ def _flood_indefinitely(me: AgentId, own: Record, held: Records, kind: str) -> G
             and (width == 2 or _is_plain_value(body[2::width]))
         )
 
-    digests = held.digests
-    values = held.values
+    digests = records.digests
+    values = records.values
     revealing = width == 3
-    digests[me] = own[0]
+    digests[me] = record[0]
     if revealing:
-        values[me] = own[1]
-    fresh: list[Any] = [me, *own]
+        values[me] = record[1]
+    fresh: list[Any] = [me, *record]
     for round_ in itertools.count():
         heard = yield Say(tuple(fresh), kind=kind, accepts=well_formed, report=len(digests))
         fresh = []
-        for j, said in heard.said.items():
-            for entry in zip(*[iter(said)] * width, strict=True):
+        for j, received in heard.said.items():
+            for entry in zip(*[iter(received)] * width, strict=True):
                 i = entry[0]
                 if (i == j) != (round_ == 0):
                     continue
@@ -269,8 +273,8 @@ def _flood_indefinitely(me: AgentId, own: Record, held: Records, kind: str) -> G
                 elif (
                     entry[1] != digests[i]
                     or (revealing and entry[2] is not values[i] and repr(entry[2]) != repr(values[i]))
-                ) and i not in held.equivocated:
-                    held.equivocated.add(i)
+                ) and i not in records.equivocated:
+                    records.equivocated.add(i)
                     fresh += entry
 
 

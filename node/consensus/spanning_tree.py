@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 Numbers = tuple[float, ...]
 # Each coordinate's exact sum is stored as non-overlapping doubles.
 ExactPartialSums = tuple[Numbers, ...]
-# What an agent tells its parent about its subtree: (sums, maxima, largest values of each input list, number
+# What an agent sends its parent about its subtree: (sums, maxima, largest values of each input list, number
 # of agents, height, diameter).
 SubtreeAggregate = tuple[ExactPartialSums, Numbers, ExactPartialSums, int, int, int]
 # The message that the root sends down the tree: the aggregate of all agents, the smallest id among the root's
@@ -95,14 +95,16 @@ class ConvergecastResult:
     def pack(self) -> tuple[object, ...]:
         """Return the result as plain values, for snapshots."""
         values = [getattr(self, f.name) for f in fields(self)]
-        behind = tuple((j, one.total, one.largest, one.agents) for j, one in self.behind.items())
+        behind = tuple(
+            (j, summary.total, summary.largest, summary.agents) for j, summary in self.behind.items()
+        )
         return (*values[:-1], behind)
 
     @classmethod
     def unpack(cls, values: tuple[Any, ...]) -> ConvergecastResult:
         """Rebuild a result from the output of ``pack``."""
         *plain, behind = values
-        return cls(*plain, {j: SubtreeSummary(*one) for j, *one in behind})  # type: ignore[call-arg]
+        return cls(*plain, {j: SubtreeSummary(*summary) for j, *summary in behind})  # type: ignore[call-arg]
 
 
 def tree_sum(
@@ -151,7 +153,7 @@ def convergecast(
         )
     accepts = _message_validator(len(sums), len(maxima), len(largest), most)
     # Turn -0.0 into 0.0, so that results are bit-identical.
-    own: SubtreeAggregate = (
+    leaf_aggregate: SubtreeAggregate = (
         tuple((float(v),) if v else () for v in sums),
         tuple(float(v) + 0.0 for v in maxima),
         tuple((float(v) + 0.0,) for v in largest),
@@ -167,7 +169,7 @@ def convergecast(
     else:
         round_, root, hops, parent, ready, children, down = resume
     body = (root, hops, parent, ready, down)
-    said: Mapping[AgentId, Any] | None = None
+    bodies: Mapping[AgentId, Any] | None = None
     while True:
         heard = yield TwoWaySay(
             body,
@@ -179,19 +181,19 @@ def convergecast(
             steady=down[2] - round_ - 1 if down is not None and ready is not None else _MAX_COUNT,
         )
         round_ += 1 + heard.skipped
-        if down is None and heard.said != said:  # skip the update if the messages are unchanged
-            said = heard.said
-            best = min([(r, h + 1, j) for j, (r, h, *_) in said.items()], default=(root, hops, parent))
+        if down is None and heard.said != bodies:  # skip the update if the messages are unchanged
+            bodies = heard.said
+            best = min([(r, h + 1, j) for j, (r, h, *_) in bodies.items()], default=(root, hops, parent))
             if best < (root, hops, parent):
                 root, hops, parent = best
                 ready, children = None, ()
             if ready is None:
-                ready, children = _aggregate_subtree(me, root, parent, own, said, most)
+                ready, children = _aggregate_subtree(me, root, parent, leaf_aggregate, bodies, most)
                 if ready is not None and parent == me:
                     first = children[0][0] if children else ""
                     down = (ready, first, round_ + ready[4])
-            if parent != me and said[parent][0] == root:
-                down = said[parent][4]
+            if parent != me and bodies[parent][0] == root:
+                down = bodies[parent][4]
             body = (root, hops, parent, ready, down)
         if down is not None and ready is not None and round_ >= down[2]:
             return _build_result(me, root, hops, parent, ready, children, down, round_)
@@ -215,34 +217,34 @@ def _aggregate_subtree(
     me: AgentId,
     root: AgentId,
     parent: AgentId,
-    own: SubtreeAggregate,
-    said: Mapping[AgentId, tuple[AgentId, int, AgentId, SubtreeAggregate | None, DownwardMessage | None]],
-    most: int,
+    leaf_aggregate: SubtreeAggregate,
+    bodies: Mapping[AgentId, tuple[AgentId, int, AgentId, SubtreeAggregate | None, DownwardMessage | None]],
+    max_values: int,
 ) -> tuple[SubtreeAggregate | None, Children]:
     """Combine this agent's values with those of its children in the spanning tree. Return (aggregate of the
     whole subtree, aggregate of each child). If a neighbour still disagrees about the root or a child has not
     reported, return ``(None, ())``.
     """
     children = []
-    for j, (their_root, _, their_parent, account, _) in said.items():
+    for j, (their_root, _, their_parent, aggregate, _) in bodies.items():
         if their_root != root:
             return None, ()
         if j == parent or their_parent != me:
             continue
-        if account is None:
+        if aggregate is None:
             return None, ()
-        children.append((j, account))
-    total, maxima, largest, agents, height, diameter = own
-    for _, theirs in children:
-        total = tuple(map(add_exactly, total, theirs[0]))
-        maxima = tuple(map(max, maxima, theirs[1]))
+        children.append((j, aggregate))
+    total, maxima, largest, agents, height, diameter = leaf_aggregate
+    for _, child_aggregate in children:
+        total = tuple(map(add_exactly, total, child_aggregate[0]))
+        maxima = tuple(map(max, maxima, child_aggregate[1]))
         largest = tuple(
-            tuple(sorted(mine + other, reverse=True)[:most])
-            for mine, other in zip(largest, theirs[2], strict=True)
+            tuple(sorted(top_values + child_values, reverse=True)[:max_values])
+            for top_values, child_values in zip(largest, child_aggregate[2], strict=True)
         )
-        agents += theirs[3]
-        diameter = max(diameter, theirs[5], height + theirs[4] + 1)
-        height = max(height, theirs[4] + 1)
+        agents += child_aggregate[3]
+        diameter = max(diameter, child_aggregate[5], height + child_aggregate[4] + 1)
+        height = max(height, child_aggregate[4] + 1)
     return (total, maxima, largest, agents, height, diameter), tuple(children)
 
 
@@ -251,21 +253,27 @@ def _build_result(
     root: AgentId,
     hops: int,
     parent: AgentId,
-    account: SubtreeAggregate,
+    aggregate: SubtreeAggregate,
     children: Children,
     down: DownwardMessage,
     rounds: int,
 ) -> ConvergecastResult:
     (sums, maxima, largest, agents, depth, diameter), first, _ = down
     behind = {
-        j: SubtreeSummary(_round_partial_sums(theirs[0]), theirs[2], theirs[3]) for j, theirs in children
+        j: SubtreeSummary(_round_partial_sums(child_aggregate[0]), child_aggregate[2], child_aggregate[3])
+        for j, child_aggregate in children
     }
     if parent != me:
         # The sum outside this subtree is the total minus the subtree's sum. Subtract before rounding, or a
         # large subtree would swamp a small remainder.
-        rest = tuple(whole + tuple(-v for v in own) for whole, own in zip(sums, account[0], strict=True))
+        rest = tuple(
+            whole + tuple(-v for v in subtree_sum)
+            for whole, subtree_sum in zip(sums, aggregate[0], strict=True)
+        )
         behind[parent] = SubtreeSummary(
-            _round_partial_sums(rest), tuple(map(_remove_values, largest, account[2])), agents - account[3]
+            _round_partial_sums(rest),
+            tuple(map(_remove_values, largest, aggregate[2])),
+            agents - aggregate[3],
         )
     return ConvergecastResult(
         total=_round_partial_sums(sums),
@@ -280,7 +288,7 @@ def _build_result(
         parent=parent if parent != me else None,
         children=tuple(j for j, _ in children),
         hops=hops,
-        height=account[4],
+        height=aggregate[4],
         behind=dict(sorted(behind.items())),
     )
 
@@ -289,13 +297,13 @@ def _round_partial_sums(sums: ExactPartialSums) -> Numbers:
     return tuple(math.fsum(column) + 0.0 for column in sums)  # adding 0.0 avoids a negative zero
 
 
-def _remove_values(whole: Numbers, own: Numbers) -> Numbers:
-    """Remove the values of ``own`` from the descending list ``whole``."""
-    left = list(whole)
-    for v in own:
-        if v in left:
-            left.remove(v)
-    return tuple(left)
+def _remove_values(values: Numbers, removed: Numbers) -> Numbers:
+    """Remove the numbers in ``removed`` from the descending list ``values``."""
+    remaining = list(values)
+    for v in removed:
+        if v in remaining:
+            remaining.remove(v)
+    return tuple(remaining)
 
 
 def add_exactly(first: Numbers, second: Numbers) -> Numbers:
@@ -325,9 +333,9 @@ def partial_sums_shape(count: int) -> Shape:
 
 
 @lru_cache(maxsize=64)  # all agents in a process share one validator
-def _message_validator(sums: int, maxima: int, largest: int, most: int) -> Accepts:
-    ranked = many(many(REAL, 1, most), largest, largest)
-    account = row(partial_sums_shape(sums), reals(maxima), ranked, COUNT, COUNT, COUNT)
-    down = row(account, text(0, 64), integer(0, 2**62 - 1))
+def _message_validator(sums: int, maxima: int, largest: int, max_values: int) -> Accepts:
+    ranked = many(many(REAL, 1, max_values), largest, largest)
+    aggregate = row(partial_sums_shape(sums), reals(maxima), ranked, COUNT, COUNT, COUNT)
+    down = row(aggregate, text(0, 64), integer(0, 2**62 - 1))
     # A message is (root id, hops to the root, parent id, aggregate of the sender's subtree, final result).
-    return row(ID, COUNT, ID, optional(account), optional(down))
+    return row(ID, COUNT, ID, optional(aggregate), optional(down))

@@ -48,7 +48,7 @@ def survey(me: AgentId) -> Generator[Say, Heard, Routes]:
     it would return.
 
     Raises:
-        ValueError: if more than MOST_AGENTS are reported, naming the neighbour that sent most in that round.
+        ValueError: if more than MAX_AGENTS are reported, naming the neighbour that sent most in that round.
     """
     distance, hop = {me: 0}, {me: me}
     echo = 0
@@ -58,24 +58,24 @@ def survey(me: AgentId) -> Generator[Say, Heard, Routes]:
     while not (complete and round_ >= 2 * largest + 2):
         round_ += 1
         heard = yield Say((fresh, largest), kind="survey", accepts=_MESSAGE_SHAPE)
-        found: dict[AgentId, AgentId] = {}
+        new_hops: dict[AgentId, AgentId] = {}
         # Neighbours are sorted by id, so the smallest id becomes the next hop among equally short routes.
-        for j, (ids, theirs) in heard.said.items():
+        for j, (ids, eccentricity) in heard.said.items():
             if not echo and me in ids:
                 hop[me], echo = j, round_ - 1
             for r in ids:
-                if r not in distance and r not in found:
-                    found[r] = j
-            largest = max(largest, theirs)
-        if len(distance) + len(found) > MAX_AGENTS:
-            most = max(heard.said, key=lambda j: len(heard.said[j][0]))
+                if r not in distance and r not in new_hops:
+                    new_hops[r] = j
+            largest = max(largest, eccentricity)
+        if len(distance) + len(new_hops) > MAX_AGENTS:
+            top_sender = max(heard.said, key=lambda j: len(heard.said[j][0]))
             raise ValueError(
-                f"neighbour {most} reports {len(heard.said[most][0])} more agents in round {round_}: that "
-                f"would be more than {MAX_AGENTS} in all"
+                f"neighbour {top_sender} reports {len(heard.said[top_sender][0])} more agents in round "
+                f"{round_}: that would be more than {MAX_AGENTS} in all"
             )
-        distance.update(dict.fromkeys(found, round_))
-        hop.update(found)
-        if not found and not complete:
+        distance.update(dict.fromkeys(new_hops, round_))
+        hop.update(new_hops)
+        if not new_hops and not complete:
             complete, largest = True, max(largest, round_ - 1)
-        fresh = tuple(found)
+        fresh = tuple(new_hops)
     return Routes(me, tuple(sorted(distance)), distance, hop, echo, largest)

@@ -44,11 +44,11 @@ def verify_minimum_degree(
     Raises:
         NotRobust: naming the agent of smallest degree, with ties broken by id.
     """
-    least = (len(neighbours), me)
+    smallest = (len(neighbours), me)
     for _ in range(rounds):
-        heard = yield Say(least, kind="trimmed-degrees", accepts=_DEGREE)
-        least = min([least, *heard.said.values()])
-    degree, weakest = least
+        heard = yield Say(smallest, kind="trimmed-degrees", accepts=_DEGREE)
+        smallest = min([smallest, *heard.said.values()])
+    degree, weakest = smallest
     if liars > 0 and degree < 2 * liars + 1:
         raise NotRobust(
             f"agent {me}: {liars} Byzantine agents need a {2 * liars + 1}-robust graph, "
@@ -87,28 +87,30 @@ def trimmed(
     """
     if liars < 0:
         raise ValueError(f"expected f >= 0, got {liars}")
-    now, rounds, residual, quiet = resume if resume is not None else (validate_input(x), 0, math.inf, False)
+    estimate, rounds, residual, converged = (
+        resume if resume is not None else (validate_input(x), 0, math.inf, False)
+    )
     while True:
         heard = yield Say(
-            now,
+            estimate,
             kind="trimmed",
             accepts=REAL,
-            report=now if tolerance is None else quiet,
-            record=round_measurements(now, residual, facts if rounds == 0 else None),
-            snapshot=(now, rounds, residual, quiet),
+            report=estimate if tolerance is None else converged,
+            record=round_measurements(estimate, residual, facts if rounds == 0 else None),
+            snapshot=(estimate, rounds, residual, converged),
         )
-        kept = drop_extreme_values(now, heard.said.values(), liars)
-        residual = max((abs(other - now) for other in kept), default=0.0)
-        quiet = tolerance is not None and residual <= tolerance
+        kept = drop_extreme_values(estimate, heard.said.values(), liars)
+        residual = max((abs(other - estimate) for other in kept), default=0.0)
+        converged = tolerance is not None and residual <= tolerance
         # Rounding can move a mean outside the range of its terms. Clamp it, because the algorithm guarantees
         # that estimates stay within that range.
-        lowest, highest = min([now, *kept]), max([now, *kept])
+        lowest, highest = min([estimate, *kept]), max([estimate, *kept])
         # Divide before adding, so that huge Byzantine values cannot overflow the sum.
-        mean = math.fsum(term / (1 + len(kept)) for term in (now, *kept))
-        now = min(max(mean, lowest), highest)
+        mean = math.fsum(term / (1 + len(kept)) for term in (estimate, *kept))
+        estimate = min(max(mean, lowest), highest)
         rounds += 1
         if heard.verdict is not None or rounds == max_rounds:
-            return AverageResult(now, rounds, heard.verdict is not None)
+            return AverageResult(estimate, rounds, heard.verdict is not None)
 
 
 def drop_extreme_values(own: float, heard: Iterable[float], liars: int) -> list[float]:

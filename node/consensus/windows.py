@@ -48,24 +48,24 @@ def windows(
     length = max(1, diameter)
     # The agents have no estimates to compare at the start, so the first convergence check never stops the
     # run.
-    left, pair, stop = resume if resume is not None else (length, None, False)
+    rounds_left, pair, stop = resume if resume is not None else (length, None, False)
     while True:
         heard = yield Say(
             () if pair is None else pair,
             kind="windows",
             accepts=is_range_message,
             report=True if stop else None,
-            snapshot=(left, pair, stop),
+            snapshot=(rounds_left, pair, stop),
             survives=True,
         )
         for other in heard.said.values():
             pair = (max(pair[0], other[0]), min(pair[1], other[1])) if pair and other else None
-        left -= 1
-        if left == 0:
+        rounds_left -= 1
+        if rounds_left == 0:
             limit = tolerance() if callable(tolerance) else tolerance
             stop = stop or (pair is not None and pair[0] - pair[1] <= limit)
-            own = _as_range(heard.report)
-            left, pair = length, None if own == UNBOUNDED else own
+            estimate_range = _as_range(heard.report)
+            rounds_left, pair = length, None if estimate_range == UNBOUNDED else estimate_range
 
 
 def asynchronous_windows(

@@ -95,12 +95,12 @@ def run_host_group(
     playing = [_LocalAgentGroup(group, make(group), observe, ended) for group in groups]
     side, accepts_told = next(stopping), partial(_accepts_direct_messages, playing, homes)
     while True:
-        playing[:] = [group for group in playing if not group.over]
+        playing[:] = [group for group in playing if not group.finished]
         public = []
         private: dict[AgentId, list[tuple[AgentId, AgentId, Any]]] = {}
         for group in playing:
             public.append(group.outgoing_broadcasts())
-            for i, j, told in group.outgoing_direct_messages() if group.spoken.private else ():
+            for i, j, told in group.outgoing_direct_messages() if group.messages.private else ():
                 private.setdefault(homes[j], []).append((i, j, told))
         heard = yield Say(
             (tuple(public), side.body),
@@ -130,9 +130,9 @@ class _LocalAgentGroup:
     processes.
 
     Attributes:
-        over: whether the members have finished.
+        finished: whether the members have finished.
         readers: agent on another host -> the members that receive its messages.
-        spoken: the members' messages in this round.
+        messages: the members' messages in this round.
         says: the messages of those members that have a neighbour on another host.
     """
 
@@ -143,21 +143,23 @@ class _LocalAgentGroup:
         observe: RoundObserver,
         ended: HostGroupResult,
     ) -> None:
-        self.over = False
+        self.finished = False
         self.readers: dict[AgentId, list[AgentId]] = {}
-        self.spoken: BlockMessages
+        self.messages: BlockMessages
         self.says: dict[AgentId, Say] = {}
         self._members = members
         self._block = block
         self._observe = observe
-        self._ended = ended
+        self._result = ended
         self._round = 0
-        self._heard = [i for i, part in members.items() if any(j not in members for j in part.heard_by)]
+        self._broadcasters = [
+            i for i, part in members.items() if any(j not in members for j in part.heard_by)
+        ]
         for i, part in members.items():
             for j in part.hears:
                 if j not in members:
                     self.readers.setdefault(j, []).append(i)
-        self._border = sorted({*self._heard, *(i for near in self.readers.values() for i in near)})
+        self._border = sorted({*self._broadcasters, *(i for near in self.readers.values() for i in near)})
         self._advance(lambda: next(block))
 
     def outgoing_broadcasts(self) -> tuple[object, ...]:
@@ -167,10 +169,10 @@ class _LocalAgentGroup:
         If all bodies are marked as having the same first element, that element is removed from them and
         returned once, as a third item.
         """
-        bodies = tuple([(i, self.says[i].body) for i in self._heard])
-        if self.spoken.shared and bodies:
-            return self.spoken.kind, tuple((i, own) for i, (_, own) in bodies), bodies[0][1][0]
-        return self.spoken.kind, bodies
+        bodies = tuple([(i, self.says[i].body) for i in self._broadcasters])
+        if self.messages.shared and bodies:
+            return self.messages.kind, tuple((i, own) for i, (_, own) in bodies), bodies[0][1][0]
+        return self.messages.kind, bodies
 
     def outgoing_direct_messages(self) -> Iterator[tuple[AgentId, AgentId, object]]:
         """Yield (sender, receiver, body) for each direct message to an agent in another process."""
@@ -189,26 +191,26 @@ class _LocalAgentGroup:
         heard: dict[AgentId, Say] = {}
         for j in self.readers:
             kind, heard[j] = outside[j]
-            if kind != self.spoken.kind:
+            if kind != self.messages.kind:
                 raise ProtocolMisaligned(
-                    f"round {self._round}: agent {j} sent kind {kind[:64]!r}, expected {self.spoken.kind!r}"
+                    f"round {self._round}: agent {j} sent kind {kind[:64]!r}, expected {self.messages.kind!r}"
                 )
         self._round += 1
         self._advance(lambda: self._block.send(heard))
 
     def _advance(self, on: Callable[[], BlockMessages]) -> None:
         try:
-            self.spoken = on()
+            self.messages = on()
         except StopIteration as stop:
-            self._ended.results.update(stop.value)
+            self._result.results.update(stop.value)
         except ComponentTooSmall as few:
-            self._ended.stranded.update(dict.fromkeys(self._members, str(few)))
+            self._result.stranded.update(dict.fromkeys(self._members, str(few)))
         else:
-            self.says = {i: self.spoken.says[i] for i in self._border}
-            self._observe(self._round, self.spoken)
+            self.says = {i: self.messages.says[i] for i in self._border}
+            self._observe(self._round, self.messages)
             return
-        self._ended.rounds.update(dict.fromkeys(self._members, self._round))
-        self.over = True
+        self._result.rounds.update(dict.fromkeys(self._members, self._round))
+        self.finished = True
 
 
 def _accepts_broadcast_bundle(

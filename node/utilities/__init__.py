@@ -66,19 +66,19 @@ def build(spec: Mapping[str, Any]) -> Utility:
             f"unknown utility {family!r} with {', '.join(sorted(set(spec) - {'family'}))}; "
             f"expected {expected}"
         )
-    own = [spec[key] for key in FAMILIES[family]]
+    arguments = [spec[key] for key in FAMILIES[family]]
     if family == "custom":
-        name, goods, parameters = own
+        name, goods, parameters = arguments
         return Custom.make(name, parameters, goods)
-    kind = {"quadratic": Quadratic, "quadratic-form": QuadraticForm, "log-cosh": LogCosh}[family]
+    utility_class = {"quadratic": Quadratic, "quadratic-form": QuadraticForm, "log-cosh": LogCosh}[family]
     if family == "quadratic" and not np.all(spec["theta"]):
-        kind = _PartlyLinear
-    made: Utility = kind(*(np.asarray(numbers, dtype=np.float64) for numbers in own))
-    return made
+        utility_class = _PartlyLinear
+    utility: Utility = utility_class(*(np.asarray(numbers, dtype=np.float64) for numbers in arguments))
+    return utility
 
 
-def _build_bounded_utility(spec: Mapping[str, object]) -> BoundedUtility:
-    inner = build({key: value for key, value in spec.items() if key not in ("floor", "ceiling")})
-    low = np.asarray(spec.get("floor", [-np.inf] * inner.goods), dtype=np.float64)
-    high = np.asarray(spec.get("ceiling", [np.inf] * inner.goods), dtype=np.float64)
+def _build_bounded_utility(description: Mapping[str, object]) -> BoundedUtility:
+    inner = build({key: value for key, value in description.items() if key not in ("floor", "ceiling")})
+    low = np.asarray(description.get("floor", [-np.inf] * inner.goods), dtype=np.float64)
+    high = np.asarray(description.get("ceiling", [np.inf] * inner.goods), dtype=np.float64)
     return BoundedUtility(inner, low, high)

@@ -23,10 +23,12 @@ def join_quadratics(specs: Collection[Mapping[str, object]]) -> Quadratic | None
     strictly concave separable quadratics without bounds.
     """
     keys = {"family", "theta", "sigma"}
-    if not all(spec.keys() == keys and spec["family"] == "quadratic" for spec in specs):
+    if not all(description.keys() == keys and description["family"] == "quadratic" for description in specs):
         return None
     try:
-        theta, sigma = (np.array([spec[key] for spec in specs], np.float64) for key in ("theta", "sigma"))
+        theta, sigma = (
+            np.array([description[key] for description in specs], np.float64) for key in ("theta", "sigma")
+        )
         return Quadratic(theta.ravel(), sigma.ravel()) if theta.ndim == sigma.ndim == 2 else None
     except ValueError:
         return None
@@ -64,29 +66,29 @@ class UtilityBatch:
         """Return each agent's marginal utilities at its own allocation, with one row per agent and one column
         per good.
         """
-        found = np.empty_like(x)
+        gradients = np.empty_like(x)
         if self._theta.size:
-            found[self._rows] = 2.0 * self._theta * x[self._rows] + self._sigma
-        self._fill(found, lambda k, utility: utility.gradient(x[k]))
-        return found
+            gradients[self._rows] = 2.0 * self._theta * x[self._rows] + self._sigma
+        self._fill(gradients, lambda k, utility: utility.gradient(x[k]))
+        return gradients
 
     def demand(self, price: Matrix, ridge: Matrix | Vector | float = 0.0) -> Matrix:
         """Return each agent's demand at its own price, with one row per agent and one column per good.
 
         ``ridge`` weights each agent's quadratic penalty; see ``Utility.demand``.
         """
-        found = np.empty_like(price)
+        demands = np.empty_like(price)
         ridges = np.broadcast_to(ridge, price.shape)
         if self._theta.size:
             rows = self._rows
-            found[rows] = (price[rows] - self._sigma) / (2.0 * self._theta - ridges[rows])
-        self._fill(found, lambda k, utility: utility.demand(price[k], ridges[k]))
-        return found
+            demands[rows] = (price[rows] - self._sigma) / (2.0 * self._theta - ridges[rows])
+        self._fill(demands, lambda k, utility: utility.demand(price[k], ridges[k]))
+        return demands
 
-    def _fill(self, found: Matrix, answer: Callable[[int, Utility], Vector]) -> None:
+    def _fill(self, rows: Matrix, evaluate: Callable[[int, Utility], Vector]) -> None:
         for k, agent, utility in self._others:
             try:
-                found[k] = answer(k, utility)
+                rows[k] = evaluate(k, utility)
             except Exception as error:
                 error.add_note(f"agent {agent}")
                 raise

@@ -96,8 +96,8 @@ class BoundedUtility:
     def allows(self, x: Vector) -> bool:
         """Return whether the allocation x is within the agent's bounds, up to rounding."""
         ends = np.abs([self.low, self.high])
-        hair = 1e-12 * (np.where(np.isfinite(ends), ends, 0.0).max(axis=0) + np.abs(x))
-        return bool(((x >= self.low - hair) & (x <= self.high + hair)).all())
+        slack = 1e-12 * (np.where(np.isfinite(ends), ends, 0.0).max(axis=0) + np.abs(x))
+        return bool(((x >= self.low - slack) & (x <= self.high + slack)).all())
 
     def bound(self, x: Vector) -> NDArray[np.bool_]:
         """Return a mask of the goods for which the allocation x is at or beyond a bound."""

@@ -81,8 +81,8 @@ class Custom:
         for method in ("value", "gradient"):
             if not callable(getattr(user, method, None)):
                 raise ValueError(f"{name}: has no method {method}; expected value, gradient and curvature")
-        if (own := getattr(user, "goods", goods)) != goods:
-            raise ValueError(f"{name}: is a utility of {own!r} goods, expected {goods}")
+        if (declared_goods := getattr(user, "goods", goods)) != goods:
+            raise ValueError(f"{name}: is a utility of {declared_goods!r} goods, expected {goods}")
         self._user = user
         self.goods = goods
         self._name = name
@@ -98,12 +98,12 @@ class Custom:
         Raises:
             ValueError: if that cannot be done, with the cause.
         """
-        made = import_object(name)
-        if not callable(made):
-            raise ValueError(f"{name}: is {type(made).__name__}; expected a class")
+        user_class = import_object(name)
+        if not callable(user_class):
+            raise ValueError(f"{name}: is {type(user_class).__name__}; expected a class")
         arguments = {key: _list_to_array(value) for key, value in parameters.items()}
         try:
-            user = made(**arguments)
+            user = user_class(**arguments)
         except Exception as error:
             # The user's constructor may raise any exception; report it as the cause.
             raise ValueError(
@@ -144,24 +144,26 @@ class Custom:
             NotInverted: if the gradient cannot be inverted so exactly.
         """
         ridge = np.broadcast_to(np.asarray(ridge, dtype=np.float64), (self.goods,))
-        watch = GradientChecker(self.gradient, self.curvature, self.separable)
+        checker = GradientChecker(self.gradient, self.curvature, self.separable)
         start, accuracy = self._initial_demand_guess(price, ridge), demand_tolerance(price)
         lowest, highest = self.curvature
-        aim, noise = accuracy, 0.0
+        tolerance, noise = accuracy, 0.0
         if np.abs(price).max() < _SMALL_PRICE:
             # If both prices and marginal utilities are small, scale the solver's tolerance by their
             # magnitude. The default tolerance does not shrink with small prices, so it would be too coarse.
             size = float((np.abs(price) + np.abs(self.gradient(start)) + lowest * np.abs(start)).max())
             if _NO_PRICE < size < _SMALL_PRICE:
-                aim, noise = accuracy * size, float(accuracy.max())
+                tolerance, noise = accuracy * size, float(accuracy.max())
         if self.separable:
-            x = solve_separable_demand(watch.gradient, price, ridge, self.curvature, start, aim, noise)
+            x = solve_separable_demand(
+                checker.gradient, price, ridge, self.curvature, start, tolerance, noise
+            )
         else:
             bounds = float(lowest[0]), float(highest[0])
             x = solve_coupled_demand(
-                watch.gradient, price, ridge, bounds, start, aim, noise, hessian=self._hessian
+                checker.gradient, price, ridge, bounds, start, tolerance, noise, hessian=self._hessian
             )
-        g = watch.probe_around(x)
+        g = checker.probe_around(x)
         # Check that the computed demand satisfies the first-order condition. This catches a utility that
         # wrongly claims to be a sum over single goods.
         residual = g - ridge * x - price
@@ -187,14 +189,15 @@ class Custom:
                 y = x.copy()
                 y[k] = step
                 rise = self.value(y) - value
-                least = self.gradient(y)[k] * step
-                most = g[k] * step
-                slack = RELATIVE_ROUNDING_ERROR * (1.0 + 2.0 * abs(value) + abs(least) + abs(most))
-                if not least - slack <= rise <= most + slack:
+                min_rise = self.gradient(y)[k] * step
+                max_rise = g[k] * step
+                slack = RELATIVE_ROUNDING_ERROR * (1.0 + 2.0 * abs(value) + abs(min_rise) + abs(max_rise))
+                if not min_rise - slack <= rise <= max_rise + slack:
                     raise UtilityError(
                         f"{self._name}: good {k}: value and gradient disagree: "
                         f"from {format_vector(x)} to {format_vector(y)} "
-                        f"the value rises by {rise:.9g}; expected {least:.9g} to {most:.9g}, by the gradient"
+                        f"the value rises by {rise:.9g}; expected {min_rise:.9g} to {max_rise:.9g}, "
+                        "by the gradient"
                     )
         if self._hessian is not None:
             self._hessian(x)

@@ -81,25 +81,25 @@ class GradientChecker:
 
     def _check_curvature_between(self, x: Vector, g: Vector, y: Vector, g_y: Vector) -> None:
         lowest, highest = self._curvature
-        way, drop = y - x, g - g_y
-        if not way.any():
+        step, drop = y - x, g - g_y
+        if not step.any():
             return
         noise = 0.25 * TOLERANCE * (2.0 + np.abs(g) + np.abs(g_y)) + RELATIVE_ROUNDING_ERROR * (
             np.abs(g) + np.abs(g_y) + highest * (np.abs(x).sum() + np.abs(y).sum())
         )
         if self._separable:
-            moved = way != 0
-            length = np.where(moved, way, 1.0)
+            moved = step != 0
+            length = np.where(moved, step, 1.0)
             curvature, slacks = drop / length, noise / np.abs(length)
             wrong = moved & ((curvature < lowest - slacks) | (curvature > highest + slacks))
             if wrong.any():
                 k = int(np.argmax(wrong))
                 raise CurvatureLeft(k, y, x, float(curvature[k]), (float(lowest[k]), float(highest[k])))
             return
-        distance = float(np.linalg.norm(way))
+        distance = float(np.linalg.norm(step))
         slack = float(np.linalg.norm(noise)) / distance
-        along, stretch = float(drop @ way) / distance**2, float(np.linalg.norm(drop)) / distance
+        along, stretch = float(drop @ step) / distance**2, float(np.linalg.norm(drop)) / distance
         low, high = float(lowest.min()), float(highest.max())
         if along < low - slack or stretch > high + slack:
-            seen = along if along < low - slack else stretch
-            raise CurvatureLeft(int(np.argmax(np.abs(way))), y, x, seen, (low, high))
+            measured = along if along < low - slack else stretch
+            raise CurvatureLeft(int(np.argmax(np.abs(step))), y, x, measured, (low, high))

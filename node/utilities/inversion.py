@@ -188,8 +188,8 @@ def solve_coupled_demand(
     x = start
     r, allowed = residual(x)
     best = x
-    least = np.abs(r)
-    enough = allowed
+    best_residual = np.abs(r)
+    best_allowed = allowed
     without_progress = 0
     for _ in range(MAX_ITERATIONS):
         if (np.abs(r) <= accuracy).all():
@@ -213,18 +213,18 @@ def solve_coupled_demand(
         if hessian is not None and np.abs(r_new).max() > 0.5 * np.abs(r).max():
             hessian = None  # the given Hessian may be wrong, so switch to finite differences
         x, r = new, r_new
-        if np.abs(r).max() < least.max():
+        if np.abs(r).max() < best_residual.max():
             best = x
-            least = np.abs(r)
-            enough = allowed
+            best_residual = np.abs(r)
+            best_allowed = allowed
             without_progress = 0
         else:
             without_progress += 1
         # Stop after three steps without improvement, but only if the residual is already as small as rounding
         # errors. Far from the solution, even a good step may increase the largest residual.
-        if without_progress >= 3 and (least <= np.maximum(accuracy, enough)).all():
+        if without_progress >= 3 and (best_residual <= np.maximum(accuracy, best_allowed)).all():
             break
-    return _require_small_residual(price, best, least, np.maximum(accuracy, enough))
+    return _require_small_residual(price, best, best_residual, np.maximum(accuracy, best_allowed))
 
 
 def finite_difference_hessian(

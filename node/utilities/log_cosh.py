@@ -83,16 +83,16 @@ class LogCosh:
         u = np.abs((x - self.centre) / self.width)
         near = np.log1p(2.0 * np.square(np.sinh(0.5 * np.minimum(u, 1.0))))  # cosh u = 1 + 2 sinh(u/2)^2
         log_cosh = np.where(u < 1.0, near, u + np.log1p(np.exp(-2.0 * u)) - math.log(2.0))
-        bend = (self.high - self.low) * np.square(self.width) * log_cosh
-        return math.fsum(((self.sigma - 0.5 * self.low * x) * x - bend).tolist())
+        peak_term = (self.high - self.low) * np.square(self.width) * log_cosh
+        return math.fsum(((self.sigma - 0.5 * self.low * x) * x - peak_term).tolist())
 
     def gradient(self, x: Vector) -> Vector:
         """Return the marginal utility of each good at the allocation x.
 
         It equals sigma - low x - (high - low) width tanh((x - centre) / width).
         """
-        bend = (self.high - self.low) * self.width * np.tanh((x - self.centre) / self.width)
-        return np.asarray(self.sigma - self.low * x - bend)
+        peak_term = (self.high - self.low) * self.width * np.tanh((x - self.centre) / self.width)
+        return np.asarray(self.sigma - self.low * x - peak_term)
 
     def demand(self, price: Vector, ridge: Vector | float = 0.0) -> Vector:
         """Return the allocation that the agent prefers at this price.

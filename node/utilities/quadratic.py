@@ -100,10 +100,10 @@ class QuadraticForm:
             )
         if not (np.isfinite(self.hessian).all() and np.isfinite(self.sigma).all()):
             raise ValueError(f"the Hessian and sigma must be finite, got {self.hessian} and {self.sigma}")
-        apart = float(np.abs(self.hessian - self.hessian.T).max())
-        if apart > ASYMMETRY_TOLERANCE * float(np.abs(self.hessian).max()):
+        asymmetry = float(np.abs(self.hessian - self.hessian.T).max())
+        if asymmetry > ASYMMETRY_TOLERANCE * float(np.abs(self.hessian).max()):
             raise ValueError(f"the Hessian must be symmetric, got {self.hessian.tolist()}")
-        if apart:
+        if asymmetry:
             object.__setattr__(self, "hessian", 0.5 * (self.hessian + self.hessian.T))
         eigenvalues = np.linalg.eigvalsh(-self.hessian)
         if not eigenvalues[0] > 0:
@@ -129,8 +129,8 @@ class QuadraticForm:
         good's entry of -H. Otherwise they are the smallest and largest eigenvalue of -H.
         """
         if self.separable:
-            own = -np.diag(self.hessian)
-            return own, own
+            diagonal = -np.diag(self.hessian)
+            return diagonal, diagonal
         return np.full(self.goods, self._eigenvalues[0]), np.full(self.goods, self._eigenvalues[-1])
 
     def value(self, x: Vector) -> float:
@@ -154,9 +154,9 @@ class QuadraticForm:
             matrix = self.hessian - np.diag(np.broadcast_to(ridge, self.sigma.shape))
             self._factor[:] = [(key, matrix, np.asarray(np.linalg.inv(matrix)))]
         _, matrix, inverse = self._factor[0]
-        wanted = price - self.sigma
-        x = _matrix_vector_product(inverse, wanted)
-        return np.asarray(x + _matrix_vector_product(inverse, wanted - _matrix_vector_product(matrix, x)))
+        right_side = price - self.sigma
+        x = _matrix_vector_product(inverse, right_side)
+        return np.asarray(x + _matrix_vector_product(inverse, right_side - _matrix_vector_product(matrix, x)))
 
 
 def _matrix_vector_product(matrix: Matrix, x: Vector) -> Vector:

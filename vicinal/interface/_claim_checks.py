@@ -88,11 +88,11 @@ def list_mechanism_checks(mechanism: Mechanism, result: Result) -> list[Check]:
     """Return the checks of a mechanism's claims, followed by its own checks. An own check with a verdict
     replaces the claim's check of the same name.
     """
-    own = list(mechanism.plugin_hooks.checks(result))
-    decided = {check.name for check in own if check.verdict in ("pass", "fail")}
+    mechanism_checks = list(mechanism.plugin_hooks.checks(result))
+    decided = {check.name for check in mechanism_checks if check.verdict in ("pass", "fail")}
     claimed = [Check(**row) for row in result.numbers.get(CLAIM_CHECKS, ()) if row["name"] not in decided]
     replaced = {check.name for check in claimed}
-    return [*claimed, *(check for check in own if check.name not in replaced)]
+    return [*claimed, *(check for check in mechanism_checks if check.name not in replaced)]
 
 
 def _read_outcome(mechanism: Mechanism, run: FinishedRun) -> _Outcome | str:
@@ -100,26 +100,31 @@ def _read_outcome(mechanism: Mechanism, run: FinishedRun) -> _Outcome | str:
     columns = mechanism._declared_outcome
     if columns is None or columns.allocation is None or run.environment is None:
         return "the mechanism's `outcome` declares no allocation"
-    if any(part.unheard for part in run.components):
+    if any(component.unheard for component in run.components):
         return "some agents took part but reported no result"
     return _Outcome(
         run.environment,
         run.environment.restrict_game_to_agents(run.game, run.results),
         {i: np.ravel(result[columns.allocation.name]).tolist() for i, result in run.results.items()},
-        {i: float(own[columns.payment.name]) if columns.payment else 0.0 for i, own in run.results.items()},
+        {
+            i: float(result[columns.payment.name]) if columns.payment else 0.0
+            for i, result in run.results.items()
+        },
     )
 
 
 def _check_property(name: str, claims: Claims, outcome: _Outcome | str, tolerance: float) -> Check | None:
     """Check a claimed property, or show an unclaimed one. Return None if there is nothing to show."""
-    found = outcome if isinstance(outcome, str) else _MEASURES[name](outcome)
-    if isinstance(found, str):
-        return unchecked(name, found) if name in claims else None
-    value = ("no" if found.size else "yes") if name == FEASIBILITY else f"{found.size:.1e}"
+    violation = outcome if isinstance(outcome, str) else _MEASURES[name](outcome)
+    if isinstance(violation, str):
+        return unchecked(name, violation) if name in claims else None
+    value = ("no" if violation.size else "yes") if name == FEASIBILITY else f"{violation.size:.1e}"
     if name not in claims:
-        return shown(name, found.size, f"{found.description}; {claims.explain_absence(name)}", value=value)
+        return shown(
+            name, violation.size, f"{violation.description}; {claims.explain_absence(name)}", value=value
+        )
     return measured(
-        name, found.size, 0.0 if name == FEASIBILITY else tolerance, found.description, value=value
+        name, violation.size, 0.0 if name == FEASIBILITY else tolerance, violation.description, value=value
     )
 
 
@@ -160,10 +165,10 @@ def _measure_budget_gap(outcome: _Outcome, *, allow_surplus: bool = False) -> _V
     revenue = math.fsum(outcome.payments.values())
     cost = outcome.environment.allocation_cost(outcome.game, outcome.amounts)
     gap = min(revenue - cost, 0.0) if allow_surplus else revenue - cost
-    what = "deficit" if allow_surplus else "imbalance"
+    gap_name = "deficit" if allow_surplus else "imbalance"
     return _Violation(
         relative_error(gap, cost, *outcome.payments.values()),
-        f"relative {what}; the payments sum to {revenue:.6g} and the cost is {cost:.6g}",
+        f"relative {gap_name}; the payments sum to {revenue:.6g} and the cost is {cost:.6g}",
     )
 
 

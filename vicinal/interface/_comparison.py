@@ -36,9 +36,9 @@ def relative_difference(actual: ArrayLike, expected: ArrayLike, *scales: float) 
     ``actual`` does not contribute to the scale, so a wrong value cannot widen its own tolerance. The result
     is infinite if the shapes differ.
     """
-    got, due = np.asarray(actual, dtype=np.float64), np.asarray(expected, dtype=np.float64)
-    if got.shape != due.shape or not (np.isfinite(got).all() and np.isfinite(due).all()):
+    values, reference = np.asarray(actual, dtype=np.float64), np.asarray(expected, dtype=np.float64)
+    if values.shape != reference.shape or not (np.isfinite(values).all() and np.isfinite(reference).all()):
         return math.inf
     return relative_error(
-        float(np.abs(got - due).max(initial=0.0)), float(np.abs(due).max(initial=0.0)), *scales
+        float(np.abs(values - reference).max(initial=0.0)), float(np.abs(reference).max(initial=0.0)), *scales
     )

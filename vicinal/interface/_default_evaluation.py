@@ -137,11 +137,11 @@ def simulate_game(game: Game, protocol: Callable[[AgentConfig], Protocol] = prot
     return _run_in_lockstep(configs, protocol, decodes=exact, has_one_thread=exact)
 
 
-def _replay(recorded: RecordedRun) -> Mapping[str, Any]:
+def _replay(recorded_run: RecordedRun) -> Mapping[str, Any]:
     """Run the protocol in lockstep, with the messages and the threads of the mode that recorded it."""
-    configs = recorded.loaded.game().parts(REPLAY_CHECK)
-    decodes = bool(recorded.loaded.spec.synchrony.exact) or recorded.mode != "lockstep"
-    return _run_in_lockstep(configs, protocol_of, decodes=decodes, has_one_thread=recorded.had_one_thread)
+    configs = recorded_run.loaded.game().parts(REPLAY_CHECK)
+    decodes = bool(recorded_run.loaded.spec.synchrony.exact) or recorded_run.mode != "lockstep"
+    return _run_in_lockstep(configs, protocol_of, decodes=decodes, has_one_thread=recorded_run.had_one_thread)
 
 
 def _run_in_lockstep(
@@ -162,24 +162,26 @@ def _run_in_lockstep(
         return lockstep.run_block(block, lambda round_, messages: None).results
 
 
-def check_replay(outcome: OutcomeSpec, recorded: RecordedRun) -> Check:
+def check_replay(outcome: OutcomeSpec, recorded_run: RecordedRun) -> Check:
     """Run the protocol again, and check that it reproduces every field of the stored outcome."""
-    if recorded.free:
+    if recorded_run.free:
         return unchecked(REPLAY_CHECK, "an asynchronous run cannot be replayed")
-    results = recorded.results
+    results = recorded_run.results
     if any(result["agents"] != len(results) for result in results.values()):
         return unchecked(REPLAY_CHECK, "an agent that took part left no final report")
     worst, flaw = 0.0, None
-    for agent, result in _replay(recorded).items():
+    for agent, result in _replay(recorded_run).items():
         expected = _json_round_trip(to_plain_data(result))
         for column in outcome.columns:
-            got, due = results[agent].get(column.name), expected[column.name]
-            actual, wanted = flatten_numbers(got), flatten_numbers(due)
+            reported, replayed = results[agent].get(column.name), expected[column.name]
+            reported_numbers, replayed_numbers = flatten_numbers(reported), flatten_numbers(replayed)
             error = (
-                float(got != due) if actual is None or wanted is None else relative_difference(actual, wanted)
+                float(reported != replayed)
+                if reported_numbers is None or replayed_numbers is None
+                else relative_difference(reported_numbers, replayed_numbers)
             )
             if error > max(worst, REPLAY_TOLERANCE):
-                flaw = f"agent {agent} reports {_describe_first_difference(column.name, got, due)}"
+                flaw = f"agent {agent} reports {_describe_first_difference(column.name, reported, replayed)}"
             worst = max(worst, error)
     return measured(
         REPLAY_CHECK, worst, REPLAY_TOLERANCE, "relative difference from a replay of the protocol", flaw

@@ -18,9 +18,9 @@ def import_path_of(target: object) -> str:
     if isinstance(target, str):
         return target
     module, name = getattr(target, "__module__", ""), getattr(target, "__qualname__", "")
-    home = sys.modules.get(module)
-    superseded = hasattr(home, RELOADED_MARKER) and hasattr(home, name)
-    if getattr(home, name, None) is not target and not superseded:
+    loaded_module = sys.modules.get(module)
+    superseded = hasattr(loaded_module, RELOADED_MARKER) and hasattr(loaded_module, name)
+    if getattr(loaded_module, name, None) is not target and not superseded:
         raise ValueError(
             f"{name or repr(target)} cannot be imported by name; expected a function or class defined "
             "at the top level of a module"

@@ -64,7 +64,9 @@ def approach_rivals(entry: object, rivals: Sequence[object], public: Sequence[fl
         rivals: the other agents' data. Only numbers under the same key are compared.
         public: further numbers to compare with, such as a reserve price.
     """
-    ranked = _rank_changes(entry, rivals, lambda own, others: _rank_approaches(own, {*others, *public}))
+    ranked = _rank_changes(
+        entry, rivals, lambda true_number, others: _rank_approaches(true_number, {*others, *public})
+    )
     return [new for _, new in sorted(ranked, key=lambda pair: pair[0])]
 
 
@@ -80,30 +82,32 @@ def _rank_changes(
 ) -> Iterator[tuple[int, object]]:
     if isinstance(entry, dict):
         for key, item in entry.items():
-            same = [rival.get(key) for rival in rivals if isinstance(rival, dict)]
-            yield from ((rank, entry | {key: new}) for rank, new in _rank_changes(item, same, change))
+            rival_items = [rival.get(key) for rival in rivals if isinstance(rival, dict)]
+            yield from ((rank, entry | {key: new}) for rank, new in _rank_changes(item, rival_items, change))
     elif isinstance(entry, list):
         for k, item in enumerate(entry):
-            same = [x for rival in rivals if isinstance(rival, list) for x in rival]
-            for rank, new in _rank_changes(item, same, change):
+            rival_items = [x for rival in rivals if isinstance(rival, list) for x in rival]
+            for rank, new in _rank_changes(item, rival_items, change):
                 yield rank, [*entry[:k], new, *entry[k + 1 :]]
     elif isinstance(entry, int | float) and not isinstance(entry, bool):
         yield from change(entry, set(collect_numbers(list(rivals))))
 
 
-def _rank_approaches(own: float, others: set[float]) -> Iterator[tuple[int, float]]:
+def _rank_approaches(true_number: float, others: set[float]) -> Iterator[tuple[int, float]]:
     for sign in (-1, 1):
-        beyond = sorted((x for x in others if sign * x >= sign * own), key=lambda x: sign * x)
+        beyond = sorted((x for x in others if sign * x >= sign * true_number), key=lambda x: sign * x)
         for rank, number in enumerate(beyond):
-            step = sign * (1 if isinstance(own, int) else _NEARLY * abs(number or own))
-            sides = (type(own)(number - step), type(own)(number + step))
-            yield from ((rank, x) for x in sides if sign * x > sign * own and x * own >= 0)
+            step = sign * (1 if isinstance(true_number, int) else _NEARLY * abs(number or true_number))
+            sides = (type(true_number)(number - step), type(true_number)(number + step))
+            yield from ((rank, x) for x in sides if sign * x > sign * true_number and x * true_number >= 0)
 
 
-def _rank_outliers(own: float, others: set[float]) -> Iterable[tuple[int, float]]:
-    low, high = min({own, *others}), max({own, *others})
-    steps = [share * (high - low or abs(own) or 1) for share in _OVERSHOOTS]
-    return enumerate([*(type(own)(x) for step in steps for x in (low - step, high + step)), -own])
+def _rank_outliers(true_number: float, others: set[float]) -> Iterable[tuple[int, float]]:
+    low, high = min({true_number, *others}), max({true_number, *others})
+    steps = [share * (high - low or abs(true_number) or 1) for share in _OVERSHOOTS]
+    return enumerate(
+        [*(type(true_number)(x) for step in steps for x in (low - step, high + step)), -true_number]
+    )
 
 
 def collect_numbers(data: object) -> Iterator[float]:

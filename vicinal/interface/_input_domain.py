@@ -81,8 +81,8 @@ def _pair_fields(entry: object, true_entries: Sequence[object]) -> Iterator[tupl
     """Yield each value of an entry that is not a record, with the true values under the same key."""
     if isinstance(entry, dict):
         for key, item in entry.items():
-            same = [true[key] for true in _list_records(true_entries) if key in true]
-            yield from _pair_fields(item, same)
+            true_items = [true[key] for true in _list_records(true_entries) if key in true]
+            yield from _pair_fields(item, true_items)
     elif isinstance(entry, list) and any(isinstance(item, dict) for item in entry):
         for item in entry:
             yield from _pair_fields(item, true_entries)

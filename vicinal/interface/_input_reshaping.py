@@ -38,8 +38,8 @@ def reshape_input(entry: object, others: Sequence[object]) -> list[object]:
 def _reshape_lists(entry: object, others: Sequence[object], ranked_type: type) -> Iterator[object]:
     if isinstance(entry, dict):
         for key, item in entry.items():
-            same = [other.get(key) for other in others if isinstance(other, dict)]
-            yield from (entry | {key: new} for new in _reshape_lists(item, same, ranked_type))
+            other_items = [other.get(key) for other in others if isinstance(other, dict)]
+            yield from (entry | {key: new} for new in _reshape_lists(item, other_items, ranked_type))
     elif isinstance(entry, list) and len(entry) > 1:
         kinds = {type(item) for item in entry}
         # Whole numbers can be amounts or items, so they get both kinds of change, in turn.

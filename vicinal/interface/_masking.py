@@ -19,13 +19,13 @@ BECAUSE_MASKED = 'because privacy.sums = "masked"'
 class MaskingSupport:
     """The conditions under which a mechanism's protocol sends nothing private except in masked sums."""
 
-    def check_settings(self, spec: Scenario) -> None:
+    def check_settings(self, scenario: Scenario) -> None:
         """Raise ``Invalid`` for settings that masked sums do not cover."""
 
-    def check_inputs(self, spec: Scenario, private: Mapping[str, PrivateInput]) -> None:
+    def check_inputs(self, scenario: Scenario, private: Mapping[str, PrivateInput]) -> None:
         """Raise ``Invalid`` for private inputs that masked sums do not cover."""
 
-    def describe_exposure(self, spec: Scenario, agents: Collection[str]) -> list[str]:
+    def describe_exposure(self, scenario: Scenario, agents: Collection[str]) -> list[str]:
         """Return a notice for each total that covers too few agents to hide their terms."""
         return []
 
@@ -40,11 +40,11 @@ def masking_conflict(key: str, got: str, expected: str, reason: str = "") -> Inv
     return invalid(key, got, f"{expected}, {BECAUSE_MASKED}" + (f": {reason}" if reason else ""))
 
 
-def require_maskable_magnitude(key: str, what: str, number: float) -> None:
+def require_maskable_magnitude(key: str, label: str, number: float) -> None:
     """Raise ``Invalid`` unless a number is 0 or in the range that masked sums represent exactly."""
     if number and not MIN_MASKED_MAGNITUDE <= abs(number) <= MAX_MASKED_MAGNITUDE:
         expected = f"0 or a magnitude from {MIN_MASKED_MAGNITUDE:g} to {MAX_MASKED_MAGNITUDE:g}"
-        raise masking_conflict(key, f"{what} {number:g}", expected, "use other units")
+        raise masking_conflict(key, f"{label} {number:g}", expected, "use other units")
 
 
 def require_maskable_length(key: str, got: str, numbers: int) -> None:

@@ -38,9 +38,9 @@ def scale_rules_to_component(rules: Mapping[str, Any], members: int) -> dict[str
     if (share := scaled.pop(MEMBERS_SHARE, None)) is not None:
         if members > share["agents"]:
             raise ValueError(f"counted {members} agents; the capacity is divided among {share['agents']}")
-        whole, fraction = rules[share["key"]], members / share["agents"]
-        several = isinstance(whole, list | tuple)
-        scaled[share["key"]] = [c * fraction for c in whole] if several else whole * fraction
+        capacity, fraction = rules[share["key"]], members / share["agents"]
+        several = isinstance(capacity, list | tuple)
+        scaled[share["key"]] = [c * fraction for c in capacity] if several else capacity * fraction
     return scaled
 
 
@@ -59,14 +59,14 @@ def start_with_capacity_share(
 
 
 def _run_on_share(
-    factory: Callable[[AgentConfig, Any], Protocol], part: AgentConfig, resume: Any
+    factory: Callable[[AgentConfig, Any], Protocol], config: AgentConfig, resume: Any
 ) -> Protocol:
     if resume is None:
-        routes = yield from survey(part.agent)
+        routes = yield from survey(config.agent)
         resume = len(routes.agents), None
     members, state = resume
     with closing(
-        factory(replace(part, contract=scale_rules_to_component(part.rules, members)), state)
+        factory(replace(config, contract=scale_rules_to_component(config.rules, members)), state)
     ) as inner:
         try:
             say = next(inner)

@@ -55,13 +55,13 @@ class Check:
 
     def as_dict(self) -> dict[str, Any]:
         """Return the check as JSON data. Numbers that are not finite become null."""
-        found = {
+        data = {
             key: getattr(self, key) for key in ("name", "verdict", "number", "tolerance", "reason", "flaw")
         }
         for key in ("number", "tolerance"):
-            if found[key] is not None and not math.isfinite(found[key]):
-                found[key] = None
-        return found
+            if data[key] is not None and not math.isfinite(data[key]):
+                data[key] = None
+        return data
 
     def within(self, tolerance: float) -> Check:
         """Re-evaluate this check with another tolerance, and return the result as a copy. A check that has no
@@ -79,8 +79,8 @@ def measured(
     """Return a check that passes if ``number <= tolerance``. It always fails if the number is NaN or if
     ``flaw`` describes another defect.
     """
-    good = flaw is None and number <= tolerance
-    return Check(name, "pass" if good else "fail", number, tolerance, reason, flaw, **more)
+    passes = flaw is None and number <= tolerance
+    return Check(name, "pass" if passes else "fail", number, tolerance, reason, flaw, **more)
 
 
 def shown(name: str, number: float | None, reason: str = "", **more: str) -> Check:

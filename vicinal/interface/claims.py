@@ -18,7 +18,7 @@ KIT_CLAIMS: tuple[KitClaim, ...] = get_args(KitClaim)
 
 
 class Claims:
-    """The properties that a mechanism promises. Assign an instance to the class attribute ``claims``.
+    """The properties that a mechanism guarantees. Assign an instance to the class attribute ``claims``.
 
     Every run checks ``efficiency``, ``feasibility``, ``individual-rationality``, ``budget-balance`` and
     ``no-deficit`` if they are claimed. ``check_claims`` of the conformance kit tests ``equal-treatment``,
@@ -27,7 +27,7 @@ class Claims:
 
     Args:
         names: the claimed properties.
-        disclaimed: a property that the mechanism cannot promise -> the reason, which is shown to users.
+        disclaimed: a property that the mechanism cannot guarantee -> the reason, which is shown to users.
         solvers: for ``solver-independence``, the settings of ``[mechanism]`` that select each solver.
     Raises:
         ValueError: for an unknown property, one that is both claimed and disclaimed, or

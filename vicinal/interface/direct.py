@@ -53,22 +53,22 @@ class MisreportDeviations(DeviationModel):
         """Return an agent's true payoff if it misreports while all other agents report truthfully."""
         from vicinal.interface._default_evaluation import flatten_numbers, simulate_game
 
-        result = simulate_game(game, lambda c: run_agent(c, None, strategy if c.agent == agent else None))[
-            agent
-        ]
+        result = simulate_game(
+            game, lambda config: run_agent(config, None, strategy if config.agent == agent else None)
+        )[agent]
         mechanism = instantiate_mechanism(game.rules)
         outcome = mechanism.outcome
         assert outcome is not None
         assert outcome.allocation is not None
         amounts = flatten_numbers(getattr(result, outcome.allocation.name)) or []
-        paid = 0.0 if outcome.payment is None else getattr(result, outcome.payment.name)
-        return float(mechanism.utility(game.private[agent]["value"], amounts) - paid)
+        payment = 0.0 if outcome.payment is None else getattr(result, outcome.payment.name)
+        return float(mechanism.utility(game.private[agent]["value"], amounts) - payment)
 
 
 class DirectMechanism(Mechanism, Generic[T]):
     """A mechanism in which each agent runs one protocol on a private input of type ``T``.
 
-    Implement ``protocol`` and ``utility``, and declare in ``claims`` what the mechanism promises. Without
+    Implement ``protocol`` and ``utility``, and declare in ``claims`` what the mechanism guarantees. Without
     claims, a run is checked for efficiency if there is an ``optimum``. The scenario gives the inputs in
     ``environment.values``, where they are validated against ``T``: a number, a list, a dict, a ``TypedDict``
     or a dataclass. Records reach the methods as dicts. Annotated attributes, such as
@@ -151,7 +151,7 @@ class DirectMechanism(Mechanism, Generic[T]):
         """
         return cast("T", _scale_floats(private, factor))
 
-    def _prepare_inputs(self, spec: Scenario, inputs: dict[str, PrivateInput]) -> dict[str, PrivateInput]:
+    def _prepare_inputs(self, scenario: Scenario, inputs: dict[str, PrivateInput]) -> dict[str, PrivateInput]:
         """Let a subclass validate or extend the agents' private inputs. By default, return them unchanged."""
         return inputs
 

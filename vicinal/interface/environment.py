@@ -39,7 +39,7 @@ class Environment(Plugin):
             divide one capacity into non-negative shares without exceeding it, or None if there are none.
         allocates_without_utilities: for ``vicinal.compare``, whether the environment's mechanisms allocate
             without knowing the agents' utility functions.
-        vcg_tax_bounds_gain: whether an agent's market tax minus its VCG tax bounds its gain from lying.
+        vcg_tax_bounds_gain: whether an agent's market tax minus its VCG tax bounds its gain from deviating.
         standing_adapter_path: the ``module:Class`` of the ``StandingAdapter`` for standing networks.
     """
 
@@ -186,8 +186,8 @@ class Environment(Plugin):
         """Return the social welfare. By default it is the sum of the agents' utilities, added with
         ``math.fsum`` so that rounding errors do not accumulate.
         """
-        worth = self.utilities_of_allocation(game, amounts)
-        return math.fsum(worth[i] for i in sorted(worth))
+        utilities = self.utilities_of_allocation(game, amounts)
+        return math.fsum(utilities[i] for i in sorted(utilities))
 
     def is_feasible(self, game: Game, amounts: Amounts) -> bool | None:
         """Return whether an allocation is possible, allowing for rounding, or None if that is unknown. It is

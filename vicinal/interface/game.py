@@ -54,13 +54,13 @@ class Game:
         """Return the game restricted to these agents. ``Environment.restrict_game_to_agents`` may restrict it
         further.
         """
-        there = set(agents)
-        own = {i: own for i, own in self.own.items() if i in there}
+        members = set(agents)
+        private = {i: private for i, private in self.own.items() if i in members}
         return replace(
             self,
-            rules=scale_rules_to_component(self.rules, len(own)),
-            own=own,
-            graph=self.graph.subgraph(there),
+            rules=scale_rules_to_component(self.rules, len(private)),
+            own=private,
+            graph=self.graph.subgraph(members),
         )
 
     def parts(self, run: str, **more: Any) -> dict[AgentId, AgentConfig]:
@@ -115,7 +115,7 @@ class FinishedRun:
     @property
     def finished_components(self) -> list[Component]:
         """The connected components of the network whose agents reached a result."""
-        return [part for part in self.components if part.stranded is None]
+        return [component for component in self.components if component.stranded is None]
 
 
 @dataclass(frozen=True, slots=True)
@@ -156,8 +156,8 @@ class Workload:
         windows: asynchronous mode: maps the rules to whether a window of estimates replaces the stop
             counters.
         invariant: asynchronous mode: maps (config, message) to a description of a violation, or to None.
-        unwrap: asynchronous mode: maps (config, message) to the inner ``free_run`` message. After None,
-            only the results of that epoch are checked.
+        unwrap: asynchronous mode: maps (config, message) to the inner message of ``run_asynchronously``.
+            After None, only the results of that epoch are checked.
     """
 
     draw: Callable[[nx.DiGraph, random.Random], tuple[Rules, dict[AgentId, PrivateInput]]]

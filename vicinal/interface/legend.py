@@ -64,10 +64,14 @@ class Quantity:
 
         If ``relative`` is set, the error is divided by the largest absolute reference value.
         """
-        wanted = {name: self.targets[name] for name, x in self.values.items() if x and name in self.targets}
-        if not wanted:
+        targets = {name: self.targets[name] for name, x in self.values.items() if x and name in self.targets}
+        if not targets:
             return None
-        pairs = [(x, y) for name, own in wanted.items() for x, y in zip(self.values[name], own, strict=True)]
+        pairs = [
+            (x, y)
+            for name, target_row in targets.items()
+            for x, y in zip(self.values[name], target_row, strict=True)
+        ]
         largest = max(abs(y) for _, y in pairs) if self.relative else self.scale
         return max(abs(x - y) for x, y in pairs) / (largest or 1.0)
 

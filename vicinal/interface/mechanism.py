@@ -52,8 +52,8 @@ def lazy_method(place: str) -> Any:
     def method(self: Any, *arguments: Any, **options: Any) -> Any:
         from vicinal.node.protocol.imports import import_object
 
-        found = import_object(place)
-        return found(*arguments, **options) if callable(found) else found
+        imported = import_object(place)
+        return imported(*arguments, **options) if callable(imported) else imported
 
     return method
 
@@ -92,8 +92,8 @@ class Mechanism(Plugin):
         protocols: synchrony mode (``rounds``, optionally ``free``) -> ``module:function``. Each agent calls
             the function with (config, resume). The protocol returns a dataclass, usually an ``AgentResult``.
         outcome: the columns of the outcome. Without it, ``judge`` and ``checks`` must be implemented.
-        claims: the properties that the mechanism promises. Those that a run can show are checked in addition
-            to ``checks``, and replace the default check of efficiency.
+        claims: the properties that the mechanism guarantees. Those that a run can show are checked in
+            addition to ``checks``, and replace the default check of efficiency.
         agreed: the result fields that must be equal at all agents of a connected component.
         diagnostics: the result fields that describe the search and not its outcome. ``vicinal check`` must
             recompute all other fields.
@@ -164,9 +164,9 @@ class Mechanism(Plugin):
         ``[mechanism]``, the protocol's import path and the stopping rule.
         """
         stopping = spec.stopping.model_dump(include={"tolerance", "max_rounds"}, exclude_none=True)
-        own = spec.mechanism.model_dump(mode="json", exclude={"name"}, exclude_none=True)
-        life = stored_protocol_name(self.plugin_hooks.protocols[spec.synchrony.mode])
-        return {"mechanism": spec.mechanism.name, "life": life, **own, "stopping": stopping}
+        settings = spec.mechanism.model_dump(mode="json", exclude={"name"}, exclude_none=True)
+        protocol_path = stored_protocol_name(self.plugin_hooks.protocols[spec.synchrony.mode])
+        return {"mechanism": spec.mechanism.name, "life": protocol_path, **settings, "stopping": stopping}
 
     def _load_expected_answer(self, loaded: LoadedScenario) -> ExpectedAnswer | None:
         """Return the values that the scenario expects the agents to return, if it states them."""
@@ -213,7 +213,7 @@ class Mechanism(Plugin):
 
         return list_welfare_checks(found)
 
-    def _list_run_notices(self, found: Result) -> Iterable[str]:
+    def _list_run_notices(self, result: Result) -> Iterable[str]:
         """Return warnings about a finished run that do not affect its verdict."""
         return ()
 
@@ -250,7 +250,7 @@ class Mechanism(Plugin):
         """Upgrade the contents of a ``result.json`` from an earlier version by adding missing keys."""
         return dict(found)
 
-    def _count_closing_rounds(self, found: Mapping[str, Any]) -> int:
+    def _count_closing_rounds(self, stored_result: Mapping[str, Any]) -> int:
         """Return the number of rounds at the end of a run that ``play_rounds`` omits."""
         return 0
 

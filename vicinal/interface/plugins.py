@@ -80,14 +80,17 @@ def _plugin_locations(kind: str) -> Mapping[str, _PluginLocation]:
     Raises:
         BadFamily: if two plugins have the same name.
     """
-    brought = _entry_points().select(group=f"vicinal.{kind}")
-    found: dict[str, _PluginLocation] = {}
-    for name, place in [*_bundled_locations(kind), *((e.name, _entry_point_location(e)) for e in brought)]:
-        if name in found and found[name] != place:
-            taken = f"{kind[:-1]} {name!r} ({place.name}) is taken by {found[name].source}"
-            raise BadFamily(f"{place.source}: {taken}; expected a unique name")
-        found[name] = place
-    return found
+    entry_points = _entry_points().select(group=f"vicinal.{kind}")
+    locations: dict[str, _PluginLocation] = {}
+    for name, location in [
+        *_bundled_locations(kind),
+        *((entry.name, _entry_point_location(entry)) for entry in entry_points),
+    ]:
+        if name in locations and locations[name] != location:
+            taken = f"{kind[:-1]} {name!r} ({location.name}) is taken by {locations[name].source}"
+            raise BadFamily(f"{location.source}: {taken}; expected a unique name")
+        locations[name] = location
+    return locations
 
 
 @functools.cache
@@ -111,8 +114,8 @@ def _bundled_locations(kind: str) -> Iterator[tuple[str, _PluginLocation]]:
         if PathFinder.find_spec("mechanism", [f"{path}/{folder}" for path in mechanisms.__path__]) is None:
             continue  # the folder holds shared code and no mechanism
         package = import_module(f"{_BUNDLED}.{folder}")
-        for name, place in getattr(package, attribute, {}).items():
-            yield name, _PluginLocation("vicinal", f"{package.__name__}.{place}")
+        for name, path in getattr(package, attribute, {}).items():
+            yield name, _PluginLocation("vicinal", f"{package.__name__}.{path}")
 
 
 def mechanism_names() -> tuple[str, ...]:
@@ -124,7 +127,7 @@ def find_registered_base(mechanism: Mechanism) -> str | None:
     """Return the name of the nearest registered mechanism that this one derives from, or None. No plugin is
     imported.
     """
-    registered = {place.name: name for name, place in _plugin_locations("mechanisms").items()}
+    registered = {location.name: name for name, location in _plugin_locations("mechanisms").items()}
     paths = (f"{base.__module__}:{base.__name__}" for base in type(mechanism).__mro__)
     return next((registered[path] for path in paths if path in registered), None)
 
@@ -142,51 +145,51 @@ def load_mechanism(name: str) -> Mechanism:
         KeyError: if no mechanism has this name.
         BadFamily: if the mechanism cannot be used.
     """
-    place = _find_plugin_location("mechanisms", name)
-    found: Mechanism = _instantiate_plugin(place, Mechanism)
-    what = f"{place.source}: mechanism {name!r} ({place.name})"
-    _apply_defaults(found, "name", name)
-    if found._declared_outcome is not None:
-        vars(found)["outcome_keys"] = found.outcome_keys | {
-            column.key for column in found._declared_outcome.columns
+    location = _find_plugin_location("mechanisms", name)
+    mechanism: Mechanism = _instantiate_plugin(location, Mechanism)
+    label = f"{location.source}: mechanism {name!r} ({location.name})"
+    _apply_defaults(mechanism, "name", name)
+    if mechanism._declared_outcome is not None:
+        vars(mechanism)["outcome_keys"] = mechanism.outcome_keys | {
+            column.key for column in mechanism._declared_outcome.columns
         }
-    for method in ("judge", "checks") if found._declared_outcome is None else ():
-        if getattr(type(found), method) is getattr(Mechanism, method):
+    for method in ("judge", "checks") if mechanism._declared_outcome is None else ():
+        if getattr(type(mechanism), method) is getattr(Mechanism, method):
             raise BadFamily(
-                f"{what} has no {method}(); implement it, or declare `outcome` to get the default"
+                f"{label} has no {method}(); implement it, or declare `outcome` to get the default"
             )
-    if not hasattr(found, "protocols"):
-        raise BadFamily(f"{what} has no protocols; declare them, or subclass DirectMechanism")
+    if not hasattr(mechanism, "protocols"):
+        raise BadFamily(f"{label} has no protocols; declare them, or subclass DirectMechanism")
     # Check only third-party protocols for slow imports. The test suite checks the built-in ones.
-    imported = list(found.plugin_hooks.protocols.values()) if place.source != "vicinal" else []
+    imported = list(mechanism.plugin_hooks.protocols.values()) if location.source != "vicinal" else []
     if imported:
         from vicinal.interface.direct import DirectMechanism
 
-        if isinstance(found, DirectMechanism):
-            imported = [place.name]
+        if isinstance(mechanism, DirectMechanism):
+            imported = [location.name]
             for method in ("protocol", "utility"):
-                if getattr(type(found), method) is getattr(DirectMechanism, method):
-                    raise BadFamily(f"{what} has no {method}(); every DirectMechanism must implement it")
+                if getattr(type(mechanism), method) is getattr(DirectMechanism, method):
+                    raise BadFamily(f"{label} has no {method}(); every DirectMechanism must implement it")
             for claim, method in (("efficiency", "optimum"), ("feasibility", "is_feasible")):
-                is_missing = getattr(type(found), method) is getattr(DirectMechanism, method)
-                if is_missing and claim in (get_claims(found) or ()):
-                    raise BadFamily(f"{what} claims {claim} but has no {method}(); implement it")
-    for life in imported:
-        if found_heavy := find_slow_import(life.partition(":")[0]):
+                is_missing = getattr(type(mechanism), method) is getattr(DirectMechanism, method)
+                if is_missing and claim in (get_claims(mechanism) or ()):
+                    raise BadFamily(f"{label} claims {claim} but has no {method}(); implement it")
+    for path in imported:
+        if slow_import := find_slow_import(path.partition(":")[0]):
             raise BadFamily(
-                f"{what}: the agents run {life}, which imports {found_heavy}; every agent's process imports "
+                f"{label}: the agents run {path}, which imports {slow_import}; every agent's process imports "
                 "that file, and this package would slow its start. Move the import into the function that "
                 "needs it, or the mechanism into a file of its own"
             )
-    return found
+    return mechanism
 
 
 @functools.cache
 def environment(kind: str) -> Environment:
     """Return the environment of this kind. Raises the same errors as ``load_mechanism``."""
-    found: Environment = _instantiate_plugin(_find_plugin_location("environments", kind), Environment)
-    _apply_defaults(found, "kind", kind)
-    return found
+    plugin: Environment = _instantiate_plugin(_find_plugin_location("environments", kind), Environment)
+    _apply_defaults(plugin, "kind", kind)
+    return plugin
 
 
 def _apply_defaults(plugin: Mechanism | Environment, key: str, name: str) -> None:
@@ -210,7 +213,9 @@ def section_models(name: str) -> tuple[type[Section], ...]:
     """
     if name == "environment":
         return tuple(dict.fromkeys(environment(kind).section for kind in environment_kinds()))
-    return tuple(dict.fromkeys(load_mechanism(each).section for each in mechanism_names()))
+    return tuple(
+        dict.fromkeys(load_mechanism(mechanism_name).section for mechanism_name in mechanism_names())
+    )
 
 
 def reproductions() -> Mapping[str, _PluginLocation]:
@@ -222,8 +227,8 @@ def reproduction(name: str) -> Reproduction:
     """Return the named plugin that reproduces a paper's results. Raises the same errors as
     ``load_mechanism``.
     """
-    found: Reproduction = _instantiate_plugin(_find_plugin_location("reproductions", name), object)
-    return found
+    plugin: Reproduction = _instantiate_plugin(_find_plugin_location("reproductions", name), object)
+    return plugin
 
 
 def load_decision_builder(name: str) -> Any:
@@ -244,18 +249,18 @@ def _find_plugin_location(kind: str, name: str) -> _PluginLocation:
     return _PluginLocation("the scenario's folder", name) if ":" in name else _plugin_locations(kind)[name]
 
 
-def _instantiate_plugin(place: _PluginLocation, kind: type[Any]) -> Any:
+def _instantiate_plugin(location: _PluginLocation, kind: type[Any]) -> Any:
     try:
-        found = import_object(place.name)
-        made = found() if isinstance(found, type) else found
+        imported = import_object(location.name)
+        plugin = imported() if isinstance(imported, type) else imported
     except Exception as error:  # importing a user's module can raise any exception
-        raise BadFamily(f"{place.source}: {place.name} cannot be loaded: {error}") from error
-    if not isinstance(made, kind):
+        raise BadFamily(f"{location.source}: {location.name} cannot be loaded: {error}") from error
+    if not isinstance(plugin, kind):
         raise BadFamily(
-            f"{place.source}: {place.name} is a {type(made).__name__}; expected a {kind.__name__} of "
+            f"{location.source}: {location.name} is a {type(plugin).__name__}; expected a {kind.__name__} of "
             "vicinal.mechanisms"
         )
-    return made
+    return plugin
 
 
 def find_slow_import(module: str) -> str | None:
@@ -264,13 +269,13 @@ def find_slow_import(module: str) -> str | None:
     The search follows top-level imports through the module's own package.
     """
     package = module.partition(".")[0]
-    seen = set[str]()
+    visited = set[str]()
     todo = [module]
     while todo:
         name = todo.pop()
-        if name in seen or name == "__main__":
+        if name in visited or name == "__main__":
             continue
-        seen.add(name)
+        visited.add(name)
         spec = importlib.util.find_spec(name)
         if spec is None or spec.origin is None or not spec.origin.endswith(".py"):
             continue
@@ -278,9 +283,9 @@ def find_slow_import(module: str) -> str | None:
             imported = [a.name for a in node.names] if isinstance(node, ast.Import) else []
             if isinstance(node, ast.ImportFrom) and node.module and not node.level:
                 imported = [node.module]
-            for one in imported:
-                if one.startswith(SLOW_IMPORTS):
-                    return f"{one} (in {name})"
-                if one.partition(".")[0] == package != "vicinal":
-                    todo.append(one)
+            for imported_name in imported:
+                if imported_name.startswith(SLOW_IMPORTS):
+                    return f"{imported_name} (in {name})"
+                if imported_name.partition(".")[0] == package != "vicinal":
+                    todo.append(imported_name)
     return None

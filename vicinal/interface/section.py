@@ -94,8 +94,8 @@ def _locate_nested_error(
             marks = getattr(member, "__metadata__", ())
             if any(isinstance(mark, Tag) and mark.tag == rest[0] for mark in marks):
                 return _locate_nested_error(member, rest[1:])
-        found = (_locate_nested_error(member, rest) for member in members)
-        return next((each for each in found if each != (rest, None)), (rest, None))
+        locations = (_locate_nested_error(member, rest) for member in members)
+        return next((location for location in locations if location != (rest, None)), (rest, None))
     if origin in (dict, list, tuple):  # the next key is a name that the user chose, or a list index
         keys, model = _locate_nested_error(members[origin is dict], rest[1:])
         return (rest[0], *keys), model

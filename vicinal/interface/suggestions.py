@@ -34,5 +34,5 @@ def _normalise_name(name: str) -> str:
 
 def did_you_mean(seen: str, known: Iterable[str]) -> str:
     """Return `` (did you mean NAME?)`` for the end of an error message, or "" if no name is close."""
-    near = closest_name(seen, known)
-    return f" (did you mean {near}?)" if near is not None else ""
+    closest = closest_name(seen, known)
+    return f" (did you mean {closest}?)" if closest is not None else ""

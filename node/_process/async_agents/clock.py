@@ -18,7 +18,7 @@ class RunClock:
     """A monotonic clock whose zero is the start of the run.
 
     A runner announces the start once every agent has subscribed. Without a runner, the first agent that is
-    ready sets it, and the others adopt the earliest start that they hear of. The clock can therefore jump
+    ready sets it, and the others adopt the earliest start that they receive. The clock can therefore jump
     forwards while containers start, but never backwards.
 
     Args:

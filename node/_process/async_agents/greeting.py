@@ -30,15 +30,15 @@ class Greeting:
         due: the monotonic time at which ``repeat_if_due`` has work to do.
     """
 
-    def __init__(self, part: AgentConfig, incarnation: int, clock: RunClock, publish: Publish) -> None:
-        self._part = part
+    def __init__(self, config: AgentConfig, incarnation: int, clock: RunClock, publish: Publish) -> None:
+        self._config = config
         self._incarnation = incarnation
         self._clock = clock
         self._publish = publish
-        self._digest = status.digest_with_launch_id(part.digest(), part.seal)
-        self._awaited = set() if incarnation else set(part.out_neighbours)
+        self._digest = status.digest_with_launch_id(config.digest(), config.seal)
+        self._awaited = set() if incarnation else set(config.out_neighbours)
         self._state = status.UP
-        self._told = clock.began
+        self._announced_start = clock.began
         self._until = self.due = math.inf
 
     @property
@@ -56,8 +56,8 @@ class Greeting:
 
     def subscriptions(self) -> dict[str, AgentId]:
         """Return the neighbours' status topics, unless a runner announces the start."""
-        near = () if self._clock.announced else sorted({*self._part.hears, *self._part.heard_by})
-        return {topics.status(self._part.run, j): j for j in near}
+        neighbours = () if self._clock.announced else sorted({*self._config.hears, *self._config.heard_by})
+        return {topics.status(self._config.run, j): j for j in neighbours}
 
     def pack(self, state: str) -> bytes:
         """Encode the agent's status."""
@@ -68,14 +68,16 @@ class Greeting:
         """Publish the status as a retained message, optionally with a new state."""
         now = time.monotonic()
         self._state = state or self._state
-        self._told = self._clock.began
+        self._announced_start = self._clock.began
         self._until = min(self._until, now + GREETING_SECONDS)
         self.due = now + REPEAT_SECONDS if now < self._until and not self._clock.announced else math.inf
-        self._publish(topics.status(self._part.run, self._part.agent), self.pack(self._state), retain=True)
+        self._publish(
+            topics.status(self._config.run, self._config.agent), self.pack(self._state), retain=True
+        )
 
     def repeat_if_due(self, now: float) -> None:
         """Publish the status again if that is due, or if an earlier start of the run has become known."""
-        if now >= self.due or (self.connected and self._told != self._clock.began):
+        if now >= self.due or (self.connected and self._announced_start != self._clock.began):
             self.announce()
 
     def receive(self, src: AgentId, payload: bytes) -> None:
@@ -84,15 +86,15 @@ class Greeting:
         Raises:
             Malformed: if it is invalid.
         """
-        heard = status.decode_status(payload)
-        if heard.digest != self._digest or heard.state == status.DOWN:
+        neighbour_status = status.decode_status(payload)
+        if neighbour_status.digest != self._digest or neighbour_status.state == status.DOWN:
             return
         self._awaited.discard(src)
-        if heard.nonce:
+        if neighbour_status.nonce:
             try:
-                began = float(heard.nonce)
+                began = float(neighbour_status.nonce)
             except ValueError:
                 began = math.nan
             if not 0 < began < math.inf:
-                raise Malformed("status", f"{src}: {heard.nonce!r:.40} is not a time")
+                raise Malformed("status", f"{src}: {neighbour_status.nonce!r:.40} is not a time")
             self._clock.begin_at(began)

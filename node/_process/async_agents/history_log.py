@@ -112,13 +112,13 @@ def untag_sequences(value: object) -> Any:
     return value
 
 
-def _require_plain(value: object, what: str) -> None:
+def _require_plain(value: object, subject: str) -> None:
     """Refuse a value that a model would see as another type than in a simulation, such as a set."""
     try:
         _decode(codec.pack(value, typed_arrays=True))
     except (TypeError, ValueError, OverflowError, codec.Malformed):
         raise TypeError(
-            f"{what} cannot be saved: got {value!r:.100}; expected None, bools, numbers of up to 64 bits, "
+            f"{subject} cannot be saved: got {value!r:.100}; expected None, bools, numbers of up to 64 bits, "
             "strings, bytes, arrays, and tuples, lists and dicts with string keys of these"
         ) from None
 

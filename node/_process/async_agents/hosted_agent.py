@@ -59,7 +59,7 @@ class HostedAsyncAgent:
     duration. The ``round`` is the number of the current sample.
 
     Args:
-        part: the agent's configuration.
+        config: the agent's configuration.
         start: the host's start message.
         clock: the run's clock.
         publish: sends a message.
@@ -74,42 +74,42 @@ class HostedAsyncAgent:
 
     def __init__(
         self,
-        part: AgentConfig,
+        config: AgentConfig,
         start: StartMessage,
         clock: RunClock,
         publish: Publish,
         fail: Callable[[AgentError], None],
         warn: Callable[[str, str], None],
     ) -> None:
-        if part.rules.get("intercept"):
+        if config.rules.get("intercept"):
             raise AgentError(f"mechanism.intercept: {INTERCEPT_NEEDS_SIMULATION}")
-        self.id = part.agent
+        self.id = config.agent
         self.state = JOINING
         self.has_quit = False
         self.driver = self
         self.agents: Sequence[AgentId] = (self.id,)
-        self._part = part
+        self._config = config
         self._clock = clock
         self._fail_host = fail
         self._warn = warn
-        self._duration: float = part.rules["duration"]
-        self._tick: float = part.rules["tick"]
-        self._function = import_object(part.rules["function"])
+        self._duration: float = config.rules["duration"]
+        self._tick: float = config.rules["tick"]
+        self._function = import_object(config.rules["function"])
         require_agent(self._function)
-        life = start.get("life", 0)
-        self.telemetry = {self.id: TelemetryBuffer(part.run, self.id, life, part.record_every)}
-        self._greeting = Greeting(part, life, clock, publish)
-        self._outbox = Outbox(part, start.get("stores", {}).get(self.id), publish, self._commit)
+        incarnation = start.get("life", 0)
+        self.telemetry = {self.id: TelemetryBuffer(config.run, self.id, incarnation, config.record_every)}
+        self._greeting = Greeting(config, incarnation, clock, publish)
+        self._outbox = Outbox(config, start.get("stores", {}).get(self.id), publish, self._commit)
         self._port = Port(
-            to_user_config(part),
-            life,
+            to_user_config(config),
+            incarnation,
             self._transmit,
             self._outbox.stored,
             on_store_change=self._outbox.note_store_change,
             on_flood=self._report_flood,
         )
         self._history = self._open_history(start.get("histories", {}).get(self.id))
-        self._node = Node(self._port, part.rules["seed"], clock, self._history)
+        self._node = Node(self._port, config.rules["seed"], clock, self._history)
         self._tasks = AgentTasks(self._fail_with_exception, start.get("step_timeout"))
         self._shares_connection = start.get("shared") is not None
         self._recent: deque[tuple[float, AgentId, bytes | int]] = deque(maxlen=KEPT_DELIVERIES)
@@ -130,7 +130,7 @@ class HostedAsyncAgent:
             lambda problem: self._fail(f"agent {self.id}: {problem}"),
         )
 
-    # The agent's life
+    # Starting and ending the agent
 
     @property
     def round(self) -> int:
@@ -194,7 +194,7 @@ class HostedAsyncAgent:
             return self._fail(f"agent {self.id}: {invalid}")
         now = min(self._clock(), self._duration)
         result = build_async_result(now, state, returned=bool(returned), value=returned and returned[0])
-        result |= report_estimate(self._part.rules, self._port.measurements)
+        result |= report_estimate(self._config.rules, self._port.measurements)
         self._sample()
         self._commit(result)
         if not self._port.closed:
@@ -224,13 +224,13 @@ class HostedAsyncAgent:
                 self.telemetry[self.id].add_round(number, self._port.measurements)
 
     def _fail_with_exception(self, error: BaseException, where: str) -> None:
-        error, place = first_exception(error), f" in {where}" if where else ""
+        error, location = first_exception(error), f" in {where}" if where else ""
         if isinstance(error, Spinning):
-            what = f"{error}{format_user_error_location(error)} without waiting{error.advice}"
-            self._fail(f"spin at {self._clock():.3f} s: agent {self.id} {what}")
+            description = f"{error}{format_user_error_location(error)} without waiting{error.advice}"
+            self._fail(f"spin at {self._clock():.3f} s: agent {self.id} {description}")
         else:
-            what = f"agent {self.id}{place} raised {describe_exception(error)}"
-            self._fail(f"{type(error).__name__} at {self._clock():.3f} s: {what}")
+            description = f"agent {self.id}{location} raised {describe_exception(error)}"
+            self._fail(f"{type(error).__name__} at {self._clock():.3f} s: {description}")
 
     def _fail(self, text: str) -> None:
         if not self._port.closed:
@@ -255,7 +255,7 @@ class HostedAsyncAgent:
 
     def subscriptions(self) -> dict[str, AgentId]:
         """Return the topics to subscribe to, with the agent that publishes on each."""
-        run, senders = self._part.run, self._part.in_neighbours
+        run, senders = self._config.run, self._config.in_neighbours
         messages = {topic: j for j in senders for topic in (topics.say(run, j), topics.to(run, j, self.id))}
         return self._greeting.subscriptions() | messages
 
@@ -341,7 +341,7 @@ class HostedAsyncAgent:
     def final_report(self, agent: AgentId) -> AsyncFinalReport:
         """Return the result and the counters of an agent that has ended."""
         assert self._result is not None
-        report = build_async_report(self._part, self._result, self.message_counters(agent))
+        report = build_async_report(self._config, self._result, self.message_counters(agent))
         return {**report, "recent": self._describe_deliveries(), "floods": self._floods}
 
 

@@ -23,7 +23,7 @@ class Outbox:
     """The messages and store changes of the steps since the last commit.
 
     Args:
-        part: the agent's configuration.
+        config: the agent's configuration.
         directory: the folder of its store, or None to keep nothing.
         publish: sends a message.
         commit_soon: called by the event loop, between two steps, if there is something to commit.
@@ -34,12 +34,12 @@ class Outbox:
     """
 
     def __init__(
-        self, part: AgentConfig, directory: str | None, publish: Publish, commit_soon: Callable[[], None]
+        self, config: AgentConfig, directory: str | None, publish: Publish, commit_soon: Callable[[], None]
     ) -> None:
-        self._part = part
+        self._config = config
         self._publish = publish
         self._commit_soon = commit_soon
-        self._disk = None if directory is None else open_store(part, Path(directory), sync=True)
+        self._disk = None if directory is None else open_store(config, Path(directory), sync=True)
         self._messages: list[tuple[str, bytes]] = []
         self._bytes = 0
         self._changed = False
@@ -47,13 +47,13 @@ class Outbox:
         try:
             values = None if self._disk is None else self._disk.load_values()
         except OSError as error:
-            raise AgentError(f"agent {part.agent}: its store cannot be read: {error}") from None
+            raise AgentError(f"agent {config.agent}: its store cannot be read: {error}") from None
         self.stored: dict[str, bytes] = dict(values[0]) if values else {}
         self.result: dict[str, Any] | None = json.loads(values[1]) if values else None
 
     def add_message(self, receiver: AgentId | None, payload: bytes) -> str | None:
         """Hold a message, or without ``receiver`` a broadcast. Describe the flood if there are too many."""
-        run, sender = self._part.run, self._part.agent
+        run, sender = self._config.run, self._config.agent
         topic = topics.say(run, sender) if receiver is None else topics.to(run, sender, receiver)
         self._messages.append((topic, payload))
         self._bytes += len(payload)
@@ -95,7 +95,9 @@ class Outbox:
             try:
                 self._disk.save_values((dict(stored), json.dumps(result)))
             except OSError as error:
-                raise AgentError(f"agent {self._part.agent}: its store cannot be written: {error}") from None
+                raise AgentError(
+                    f"agent {self._config.agent}: its store cannot be written: {error}"
+                ) from None
         for topic, payload in messages:
             self._publish(topic, payload)
 

@@ -59,16 +59,18 @@ def build_async_counters(
     }
 
 
-def build_async_report(part: AgentConfig, result: Mapping[str, Any], counters: AgentCounters) -> FinalReport:
+def build_async_report(
+    config: AgentConfig, result: Mapping[str, Any], counters: AgentCounters
+) -> FinalReport:
     """Return the final report of an async agent, given the output of ``build_async_result``."""
     return {
-        "agent": part.agent,
+        "agent": config.agent,
         "result": result,
         "component_size": None,
         "stranded": None,
-        "rounds": sample_number(result["ended_at"], part.rules["tick"]) + 1,
+        "rounds": sample_number(result["ended_at"], config.rules["tick"]) + 1,
         "epoch": 0,
-        "neighbours": tuple(sorted({*part.hears, *part.heard_by})),
+        "neighbours": tuple(sorted({*config.hears, *config.heard_by})),
         "absent": {},
         "replayed": 0,
         "not_durable": None,

@@ -72,9 +72,9 @@ class AgentTasks:
         task.add_done_callback(self._pending.discard)
         task.add_done_callback(self._ended.add)
 
-    def interrupt(self, what: str, advice: str = "") -> Spinning:
+    def interrupt(self, description: str, advice: str = "") -> Spinning:
         """Report that the agent spins, and return the exception that ends its step."""
-        error = Spinning(what)
+        error = Spinning(description)
         error.advice = advice
         # Report it even if the agent catches it, but only once it has a traceback with the agent's line.
         self.loop.call_soon(self.on_error, error, "")
@@ -165,5 +165,5 @@ def _handle_callback_exception(
 
 def _interrupt_long_step(number: int, frame: FrameType | None) -> None:
     if (owner := _running_agent.get()) is not None and not postpone_if_warning(frame):
-        what = f"computed for {owner.step_seconds:g} CPU seconds"
-        raise owner.interrupt(what, "; synchrony.step_timeout sets how long a step may take")
+        description = f"computed for {owner.step_seconds:g} CPU seconds"
+        raise owner.interrupt(description, "; synchrony.step_timeout sets how long a step may take")

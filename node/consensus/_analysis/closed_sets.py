@@ -48,15 +48,15 @@ def guess_disjoint_closed_sets(near: Sequence[int], r: int) -> tuple[int, int] |
     if n > MAX_SPECTRAL_AGENTS:
         return _search_neighbourhoods(near, r)
     links = np.zeros((n, n), np.float32)
-    for k, own in enumerate(near):
-        links[k, list(bitmask_indices(own))] = 1.0
-    sides = _weakly_connected_sets(links)
-    for some in np.array_split(sides, -(-len(sides) * n // _MAX_BATCH_CELLS)):
-        first = _largest_closed_subsets(some, links, r)
+    for k, mask in enumerate(near):
+        links[k, list(bitmask_indices(mask))] = 1.0
+    subsets = _weakly_connected_sets(links)
+    for batch in np.array_split(subsets, -(-len(subsets) * n // _MAX_BATCH_CELLS)):
+        first = _largest_closed_subsets(batch, links, r)
         second = _largest_closed_subsets(~first, links, r)
         if (hits := np.flatnonzero(first.any(axis=1) & second.any(axis=1))).size:
-            one, other = first[hits[0]], second[hits[0]]
-            return _row_to_bitmask(one), _row_to_bitmask(other)
+            first_row, second_row = first[hits[0]], second[hits[0]]
+            return _row_to_bitmask(first_row), _row_to_bitmask(second_row)
     return None
 
 
@@ -65,13 +65,13 @@ def largest_closed_subset(side: int, near: Sequence[int], r: int) -> int:
     the subset. It is unique, because a union of such subsets has the same property.
     """
     while True:
-        loud = 0
+        exposed = 0
         for k in bitmask_indices(side):
             if (near[k] & ~side).bit_count() >= r:
-                loud |= 1 << k
-        if not loud:
+                exposed |= 1 << k
+        if not exposed:
             return side
-        side ^= loud
+        side ^= exposed
 
 
 def bitmask_indices(side: int) -> Iterator[int]:
@@ -105,19 +105,19 @@ def find_disjoint_closed_sets(
 
 
 class _ClosedSetSearch:
-    def __init__(self, near: Sequence[int], r: int) -> None:
-        self.near, self.r = near, r
-        self.everybody = (1 << len(near)) - 1
-        self.heard_by = [0] * len(near)
-        for k, own in enumerate(near):
-            for j in bitmask_indices(own):
-                self.heard_by[j] |= 1 << k
+    def __init__(self, in_neighbours: Sequence[int], r: int) -> None:
+        self.in_neighbours, self.r = in_neighbours, r
+        self.everybody = (1 << len(in_neighbours)) - 1
+        self.out_neighbours = [0] * len(in_neighbours)
+        for k, mask in enumerate(in_neighbours):
+            for j in bitmask_indices(mask):
+                self.out_neighbours[j] |= 1 << k
 
     def run(self, branches: int) -> tuple[tuple[int, int] | None, bool]:
         barred = 0
         # Try to grow a closed set from each agent in turn, lowest degree first. Agents of low degree yield
         # small sets. Once an agent has been tried, later attempts can leave it out.
-        for k in sorted(range(len(self.near)), key=lambda k: (self.near[k].bit_count(), k)):
+        for k in sorted(range(len(self.in_neighbours)), key=lambda k: (self.in_neighbours[k].bit_count(), k)):
             open_ = [(1 << k, barred)]
             while open_:
                 if not branches:
@@ -126,16 +126,16 @@ class _ClosedSetSearch:
                 grown = self._add_required_agents(*open_.pop())
                 if grown is None:
                     continue
-                inside, without, pick = grown
-                second = largest_closed_subset(self.everybody ^ inside, self.near, self.r)
+                inside, without, next_agent = grown
+                second = largest_closed_subset(self.everybody ^ inside, self.in_neighbours, self.r)
                 if not second:
                     continue
-                if pick < 0:
+                if next_agent < 0:
                     return (inside, second), True
-                fewer = self._bar_agents(without, 1 << pick)
-                if not fewer & inside:
-                    open_.append((inside, fewer))
-                open_.append((inside | 1 << pick, without))
+                more_barred = self._bar_agents(without, 1 << next_agent)
+                if not more_barred & inside:
+                    open_.append((inside, more_barred))
+                open_.append((inside | 1 << next_agent, without))
             barred = self._bar_agents(barred, 1 << k)
         return None, True
 
@@ -148,10 +148,10 @@ class _ClosedSetSearch:
 
         The result is None if no sufficiently small closed set contains ``inside``.
         """
-        near = self.near
+        in_neighbours = self.in_neighbours
         r = self.r
-        most = len(self.near) // 2
-        while inside.bit_count() <= most:
+        max_size = len(self.in_neighbours) // 2
+        while inside.bit_count() <= max_size:
             # Branch next at the member that has the most neighbours already barred from the set. A member may
             # have at most r - 1 neighbours outside the set, so barring a few more forces all its remaining
             # neighbours into the set.
@@ -159,26 +159,26 @@ class _ClosedSetSearch:
             pressed = -1
             pressure = (-1, 0)
             for k in bitmask_indices(inside):
-                lost = (near[k] & barred).bit_count()
+                lost = (in_neighbours[k] & barred).bit_count()
                 if lost >= r:
                     return None
-                free = near[k] & ~inside & ~barred
+                undecided = in_neighbours[k] & ~inside & ~barred
                 if lost == r - 1:
-                    forced |= free
-                elif lost + free.bit_count() >= r and (lost, free.bit_count()) > pressure:
-                    pressed, pressure = k, (lost, free.bit_count())
+                    forced |= undecided
+                elif lost + undecided.bit_count() >= r and (lost, undecided.bit_count()) > pressure:
+                    pressed, pressure = k, (lost, undecided.bit_count())
             if forced:
                 inside |= forced
                 continue
             if pressed < 0:
                 return inside, barred, -1
-            free = near[pressed] & ~inside & ~barred
+            undecided = in_neighbours[pressed] & ~inside & ~barred
             # The search next tries one undecided neighbour both inside and outside the set. Choose the one
             # with the most in-neighbours inside, since it most likely belongs there.
             return (
                 inside,
                 barred,
-                max(bitmask_indices(free), key=lambda j: ((near[j] & inside).bit_count(), -j)),
+                max(bitmask_indices(undecided), key=lambda j: ((in_neighbours[j] & inside).bit_count(), -j)),
             )
         return None
 
@@ -188,12 +188,12 @@ class _ClosedSetSearch:
         """
         while new:
             barred |= new
-            asked = 0
+            listeners = 0
             for j in bitmask_indices(new):
-                asked |= self.heard_by[j]
+                listeners |= self.out_neighbours[j]
             new = 0
-            for k in bitmask_indices(asked & ~barred):
-                if (self.near[k] & barred).bit_count() >= self.r:
+            for k in bitmask_indices(listeners & ~barred):
+                if (self.in_neighbours[k] & barred).bit_count() >= self.r:
                     new |= 1 << k
         return barred
 
@@ -204,54 +204,54 @@ def _weakly_connected_sets(links: NDArray[np.float32]) -> NDArray[np.bool_]:
     """
     n = len(links)
     ball = np.eye(n, dtype=bool)
-    sides = [ball]
+    subsets = [ball]
     while True:
         wider = ball | ((ball.astype(np.float32) @ links) > 0)
         wider = wider[(wider.sum(axis=1) > ball.sum(axis=1)) & (wider.sum(axis=1) < n)]
         if not len(wider):
             break
-        sides.append(wider)
+        subsets.append(wider)
         ball = wider
-    both = (links + links.T) / 2
-    _, vectors = np.linalg.eigh(np.diag(both.sum(axis=1)) - both)
+    symmetric = (links + links.T) / 2
+    _, vectors = np.linalg.eigh(np.diag(symmetric.sum(axis=1)) - symmetric)
     for column in range(1, min(1 + EIGENVECTOR_COUNT, n)):
-        place = np.argsort(np.argsort(vectors[:, column], kind="stable"), kind="stable")
-        sides.append(place < np.arange(1, n)[:, None])
-    found = np.concatenate(sides)
-    return np.concatenate([found, ~found])
+        rank = np.argsort(np.argsort(vectors[:, column], kind="stable"), kind="stable")
+        subsets.append(rank < np.arange(1, n)[:, None])
+    candidates = np.concatenate(subsets)
+    return np.concatenate([candidates, ~candidates])
 
 
 def _largest_closed_subsets(
-    sides: NDArray[np.bool_], links: NDArray[np.float32], r: int
+    subsets: NDArray[np.bool_], links: NDArray[np.float32], r: int
 ) -> NDArray[np.bool_]:
     """Shrink many sets of agents at once, until every remaining member has fewer than ``r`` in-neighbours
-    outside its set. This is the vectorised ``largest_closed_subset``; each row of ``sides`` is one set.
+    outside its set. This is the vectorised ``largest_closed_subset``; each row of ``subsets`` is one set.
     """
-    left = sides.copy()
+    left = subsets.copy()
     while True:
-        loud = left & (((~left).astype(np.float32) @ links.T) >= r)
-        if not loud.any():
+        exposed = left & (((~left).astype(np.float32) @ links.T) >= r)
+        if not exposed.any():
             return left
-        left &= ~loud
+        left &= ~exposed
 
 
 def _row_to_bitmask(row: NDArray[np.bool_]) -> int:
     return sum(1 << k for k in np.flatnonzero(row).tolist())
 
 
-def _search_neighbourhoods(near: Sequence[int], r: int) -> tuple[int, int] | None:
-    everybody, left = (1 << len(near)) - 1, _SMALL_GRAPH_AGENTS
-    for k in sorted(range(len(near)), key=lambda k: (near[k].bit_count(), k)):
-        ball, edge = 0, 1 << k
-        while edge and ball.bit_count() <= len(near) // 2:
-            ball |= edge
-            one = largest_closed_subset(ball, near, r)
-            if one and (other := largest_closed_subset(everybody ^ one, near, r)):
-                return one, other
+def _search_neighbourhoods(in_neighbours: Sequence[int], r: int) -> tuple[int, int] | None:
+    everybody, attempts_left = (1 << len(in_neighbours)) - 1, _SMALL_GRAPH_AGENTS
+    for k in sorted(range(len(in_neighbours)), key=lambda k: (in_neighbours[k].bit_count(), k)):
+        ball, frontier = 0, 1 << k
+        while frontier and ball.bit_count() <= len(in_neighbours) // 2:
+            ball |= frontier
+            first = largest_closed_subset(ball, in_neighbours, r)
+            if first and (second := largest_closed_subset(everybody ^ first, in_neighbours, r)):
+                return first, second
             reach = 0
-            for j in bitmask_indices(edge):
-                reach |= near[j]
-            edge, left = reach & ~ball, left - 1
-            if not left:
+            for j in bitmask_indices(frontier):
+                reach |= in_neighbours[j]
+            frontier, attempts_left = reach & ~ball, attempts_left - 1
+            if not attempts_left:
                 return None
     return None

@@ -47,11 +47,11 @@ def find_non_robust_cut(hears: Mapping[AgentId, Sequence[AgentId]], r: int) -> t
     """
     agents = sorted(hears)
     index = {agent: k for k, agent in enumerate(agents)}
-    near = tuple(sum(1 << index[j] for j in set(hears[agent])) for agent in agents)
-    found, proven = _find_cut_bitmasks(near, r)
-    if found is None:
+    in_neighbours = tuple(sum(1 << index[j] for j in set(hears[agent])) for agent in agents)
+    cut, proven = _find_cut_bitmasks(in_neighbours, r)
+    if cut is None:
         return None, proven
-    first, second = sorted(found, key=lambda side: (side.bit_count(), list(bitmask_indices(side))))
+    first, second = sorted(cut, key=lambda subset: (subset.bit_count(), list(bitmask_indices(subset))))
     return (
         tuple(agents[k] for k in bitmask_indices(first)),
         tuple(agents[k] for k in bitmask_indices(second)),
@@ -61,24 +61,24 @@ def find_non_robust_cut(hears: Mapping[AgentId, Sequence[AgentId]], r: int) -> t
 # The result is cached, because the same graph is tested twice: when the scenario is loaded, and again before
 # the run.
 @lru_cache(maxsize=16)
-def _find_cut_bitmasks(near: tuple[int, ...], r: int) -> tuple[tuple[int, int] | None, bool]:
-    n = len(near)
+def _find_cut_bitmasks(in_neighbours: tuple[int, ...], r: int) -> tuple[tuple[int, int] | None, bool]:
+    n = len(in_neighbours)
     if n <= MAX_EXHAUSTIVE_AGENTS:
-        return _search_all_subsets(near, r), True
+        return _search_all_subsets(in_neighbours, r), True
     # Skip the search if every in-degree is at least n // 2 + r - 1, since the graph is then r-robust. Of any
     # two disjoint sets, the smaller holds at most half of the n agents. Each of its members therefore has at
     # least r in-neighbours outside it.
-    if min(own.bit_count() for own in near) >= n // 2 + r - 1:
+    if min(mask.bit_count() for mask in in_neighbours) >= n // 2 + r - 1:
         return None, True
-    found, proven = find_disjoint_closed_sets(near, r, QUICK_SEARCH_EFFORT)
+    cut, proven = find_disjoint_closed_sets(in_neighbours, r, QUICK_SEARCH_EFFORT)
     if proven:
-        return found, True
-    found = guess_disjoint_closed_sets(near, r)
-    return (found, True) if found is not None else find_disjoint_closed_sets(near, r)
+        return cut, True
+    cut = guess_disjoint_closed_sets(in_neighbours, r)
+    return (cut, True) if cut is not None else find_disjoint_closed_sets(in_neighbours, r)
 
 
-def _search_all_subsets(near: Sequence[int], r: int) -> tuple[int, int] | None:
-    n = len(near)
+def _search_all_subsets(in_neighbours: Sequence[int], r: int) -> tuple[int, int] | None:
+    n = len(in_neighbours)
     masks = np.arange(1 << n, dtype=np.uint32)
     counts = np.zeros(1 << 9, dtype=np.uint8)
     for bit in range(9):
@@ -86,9 +86,9 @@ def _search_all_subsets(near: Sequence[int], r: int) -> tuple[int, int] | None:
     # One flag per set of agents. A set is closed if each member has fewer than r in-neighbours outside it.
     closed = np.ones(1 << n, dtype=bool)
     for k in range(n):
-        outside = ~masks & np.uint32(near[k])
-        heard = counts[outside & 0x1FF] + counts[outside >> 9]
-        closed &= (masks >> k & 1 == 0) | (heard < r)
+        outside = ~masks & np.uint32(in_neighbours[k])
+        outside_counts = counts[outside & 0x1FF] + counts[outside >> 9]
+        closed &= (masks >> k & 1 == 0) | (outside_counts < r)
     closed[0] = False
     # To find two disjoint closed sets, build a lookup table: within[m] is a closed subset of the agents in
     # bitmask m, or 0 if there is none. Building it takes one pass over the table per agent.

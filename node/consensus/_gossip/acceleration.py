@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 INITIAL_EIGENVALUE = 0.5
 # An eigenvalue estimate is tested by comparing predicted and observed convergence. The test is made only once
 # the estimate predicts that the differences between the agents' values have shrunk by the factor
-# cosh(LEAST_DECAY).
+# cosh(MIN_DECAY).
 MIN_DECAY = 3.0
 # An eigenvalue estimate is kept if averaging achieves this fraction of the predicted convergence rate.
 ACCEPTED_RATE_FRACTION = 0.7
@@ -46,12 +46,12 @@ class ChebyshevAccelerator:
         self._steps = 0
         self._first_spread = 0.0
 
-    def extrapolate(self, now: Vector, mixed: Vector) -> Vector:
-        """Take one Chebyshev step, and return the agent's next value. ``now`` is its current value, and
+    def extrapolate(self, current: Vector, mixed: Vector) -> Vector:
+        """Take one Chebyshev step, and return the agent's next value. ``current`` is its current value, and
         ``mixed`` is the result of one Metropolis averaging step with its neighbours.
         """
         result = self._omega * (mixed - self._before) + self._before
-        self._before, self._omega = now, next_chebyshev_weight(self._omega, self._rho**2, self._steps)
+        self._before, self._omega = current, next_chebyshev_weight(self._omega, self._rho**2, self._steps)
         self._steps += 1
         return result
 

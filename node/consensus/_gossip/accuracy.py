@@ -40,13 +40,13 @@ def point_range(values: Vector | None) -> Vector | None:
     return None if values is None else np.array((values, -values))
 
 
-def merge_ranges(own: Vector | None, others: Iterable[Vector | None]) -> Vector | None:
+def merge_ranges(bounds: Vector | None, others: Iterable[Vector | None]) -> Vector | None:
     """Return the smallest range that contains all given ranges. Return None if any of them is None, which
     means that some agent has no estimate yet.
     """
     for other in others:
-        own = None if own is None or other is None else np.maximum(own, other)
-    return own
+        bounds = None if bounds is None or other is None else np.maximum(bounds, other)
+    return bounds
 
 
 def flood_input_range(config: AgentConfig, values: Vector, diameter: int) -> Generator[Say, Heard, Any]:
@@ -104,13 +104,13 @@ class SpreadTest:
             converged, and the reason for a stall or None.
     """
 
-    def __init__(self, config: AgentConfig, scale: InputScaling, agents: int, state: Any = None) -> None:
-        self._tolerance = scale.tolerance
+    def __init__(self, config: AgentConfig, scaling: InputScaling, agents: int, state: Any = None) -> None:
+        self._tolerance = scaling.tolerance
         period = len(config.rules.get("graphs", ()))
-        self._patience = 32 * max(1, period) / config.rules.get("edge_probability", 1.0)
+        self._stall_windows = 32 * max(1, period) / config.rules.get("edge_probability", 1.0)
         # Limit the wait for convergence if the topology cycles through a list of graphs. Once an agent has
         # left, those graphs may no longer connect the others, so averaging might never converge.
-        self._limit = self._patience * agents if period else math.inf
+        self._limit = self._stall_windows * agents if period else math.inf
         self.state: tuple[int, float, int, bool, str | None]
         self.state = state or (0, sys.float_info.max, 0, False, None)
 
@@ -133,7 +133,7 @@ class SpreadTest:
             converged = bool((spread <= self._tolerance).all())
             if spread.max() < best:
                 best, since = float(spread.max()), window
-        if not converged and best <= SPREAD_ROUNDING_TOLERANCE and window > 2 * since + self._patience:
+        if not converged and best <= SPREAD_ROUNDING_TOLERANCE and window > 2 * since + self._stall_windows:
             stalled = "values change only by rounding and do not meet the tolerance; raise stopping.tolerance"
         elif not converged and window > 2 * since + self._limit:
             stalled = "estimates stay apart; check that mechanism.graphs connects the remaining agents"

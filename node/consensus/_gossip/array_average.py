@@ -66,11 +66,13 @@ class ArrayAverage:
         stalled: the reason for a stall, or None.
     """
 
-    def __init__(self, config: AgentConfig, agents: int, diameter: int, facts: Mapping[str, float]) -> None:
+    def __init__(
+        self, config: AgentConfig, agents: int, diameter: int, initial_measurements: Mapping[str, float]
+    ) -> None:
         self._config = config
         self._agents = agents
         self._diameter = diameter
-        self._facts = facts
+        self._initial_measurements = initial_measurements
         self.values = np.array(config.private["value"], dtype=np.float64)
         self.rounds, self.converged = 0, True
         self.stalled: str | None = None
@@ -80,21 +82,21 @@ class ArrayAverage:
         for start in range(0, len(self.values), COORDINATES_PER_BLOCK):
             block = self.values[start : start + COORDINATES_PER_BLOCK]
             bounds = yield from flood_input_range(self._config, block, self._diameter)
-            scale = InputScaling(self._config, block, bounds)
-            test = SpreadTest(self._config, scale, self._agents)
-            yield from self._average_block(block, scale, test)
+            scaling = InputScaling(self._config, block, bounds)
+            test = SpreadTest(self._config, scaling, self._agents)
+            yield from self._average_block(block, scaling, test)
             *_, converged, stalled = test.state
             self.converged, self.stalled = self.converged and converged, self.stalled or stalled
 
     def _average_block(
-        self, block: Vector, scale: InputScaling, test: SpreadTest
+        self, block: Vector, scaling: InputScaling, test: SpreadTest
     ) -> Generator[Say, Heard, None]:
         """Overwrite ``block``, a slice of this agent's vector, with its average over all agents."""
         rules = self._config.rules
         schedule = EdgeSchedule(self._config)
         length = max(1, self._diameter)
         mixer = MIXERS[rules["primitive"]](
-            np.append(scale.mass, uniform_from_key("probe", self._config.agent) - 0.5)
+            np.append(scaling.mass, uniform_from_key("probe", self._config.agent) - 0.5)
         )
         accelerated = "accelerate" in rules or rules.get("rho") is not None
         chebyshev = ChebyshevAccelerator(rules.get("rho"), mixer.mass) if accelerated else None
@@ -105,8 +107,8 @@ class ArrayAverage:
             shapes.reals(2),
         )
         step = 0
-        estimate = scale.scaled_estimate(mixer.mass)
-        extra = self._facts if not self.rounds else {}
+        estimate = scaling.scaled_estimate(mixer.mass)
+        extra = self._initial_measurements if not self.rounds else {}
         while not test.ended:
             tested, bounds = block.copy(), point_range(estimate)
             high = low = float(mixer.mass[-1])
@@ -133,8 +135,8 @@ class ArrayAverage:
                 step = step + 1
                 self.rounds = self.rounds + 1
                 extra = {}
-                if (estimate := scale.scaled_estimate(mixer.mass)) is not None:
-                    restored = scale.to_input_units(estimate)
+                if (estimate := scaling.scaled_estimate(mixer.mass)) is not None:
+                    restored = scaling.to_input_units(estimate)
                     extra = {"residual": float(np.abs(restored - block).max())}
                     block[:] = restored
             test.check_convergence(bounds)

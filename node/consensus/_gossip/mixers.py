@@ -116,10 +116,10 @@ class MetropolisMixer(Mixer["tuple[int, Vector]"]):
         return dict.fromkeys(targets, (len(targets), self.mass))
 
     def receive(self, messages: Mapping[AgentId, tuple[int, Vector]]) -> None:
-        own = self.mass
-        for j, (degree, theirs) in messages.items():
+        previous_mass = self.mass
+        for j, (degree, neighbour_mass) in messages.items():
             if j in self.links:
-                self.mass = self.mass + (theirs - own) / (1 + max(degree, len(self.links)))
+                self.mass = self.mass + (neighbour_mass - previous_mass) / (1 + max(degree, len(self.links)))
 
 
 class FlowUpdatingMixer(Mixer["tuple[int, Vector, Vector]"]):
@@ -139,15 +139,17 @@ class FlowUpdatingMixer(Mixer["tuple[int, Vector, Vector]"]):
 
     def send(self, targets: tuple[AgentId, ...], step: int) -> dict[AgentId, tuple[int, Vector, Vector]]:
         links = self.links
-        average = sum((theirs - flow for flow, theirs, _ in links.values()), self._input) / (1 + len(links))
-        for j, (flow, theirs, seen) in links.items():
-            links[j] = (flow + average - theirs, average, seen)
+        average = sum(
+            (neighbour_average - flow for flow, neighbour_average, _ in links.values()), self._input
+        ) / (1 + len(links))
+        for j, (flow, neighbour_average, last_step) in links.items():
+            links[j] = (flow + average - neighbour_average, average, last_step)
         return {j: (step, links[j][0] if j in links else self._zero, average) for j in targets}
 
     def receive(self, messages: Mapping[AgentId, tuple[int, Vector, Vector]]) -> None:
         self.mass = self._input
         for j, (step, flow, average) in messages.items():
-            own, _, seen = self.links.get(j, (self._zero, None, -1))
-            self.mass = self.mass - 0.5 * (own - flow)
-            if step != seen:
+            stored_flow, _, last_step = self.links.get(j, (self._zero, None, -1))
+            self.mass = self.mass - 0.5 * (stored_flow - flow)
+            if step != last_step:
                 self.links[j] = (-flow, average, step)

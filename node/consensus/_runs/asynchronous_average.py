@@ -50,7 +50,7 @@ class AsynchronousAverage:
 
     def build_plan(self) -> AsynchronousPlan[AveragingSetup]:
         """Return the three protocols of an asynchronous averaging run: set-up, averaging and stopping. The
-        function ``free_run`` executes them.
+        function ``run_asynchronously`` executes them.
         """
         return AsynchronousPlan(
             self._set_up,
@@ -69,14 +69,16 @@ class AsynchronousAverage:
 
     def _run_averaging(self, setup: AveragingSetup, resume: Any) -> Protocol:
         config = self._config
-        scale, schedule = InputScaling(config, self._values, setup[2]), EdgeSchedule(config)
-        mixer = RunningSumsMixer(scale.mass) if self._primitive == "ratio" else FlowUpdatingMixer(scale.mass)
-        tick, values, mixer.mass, links = resume or (0, self._values, scale.mass, ())
+        scaling, schedule = InputScaling(config, self._values, setup[2]), EdgeSchedule(config)
+        mixer = (
+            RunningSumsMixer(scaling.mass) if self._primitive == "ratio" else FlowUpdatingMixer(scaling.mass)
+        )
+        tick, values, mixer.mass, links = resume or (0, self._values, scaling.mass, ())
         mixer.links = dict(links)
         while True:
             snapshot = (tick, values, mixer.mass, tuple(mixer.links.items()))
-            if (estimate := scale.scaled_estimate(mixer.mass)) is not None:
-                values = scale.to_input_units(estimate)
+            if (estimate := scaling.scaled_estimate(mixer.mass)) is not None:
+                values = scaling.to_input_units(estimate)
             heard = yield Say(
                 to=mixer.send(schedule.recipients_in_round(tick), tick),
                 kind=f"{self._primitive}-arrays",

@@ -61,17 +61,17 @@ def run_asynchronous_consensus(part: AgentConfig, resume: object = None) -> Prot
     return _create_protocol(part, resume)
 
 
-def _create_protocol(part: AgentConfig, resume: Any) -> Protocol:
+def _create_protocol(config: AgentConfig, resume: Any) -> Protocol:
     """Create one agent's asynchronous consensus protocol. It uses every neighbour in the configuration
-    ``part``, even one that stops responding.
+    ``config``, even one that stops responding.
     """
-    primitive, values = algorithm_and_input(part)
-    if needs_array_averaging(part.rules, part.private):
-        return run_asynchronously(AsynchronousAverage(part).build_plan(), part, resume)
+    primitive, values = algorithm_and_input(config)
+    if needs_array_averaging(config.rules, config.private):
+        return run_asynchronously(AsynchronousAverage(config).build_plan(), config, resume)
 
     def discover_graph_size() -> Protocol:
-        routes = yield from survey(part.agent)
-        bounds = () if primitive == "set" else (yield from agree_on_input_range(part, routes.diameter))
+        routes = yield from survey(config.agent)
+        bounds = () if primitive == "set" else (yield from agree_on_input_range(config, routes.diameter))
         return len(routes.agents), routes.diameter, *bounds
 
     # Below, `size` holds what the agents discover at the start: their number and the graph's diameter. With a
@@ -83,20 +83,20 @@ def _create_protocol(part: AgentConfig, resume: Any) -> Protocol:
             rule=lambda size, state: counters(size[1], state),
             fold=throughout,
             work=lambda size, state: with_measurements(
-                set_flooding(part.agent, values, part.hears, size=size[0], resume=state),
+                set_flooding(config.agent, values, config.hears, size=size[0], resume=state),
                 count_known_values,
                 graph_size_measurements(*size) if state is None else None,
             ),
-            result=lambda size, everything, stopped, ticks: ConsensusAgentResult(
-                primitive, exact_sum(everything), size[0], size[1], ticks, True, True, stopped=stopped
+            result=lambda size, all_values, stopped, ticks: ConsensusAgentResult(
+                primitive, exact_sum(all_values), size[0], size[1], ticks, True, True, stopped=stopped
             ),
             pack=tuple,
             unpack=tuple,
         )
     else:
-        stopping_rule_name(part)  # refuse an unknown rule
-        stopping = {**part.rules["stopping"], "rule": "windows"}
-        averaging = AveragingFactory(replace(part, contract={**part.rules, "stopping": stopping}))
+        stopping_rule_name(config)  # refuse an unknown rule
+        stopping = {**config.rules["stopping"], "rule": "windows"}
+        averaging = AveragingFactory(replace(config, contract={**config.rules, "stopping": stopping}))
         plan = AsynchronousPlan(
             set_up=discover_graph_size,
             rule=lambda size, state: averaging.create_stopping_rule(
@@ -110,4 +110,4 @@ def _create_protocol(part: AgentConfig, resume: Any) -> Protocol:
             pack=tuple,
             unpack=tuple,
         )
-    return run_asynchronously(plan, part, resume)
+    return run_asynchronously(plan, config, resume)

@@ -54,17 +54,17 @@ class EdgeMonitor:
         self._me, self._neighbours = config.agent, config.in_neighbours
         self.tick: int
         self.view: BypassView
-        self.tick, self.view, probes, seen = state or (0, (0, ()), (), ())
+        self.tick, self.view, probes, latest_ticks = state or (0, (0, ()), (), ())
         # When an edge goes silent, an agent floods a probe to reach its neighbour by another path. This maps
         # each probe or reply to the local step at which it arrived.
         self.probes = dict(probes)
         # Used to detect silent edges. Maps each neighbour to (its latest step number, the local step at which
         # that number arrived).
-        self._seen = dict.fromkeys(self._neighbours, (-1, 0)) | dict(seen)
+        self._latest_ticks = dict.fromkeys(self._neighbours, (-1, 0)) | dict(latest_ticks)
 
     def pack(self) -> tuple[object, ...]:
         """Return the state as plain values."""
-        return self.tick, self.view, tuple(self.probes.items()), tuple(self._seen.items())
+        return self.tick, self.view, tuple(self.probes.items()), tuple(self._latest_ticks.items())
 
     def usable_neighbours(self) -> tuple[AgentId, ...]:
         """Return the neighbours whose edges to this agent are not currently bypassed."""
@@ -72,7 +72,7 @@ class EdgeMonitor:
 
     def is_silent(self, j: AgentId) -> bool:
         """Return whether a neighbour has sent nothing new for too long."""
-        return self._is_old(self._seen[j][1])
+        return self._is_old(self._latest_ticks[j][1])
 
     def update(
         self,
@@ -85,8 +85,8 @@ class EdgeMonitor:
         number, edges = self.view
         views = [self.view]
         for j, (tick, view, probes, _, _) in messages.items():
-            if tick != self._seen[j][0]:
-                self._seen[j] = (tick, self.tick)
+            if tick != self._latest_ticks[j][0]:
+                self._latest_ticks[j] = (tick, self.tick)
             views.append(view)
             for probe in probes if view == self.view and j in used else ():
                 if probe != (me, j, True):

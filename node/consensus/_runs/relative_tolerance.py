@@ -35,37 +35,39 @@ ROUNDING_ALLOWANCE_ROUNDS = 32
 TICKS_PER_ROUND = 8
 
 
-def agree_on_input_range(part: AgentConfig, diameter: int) -> Generator[Say, Heard, InputRange]:
+def agree_on_input_range(config: AgentConfig, diameter: int) -> Generator[Say, Heard, InputRange]:
     """Find the smallest and largest input of all agents by flooding for ``diameter`` rounds. If the stopping
     tolerance is absolute, the range is not needed, so return an empty tuple at once.
     """
-    if not part.contract["stopping"].get("relative"):
+    if not config.contract["stopping"].get("relative"):
         return ()
-    x = validate_input(part.utility["value"][0])
+    x = validate_input(config.utility["value"][0])
     negated, high = yield from maximum((-x, x), diameter)
     return -negated, high
 
 
-def centre_on_input_range(part: AgentConfig, bounds: InputRange) -> AgentConfig:
+def centre_on_input_range(config: AgentConfig, bounds: InputRange) -> AgentConfig:
     """Adapt an agent's configuration to ``bounds``, the range of all agents' inputs.
 
     The result has the midpoint of the range subtracted from the input, and the relative tolerance converted
     to an absolute one. Empty ``bounds`` leave the configuration unchanged.
     """
     if not bounds:
-        return part
+        return config
     low, high = bounds
-    (x,) = part.utility["value"]
-    stopping = part.contract["stopping"]
+    (x,) = config.utility["value"]
+    stopping = config.contract["stopping"]
     absolute = {**stopping, "tolerance": stopping["tolerance"] * (high - low), "relative": False}
     return replace(
-        part,
-        utility={**part.utility, "value": [x - 0.5 * (low + high)]},
-        contract={**part.contract, "stopping": absolute},
+        config,
+        utility={**config.utility, "value": [x - 0.5 * (low + high)]},
+        contract={**config.contract, "stopping": absolute},
     )
 
 
-def tolerance_schedule(part: AgentConfig, bounds: InputRange, diameter: int) -> Callable[[int], float] | None:
+def tolerance_schedule(
+    config: AgentConfig, bounds: InputRange, diameter: int
+) -> Callable[[int], float] | None:
     """Return a function from the number of completed rounds to the absolute tolerance in force, or None if
     the tolerance of ``centre_on_input_range`` applies throughout.
 
@@ -75,12 +77,12 @@ def tolerance_schedule(part: AgentConfig, bounds: InputRange, diameter: int) -> 
     """
     if not bounds or (width := bounds[1] - bounds[0]) <= 1.0:
         return None
-    stopping = part.rules["stopping"]
+    stopping = config.rules["stopping"]
     absolute, relative = float(stopping["tolerance"]), float(stopping["tolerance"]) * width
     last_chance = stopping.get("max_rounds", sys.maxsize) - 2 * diameter - 3
 
     def tolerance(rounds: int) -> float:
-        steps = rounds * TICKS_PER_ROUND if part.free else rounds
+        steps = rounds * TICKS_PER_ROUND if config.free else rounds
         rounding = width * sys.float_info.epsilon * (steps / ROUNDING_ALLOWANCE_ROUNDS) ** 2
         return relative if steps >= last_chance else min(relative, max(absolute, rounding))
 

@@ -97,10 +97,10 @@ def run_consensus(part: AgentConfig) -> Generator[Say, Heard, ConsensusAgentResu
         diameter = int(rules["diameter"])
         agents = yield from confirm_diameter(part.agent, diameter)
     else:
-        surveying: Protocol = survey(part.agent)
+        discovery: Protocol = survey(part.agent)
         if primitive == "diameter":
-            surveying = with_measurements(surveying, lambda say: {"estimate": float(say.body[1])})
-        routes = yield from surveying
+            discovery = with_measurements(discovery, lambda say: {"estimate": float(say.body[1])})
+        routes = yield from discovery
         agents, diameter = len(routes.agents), routes.diameter
     return (yield from run_after_discovery(part, agents, diameter))
 
@@ -112,9 +112,9 @@ def run_after_discovery(
     are known.
     """
     primitive, values = algorithm_and_input(part)
-    facts = graph_size_measurements(agents, diameter)
+    initial_measurements = graph_size_measurements(agents, diameter)
     if needs_array_averaging(part.rules, part.private):
-        arrays = ArrayAverage(part, agents, diameter, facts)
+        arrays = ArrayAverage(part, agents, diameter, initial_measurements)
         yield from arrays.run()
         mean = tuple(arrays.values.tolist())
         return ConsensusAgentResult(
@@ -128,14 +128,16 @@ def run_after_discovery(
             )
         case "minimum" | "maximum":
             flood = minimum if primitive == "minimum" else maximum
-            found = yield from with_measurements(flood(values, diameter), measure_extremum, facts)
-            return ConsensusAgentResult(primitive, found, agents, diameter, diameter, True, True)
+            extremum = yield from with_measurements(
+                flood(values, diameter), measure_extremum, initial_measurements
+            )
+            return ConsensusAgentResult(primitive, extremum, agents, diameter, diameter, True, True)
         case "tree":
             if MASKED_SUMS in part.rules:
                 summed = yield from _sum_masked(part, values)
             else:
                 summed = yield from with_measurements(
-                    tree_sum(part.agent, values), _count_summed_values, facts
+                    tree_sum(part.agent, values), _count_summed_values, initial_measurements
                 )
             return ConsensusAgentResult(
                 primitive,
@@ -151,12 +153,14 @@ def run_after_discovery(
             )
         case "set":
             flooding = set_flooding(part.agent, values, part.hears, diameter)
-            everything = yield from with_measurements(flooding, count_known_values, facts)
+            all_values = yield from with_measurements(flooding, count_known_values, initial_measurements)
             return ConsensusAgentResult(
-                primitive, exact_sum(everything), agents, diameter, diameter, True, True
+                primitive, exact_sum(all_values), agents, diameter, diameter, True, True
             )
         case "trimmed":
-            averaged: AverageResult = yield from _run_trimmed_averaging(part, values[0], diameter, facts)
+            averaged: AverageResult = yield from _run_trimmed_averaging(
+                part, values[0], diameter, initial_measurements
+            )
         case _:
             bounds = yield from agree_on_input_range(part, diameter)
             averaging = AveragingFactory(part)
@@ -167,14 +171,14 @@ def run_after_discovery(
     return build_agent_result(primitive, averaged, agents, diameter)
 
 
-def _sum_masked(part: AgentConfig, values: tuple[float, ...]) -> Generator[Say, Heard, ConvergecastResult]:
-    """Do what ``tree_sum`` does, with a masked wave after the election."""
+def _sum_masked(config: AgentConfig, values: tuple[float, ...]) -> Generator[Say, Heard, ConvergecastResult]:
+    """Do what ``tree_sum`` does, with a masked aggregation after the election."""
     import numpy as np
 
     from vicinal.node.consensus._masked_tree import elect_masked_tree
     from vicinal.node.consensus._tree_aggregation import TreeAggregation, aggregate_over_tree
 
-    tree = yield from elect_masked_tree(part)
+    tree = yield from elect_masked_tree(config)
     (total,), _ = yield from aggregate_over_tree(tree, TreeAggregation([np.array(values)]))
     return replace(tree, total=tuple(total.tolist()), rounds=tree.rounds + 2 * tree.depth)
 
@@ -184,17 +188,17 @@ class AveragingFactory:
     the stopping tolerance is relative, both take the range of all agents' inputs into account.
     """
 
-    def __init__(self, part: AgentConfig) -> None:
-        self._part = part
-        self._monitor = StallMonitor(enabled="detect_stall" in part.contract["stopping"], proved=True)
+    def __init__(self, config: AgentConfig) -> None:
+        self._config = config
+        self._monitor = StallMonitor(enabled="detect_stall" in config.contract["stopping"], proved=True)
 
     def run_averaging(self, agents: int, diameter: int, bounds: InputRange, resume: Any) -> Protocol:
         """Run the averaging protocol, and pass each estimate to the stall detector. If ``bounds`` gives the
         range of all agents' inputs, first subtract its midpoint from this agent's input.
         """
-        schedule = tolerance_schedule(self._part, bounds, diameter)
+        schedule = tolerance_schedule(self._config, bounds, diameter)
         protocol = create_averaging_protocol(
-            centre_on_input_range(self._part, bounds), agents, diameter, resume, schedule
+            centre_on_input_range(self._config, bounds), agents, diameter, resume, schedule
         )
         try:
             say = next(protocol)
@@ -216,11 +220,11 @@ class AveragingFactory:
         self, diameter: int, bounds: InputRange, resume: object, *, in_transit: bool = False
     ) -> Protocol:
         """Return the stopping rule, extended by stall detection."""
-        part = centre_on_input_range(self._part, bounds)
-        schedule = tolerance_schedule(self._part, bounds, diameter)
+        config = centre_on_input_range(self._config, bounds)
+        schedule = tolerance_schedule(self._config, bounds, diameter)
         tolerance = (lambda: schedule(self._monitor.progress.rounds)) if schedule else None
         return self._monitor.add_stall_detection(
-            lambda state: create_stopping_rule(part, diameter, state, tolerance, in_transit=in_transit),
+            lambda state: create_stopping_rule(config, diameter, state, tolerance, in_transit=in_transit),
             diameter,
             resume,
         )
@@ -237,11 +241,11 @@ def with_measurements(
         measure: extracts measurements from the body or snapshot of a ``Say``.
         facts: measurements to record with the first round.
     """
-    known = dict(facts or {})
+    pending = dict(facts or {})
     try:
         say = next(protocol)
         while True:
-            say.record, known = {**known, **measure(say)}, {}
+            say.record, pending = {**pending, **measure(say)}, {}
             say = protocol.send((yield say))
     except StopIteration as end:  # an isolated agent returns before its first message
         return end.value
@@ -266,8 +270,8 @@ def _count_summed_values(say: Say) -> dict[str, float]:
     """Return how many agents' values this agent has summed so far. That is 1 at first, then the size of its
     subtree, and all agents once the root's total has arrived.
     """
-    _, _, _, ready, down = say.body
-    return {"known": float(down[0][3] if down is not None else ready[3] if ready is not None else 1)}
+    _, _, _, aggregate, down = say.body
+    return {"known": float(down[0][3] if down is not None else aggregate[3] if aggregate is not None else 1)}
 
 
 def algorithm_and_input(part: AgentConfig) -> tuple[str, tuple[float, ...]]:
@@ -299,7 +303,7 @@ def create_averaging_protocol(
     """
     rules, hears = part.contract, part.hears
     (x,), stopping = part.utility["value"], rules["stopping"]
-    limit, facts = stopping.get("max_rounds"), graph_size_measurements(agents, diameter)
+    limit, initial_measurements = stopping.get("max_rounds"), graph_size_measurements(agents, diameter)
     # The ``counters`` stopping rule compares only neighbours' estimates, whose differences add up along a
     # path. Divide the tolerance by the diameter so that it holds between any two agents.
     hops = max(1, diameter)
@@ -308,11 +312,11 @@ def create_averaging_protocol(
         local = (lambda rounds: schedule(rounds) / hops) if schedule else float(stopping["tolerance"]) / hops
     match rules["primitive"]:
         case "ratio":
-            return ratio(x, hears, 1.0, local, limit, facts, resume)
+            return ratio(x, hears, 1.0, local, limit, initial_measurements, resume)
         case "metropolis":
-            return metropolis(x, hears, rules.get("rho"), local, limit, facts, resume)
+            return metropolis(x, hears, rules.get("rho"), local, limit, initial_measurements, resume)
         case _:
-            return flow_updating(x, hears, local, limit, facts, resume)
+            return flow_updating(x, hears, local, limit, initial_measurements, resume)
 
 
 def create_stopping_rule(
@@ -368,13 +372,15 @@ def build_agent_result(
     )
 
 
-def _run_trimmed_averaging(part: AgentConfig, x: float, diameter: int, facts: dict[str, float]) -> Protocol:
-    limit = part.contract.get("stopping", {}).get("max_rounds")
+def _run_trimmed_averaging(
+    config: AgentConfig, x: float, diameter: int, initial_measurements: dict[str, float]
+) -> Protocol:
+    limit = config.contract.get("stopping", {}).get("max_rounds")
     if limit is None:
         # Require a fixed number of rounds, because a Byzantine agent could delay or trigger any stopping rule
         # that relies on the agents' messages.
         raise ValueError("trimmed averaging stops after stopping.max_rounds, which is missing")
-    liars = int(part.contract["f"])
-    yield from verify_minimum_degree(part.agent, part.hears, liars, diameter)
-    averaged: AverageResult = yield from trimmed(x, liars, None, limit, facts)
+    max_byzantine = int(config.contract["f"])
+    yield from verify_minimum_degree(config.agent, config.hears, max_byzantine, diameter)
+    averaged: AverageResult = yield from trimmed(x, max_byzantine, None, limit, initial_measurements)
     return AverageResult(averaged.estimate, averaged.rounds, True)

@@ -110,11 +110,15 @@ class VectorisedRatioConsensus(VectorisedAveraging):
         self._mass = np.stack([x, np.ones(len(x))], axis=1).ravel().view(np.complex128)
         self._offered, self._read = np.zeros(len(x), complex), np.zeros(len(edges.owner), complex)
         self._parts, self._divisors = self._mass.view(np.float64), (1.0 + edges.sizes).repeat(2)
-        self._stands: Flags | None = None  # which agents have a valid estimate; None if all have
+        self._has_estimate: Flags | None = None  # which agents have a valid estimate; None if all have
 
     @property
     def reported_estimates(self) -> Vector:
-        return self.estimate if self._stands is None else np.where(self._stands, self.estimate, NO_ESTIMATE)
+        return (
+            self.estimate
+            if self._has_estimate is None
+            else np.where(self._has_estimate, self.estimate, NO_ESTIMATE)
+        )
 
     def prepare_messages(self) -> None:
         self._parts /= self._divisors
@@ -129,28 +133,30 @@ class VectorisedRatioConsensus(VectorisedAveraging):
 
     def process_round(self, said: Sequence[Any], told: DirectMessages) -> None:
         edges = self.edges
-        offered = np.append(self._offered, [complex(*word) for word in said]) if said else self._offered
+        offered = np.append(self._offered, [complex(*body) for body in said]) if said else self._offered
         read = offered.take(edges.speaker)
         received, self._read = read - self._read, read
         np.add.at(self._mass, edges.owner, received)
         y = self._mass.real
         z = self._mass.imag
-        gain = received.real
-        more = received.imag
+        numerators = received.real
+        denominators = received.imag
         self.rounds += 1
-        if z[z.argmin()] > ratio.MIN_DENOMINATOR and more[more.argmin()] > 0.0:
+        if z[z.argmin()] > ratio.MIN_DENOMINATOR and denominators[denominators.argmin()] > 0.0:
             # This is the usual case: every agent has an estimate, and the running sums have grown on every
             # edge. The residuals then do not depend on earlier rounds, and can be computed when they are
             # needed.
-            self.estimate, self._stands = y / z, None
-            self._residual = _RatioResiduals(edges, gain, more, self.estimate)
+            self.estimate, self._has_estimate = y / z, None
+            self._residual = _RatioResiduals(edges, numerators, denominators, self.estimate)
             return
-        self._stands = z > ratio.MIN_DENOMINATOR
-        self.estimate = np.where(self._stands, y / z, self.estimate)
-        new = (gain != 0.0) | (more != 0.0)
-        off = np.abs(np.where(more > 0.0, gain / more, np.inf) - self.estimate[edges.owner])
-        residual = np.where(edges.any(new), edges.max(np.where(new, off, 0.0)), self.residual)
-        self.residual = np.where(self._stands, residual, np.inf)
+        self._has_estimate = z > ratio.MIN_DENOMINATOR
+        self.estimate = np.where(self._has_estimate, y / z, self.estimate)
+        new = (numerators != 0.0) | (denominators != 0.0)
+        errors = np.abs(
+            np.where(denominators > 0.0, numerators / denominators, np.inf) - self.estimate[edges.owner]
+        )
+        residual = np.where(edges.any(new), edges.max(np.where(new, errors, 0.0)), self.residual)
+        self.residual = np.where(self._has_estimate, residual, np.inf)
 
 
 @dataclass(slots=True)
@@ -191,7 +197,7 @@ class VectorisedMetropolis(VectorisedAveraging):
         return metropolis.is_degree(body, src) if self._weights is None else is_plausible_value(body)
 
     def process_round(self, said: Sequence[Any], told: DirectMessages) -> None:
-        edges, now = self.edges, self.estimate
+        edges, current = self.edges, self.estimate
         if self._weights is None:
             degrees = edges.sizes.astype(np.float64)
             weights = 1.0 / (
@@ -199,11 +205,11 @@ class VectorisedMetropolis(VectorisedAveraging):
             )
             self.kind, self._weights = "metropolis", (1.0 - edges.sum(weights), weights)
             return
-        (own, weights), others = self._weights, edges.gather_sender_values(now, said)
-        self.residual = edges.max(np.abs(others - now[edges.owner]))
-        self.estimate = edges.sum_left_to_right(weights * others, own * now)
+        (self_weights, weights), others = self._weights, edges.gather_sender_values(current, said)
+        self.residual = edges.max(np.abs(others - current[edges.owner]))
+        self.estimate = edges.sum_left_to_right(weights * others, self_weights * current)
         if self._squared is not None:
-            self.estimate, self._before = self._omega * (self.estimate - self._before) + self._before, now
+            self.estimate, self._before = self._omega * (self.estimate - self._before) + self._before, current
             self._omega = metropolis.next_chebyshev_weight(self._omega, self._squared, self.rounds)
         self.rounds += 1
 
@@ -217,7 +223,7 @@ class VectorisedFlowUpdating(VectorisedAveraging):
         super().__init__(edges, np.full(len(x), np.nan))
         # Adding 0.0 turns -0.0 into 0.0, to match the per-agent protocol bit for bit.
         self._x, self._average = x, x + 0.0
-        self._flows = self._theirs = np.zeros(len(edges.owner))
+        self._flows = self._neighbour_averages = np.zeros(len(edges.owner))
         number = {pair: e for e, pair in enumerate(edges.pairs)}
         self._back = np.array([number.get((j, i), e) for (i, j), e in number.items()], dtype=np.intp)
         self._crossing = {pair: e for pair, e in number.items() if pair[1] not in edges.members}
@@ -226,29 +232,36 @@ class VectorisedFlowUpdating(VectorisedAveraging):
         if not self.rounds:
             return
         edges = self.edges
-        own = self._x - edges.sum(self._flows)
-        self.estimate = self._average = (own + edges.sum(self._theirs, sum)) / (1 + edges.sizes)
-        self._flows = self._flows + self._average[edges.owner] - self._theirs
+        local_estimates = self._x - edges.sum(self._flows)
+        self.estimate = self._average = (local_estimates + edges.sum(self._neighbour_averages, sum)) / (
+            1 + edges.sizes
+        )
+        self._flows = self._flows + self._average[edges.owner] - self._neighbour_averages
         self.private = True
 
     def message_of(self, k: int) -> tuple[int, float]:
         return self.rounds, float(self._average[k])
 
     def direct_messages_of(self, k: int) -> dict[AgentId, float]:
-        own = self.edges.slices[k]
-        return {j: f for (_, j), f in zip(self.edges.pairs[own], self._flows[own].tolist(), strict=True)}
+        edge_slice = self.edges.slices[k]
+        return {
+            j: f
+            for (_, j), f in zip(self.edges.pairs[edge_slice], self._flows[edge_slice].tolist(), strict=True)
+        }
 
     def accepts(self, body: object, src: AgentId) -> bool:
         return flow.is_flow_message(body, src)
 
     def process_round(self, said: Sequence[Any], told: DirectMessages) -> None:
         edges = self.edges
-        self._theirs = edges.gather_sender_values(self._average, [average for _, average in said])
+        self._neighbour_averages = edges.gather_sender_values(self._average, [average for _, average in said])
         if self.private:
             flows = -self._flows[self._back]
             for pair, e in self._crossing.items():
-                flows[e] = -theirs if is_plausible_value(theirs := told.get(pair)) else self._flows[e]
+                flows[e] = (
+                    -received_flow if is_plausible_value(received_flow := told.get(pair)) else self._flows[e]
+                )
             self._flows = flows
         self.estimate = self._average
-        self.residual = edges.max(np.abs(self._theirs - self._average[edges.owner]))
+        self.residual = edges.max(np.abs(self._neighbour_averages - self._average[edges.owner]))
         self.rounds += 1

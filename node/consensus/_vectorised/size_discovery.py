@@ -35,12 +35,12 @@ def discover_size_and_diameter(
     agents found so far.
 
     Raises:
-        ValueError: if neighbours report more than MOST_AGENTS agents. The message names the neighbour.
+        ValueError: if neighbours report more than MAX_AGENTS agents. The message names the neighbour.
         ProtocolMisaligned: if members finish in different rounds, which honest neighbours never cause.
     """
-    roll = _AgentNumbering(tuple(edges.members))
-    speakers = edges.speaker.tolist()
-    hears = [speakers[own] for own in edges.slices]
+    numbering = _AgentNumbering(tuple(edges.members))
+    senders = edges.speaker.tolist()
+    in_neighbours = [senders[edge_slice] for edge_slice in edges.slices]
     fresh = [1 << k for k in range(edges.count)]
     known = list(fresh)
     complete, largest = np.zeros(edges.count, dtype=bool), np.zeros(edges.count)
@@ -48,24 +48,24 @@ def discover_size_and_diameter(
     while not all_stop_together(complete & (round_ >= 2 * largest + 2), round_):
         round_ += 1
         says = MemberMessages(
-            edges.members, partial(_discovery_message, roll, roll.begin_round(), fresh, largest)
+            edges.members, partial(_discovery_message, numbering, numbering.begin_round(), fresh, largest)
         )
         outside = yield BlockMessages("survey", says, shared=True, _measure=dict)
-        said, theirs = list(fresh), []
+        announced, eccentricities = list(fresh), []
         for j in edges.outside:
             ids, (bits, eccentricity) = outside[j].body
-            said.append(roll.translate_bitmask(j, ids, bits))
-            theirs.append(eccentricity)
+            announced.append(numbering.translate_bitmask(j, ids, bits))
+            eccentricities.append(eccentricity)
         fresh = []
-        for k, near in enumerate(hears):
-            before = now = known[k]
-            for speaker in near:
-                if said[speaker]:
-                    now |= said[speaker]
-            known[k] = now
-            fresh.append(0 if now is before else now ^ before)
-        largest = edges.max(edges.gather_sender_values(largest, theirs), largest)
-        completed = np.array([not found for found in fresh]) & ~complete
+        for k, sender_indices in enumerate(in_neighbours):
+            before = after = known[k]
+            for sender in sender_indices:
+                if announced[sender]:
+                    after |= announced[sender]
+            known[k] = after
+            fresh.append(0 if after is before else after ^ before)
+        largest = edges.max(edges.gather_sender_values(largest, eccentricities), largest)
+        completed = np.array([not new_agents for new_agents in fresh]) & ~complete
         largest[completed] = np.maximum(largest[completed], round_ - 1)
         complete |= completed
     return known[0].bit_count(), int(largest[0])
@@ -77,10 +77,10 @@ def decode_agent_bitmask(ids: Sequence[AgentId], bits: bytes) -> list[AgentId]:
 
 
 def _discovery_message(
-    roll: _AgentNumbering, ids: tuple[AgentId, ...], fresh: Sequence[int], largest: Vector, k: int
+    numbering: _AgentNumbering, ids: tuple[AgentId, ...], fresh: Sequence[int], largest: Vector, k: int
 ) -> Say:
     bits = fresh[k].to_bytes((fresh[k].bit_length() + 7) // 8, "little")
-    return Say((ids, (bits, int(largest[k]))), kind="survey", accepts=roll.accepts)
+    return Say((ids, (bits, int(largest[k]))), kind="survey", accepts=numbering.accepts)
 
 
 def _set_bit_positions(bits: bytes) -> Indices:
@@ -127,6 +127,6 @@ class _AgentNumbering:
             self._translated[id(ids)] = ids, np.array(numbers, dtype=np.intp)
             if len(number) > MAX_AGENTS:
                 raise ValueError(f"neighbour {src} reports agents that bring the total above {MAX_AGENTS}")
-        own = np.zeros(len(number), dtype=bool)
-        own[self._translated[id(ids)][1][_set_bit_positions(bits)]] = True
-        return int.from_bytes(np.packbits(own, bitorder="little").tobytes(), "little")
+        flags = np.zeros(len(number), dtype=bool)
+        flags[self._translated[id(ids)][1][_set_bit_positions(bits)]] = True
+        return int.from_bytes(np.packbits(flags, bitorder="little").tobytes(), "little")

@@ -62,21 +62,23 @@ class StallMonitoredRule:
         """Return the message that the group's k-th agent sends to help decide when to stop. During a check
         for stalls, it also reports how far the agents' iterates have moved.
         """
-        word = self._rule.message_of(k)
-        return (word, tuple(float(column[k]) for column in self._maxima)) if self._maxima else word
+        body = self._rule.message_of(k)
+        return (body, tuple(float(column[k]) for column in self._maxima)) if self._maxima else body
 
-    def process_round(self, reports: Any, said: Mapping[AgentId, Any], round_: int) -> bool:
+    def process_round(self, reports: Any, bodies: Mapping[AgentId, Any], round_: int) -> bool:
         """Process one round of messages. Return whether all agents stop, because they have converged or
         stalled.
         """
         edges, progress = self._edges, self._progress
         if self._maxima:
             self._maxima = [
-                edges.max(edges.gather_sender_values(own, [said[j][1][n] for j in edges.outside]), own)
-                for n, own in enumerate(self._maxima)
+                edges.max(
+                    edges.gather_sender_values(maxima, [bodies[j][1][n] for j in edges.outside]), maxima
+                )
+                for n, maxima in enumerate(self._maxima)
             ]
-            said = {j: body[0] for j, body in said.items()}
-        converged = self._rule.process_round(reports, said, round_)
+            bodies = {j: body[0] for j, body in bodies.items()}
+        converged = self._rule.process_round(reports, bodies, round_)
         if converged or not self._enabled:
             return converged
         if self._maxima and progress.is_decision_round:

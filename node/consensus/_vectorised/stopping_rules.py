@@ -34,12 +34,12 @@ class VectorisedTreeCounters:
         self._outside = tuple(outside)
         index.update((j, len(trees) + k) for k, j in enumerate(outside))
 
-        places = list(trees.values())
+        positions = list(trees.values())
         self._init_from_structure(
             np.array([index[i if tree.parent is None else tree.parent] for i, tree in trees.items()]),
-            np.array([index[j] for tree in places for j in tree.children], dtype=np.intp),
-            np.array([len(tree.children) for tree in places], dtype=np.intp),
-            places[0].depth,
+            np.array([index[j] for tree in positions for j in tree.children], dtype=np.intp),
+            np.array([len(tree.children) for tree in positions], dtype=np.intp),
+            positions[0].depth,
         )
 
     @classmethod
@@ -83,14 +83,14 @@ class VectorisedTreeCounters:
         Raises:
             ProtocolMisaligned: if only some of them stop.
         """
-        theirs = np.array([said[j] for j in self._outside], dtype=np.int64).reshape(-1, 2)
-        least = self._count.copy()
+        received = np.array([said[j] for j in self._outside], dtype=np.int64).reshape(-1, 2)
+        min_counts = self._count.copy()
         if self._children.size:
-            counts = np.append(self._count, theirs[:, 0])
+            counts = np.append(self._count, received[:, 0])
             below = np.minimum.reduceat(counts[self._children], self._first)
-            least[self._with_children] = np.minimum(least[self._with_children], below)
-        self._count = np.where(quiet, 1 + least, 0)
-        self._stop = np.append(self._stop, theirs[:, 1])[self._parents]
+            min_counts[self._with_children] = np.minimum(min_counts[self._with_children], below)
+        self._count = np.where(quiet, 1 + min_counts, 0)
+        self._stop = np.append(self._stop, received[:, 1])[self._parents]
         root = self._root
         if root is not None and self._count[root] > self._depth and self._stop[root] == NEVER:
             self._stop[root] = round_ + self._depth
@@ -116,12 +116,12 @@ class VectorisedCounters:
         arguments are as for ``VectorisedTreeCounters.process_round``.
         """
         edges = self._edges
-        theirs = np.array([said[j] for j in edges.outside], dtype=np.int64).reshape(-1, 2)
-        for own, outside in zip((self._count, self._stop), theirs.T, strict=True):
-            np.minimum.at(own, edges.owner, np.append(own, outside)[edges.speaker])
+        received = np.array([said[j] for j in edges.outside], dtype=np.int64).reshape(-1, 2)
+        for local, outside in zip((self._count, self._stop), received.T, strict=True):
+            np.minimum.at(local, edges.owner, np.append(local, outside)[edges.speaker])
         self._count = np.where(quiet, 1 + self._count, 0)
-        ripe = self._count > self._diameter
-        self._stop[ripe] = np.minimum(self._stop[ripe], round_ + self._diameter)
+        may_stop = self._count > self._diameter
+        self._stop[may_stop] = np.minimum(self._stop[may_stop], round_ + self._diameter)
         return all_stop_together(self._stop <= round_, round_)
 
 
@@ -159,6 +159,9 @@ class VectorisedWindows:
         np.minimum.at(self._low, edges.owner, low.take(edges.speaker))
         if (round_ + 1) % self._length:
             return False
-        over, stands = self._high - self._low <= self.tolerance, np.isfinite(estimates)
-        self._high, self._low = np.where(stands, estimates, np.inf), np.where(stands, estimates, -np.inf)
-        return all_stop_together(over, round_)
+        converged, has_estimate = self._high - self._low <= self.tolerance, np.isfinite(estimates)
+        self._high, self._low = (
+            np.where(has_estimate, estimates, np.inf),
+            np.where(has_estimate, estimates, -np.inf),
+        )
+        return all_stop_together(converged, round_)

@@ -1,7 +1,7 @@
 """Compute sums and maxima over a spanning tree whose agents all run in one process.
 
-The messages and results are those of ``aggregate``, bit for bit. Agents that only wait in a round cost almost
-nothing, so the time does not grow with the depth of the tree.
+The messages and results are those of ``aggregate_over_tree``, bit for bit. Agents that only wait in a round
+cost almost nothing, so the time does not grow with the depth of the tree.
 """
 
 from __future__ import annotations
@@ -37,28 +37,28 @@ class LocalAggregationTree:
         self._idle = dict.fromkeys(positions, Say(kind=AGGREGATION_KIND))
 
     def aggregate(
-        self, waves: Mapping[AgentId, TreeAggregation], records: Mapping[AgentId, Mapping[str, float]]
+        self, aggregations: Mapping[AgentId, TreeAggregation], records: Mapping[AgentId, Mapping[str, float]]
     ) -> Generator[BlockMessages, object, AggregationReply]:
         """Yield the messages of each round of one aggregation, and return the root's reply.
 
         All agents share the arrays of the reply, and must not modify them.
 
         Args:
-            waves: each agent's contribution.
+            aggregations: each agent's contribution.
             records: the measurements that agents attach to their first message.
         Raises:
             FloatingPointError: after the last round, if any number is not finite.
         """
         (root,) = self._levels[0]
-        summed = sum(array.size for array in waves[root].sums)
+        summed = sum(array.size for array in aggregations[root].sums)
         subtotals: dict[AgentId, Packed] = {}
         for level in reversed(self._levels):
             for agent in level:
-                value = pack_sums_and_maxima(waves[agent].sums, waves[agent].maxima)
+                value = pack_sums_and_maxima(aggregations[agent].sums, aggregations[agent].maxima)
                 for child in self._positions[agent].children:
                     value = combine_subtotals(value, subtotals[child], summed)
                 subtotals[agent] = value
-        reply = build_root_reply(waves[root], subtotals[root])
+        reply = build_root_reply(aggregations[root], subtotals[root])
         for round_, sent in enumerate(self._list_messages(subtotals, reply)):
             says = self._idle | sent
             if round_ == 0:
@@ -67,7 +67,7 @@ class LocalAggregationTree:
                     for i, record in records.items()
                 }
             yield BlockMessages(AGGREGATION_KIND, says, [agent for agent, say in sent.items() if say.to])
-        return unpack_root_reply(waves[root], reply)
+        return unpack_root_reply(aggregations[root], reply)
 
     def _list_messages(
         self, subtotals: Mapping[AgentId, Packed], reply: Packed

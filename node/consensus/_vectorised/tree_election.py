@@ -91,9 +91,9 @@ def elect_spanning_tree(
 
     while not ready[0]:
         yield messages()
-        heard, best = route[sender], route.copy()
-        np.minimum.at(best, receiver, heard + 1)
-        chosen, offers = np.where(best < route, count, parent), heard + 1 == best[receiver]
+        received, best = route[sender], route.copy()
+        np.minimum.at(best, receiver, received + 1)
+        chosen, offers = np.where(best < route, count, parent), received + 1 == best[receiver]
         np.minimum.at(chosen, receiver[offers], sender[offers])
         other_root = (route // count)[sender] != (best // count)[receiver]
         unready_child = (parent[sender] == receiver) & (chosen[receiver] != sender) & ~ready[sender]

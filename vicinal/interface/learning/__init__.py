@@ -29,18 +29,18 @@ def build(rule: str | Mapping[str, Any]) -> Learning:
         ValueError: for an unknown name, a window that is no whole number >= 1, and a class that cannot be
             imported or made or that lacks a method.
     """
-    name, given = (rule, {}) if isinstance(rule, str) else (rule["dynamics"], rule)
+    name, settings = (rule, {}) if isinstance(rule, str) else (rule["dynamics"], rule)
     match name:
         case "cournot":
             return Cournot()
         case "k-period":
-            return KPeriod(int(given.get("k", 0)))
+            return KPeriod(int(settings.get("k", 0)))
         case "exponential":
             return Exponential()
         case "fictitious":
             return Fictitious()
         case str() if ":" in name:
-            return _import_dynamics(name, **given.get("parameters", {}))
+            return _import_dynamics(name, **settings.get("parameters", {}))
     raise ValueError(
         f"unknown learning dynamics {name!r}; expected 'cournot', 'k-period', 'exponential', 'fictitious' "
         f"or 'module:Class'"
@@ -48,9 +48,9 @@ def build(rule: str | Mapping[str, Any]) -> Learning:
 
 
 def _import_dynamics(name: str, /, **parameters: object) -> Learning:
-    made = import_object(name)
+    dynamics_class = import_object(name)
     try:
-        learning: Learning = made(**copy.deepcopy(parameters))
+        learning: Learning = dynamics_class(**copy.deepcopy(parameters))
     except Exception as error:  # a user's constructor can raise any exception
         raise ValueError(
             f"{name!r}: making one raised {type(error).__name__}: {error}{format_user_error_location(error)}"

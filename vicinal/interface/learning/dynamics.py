@@ -146,12 +146,12 @@ class Fictitious(_HistoryDynamics):
     def update(self, said: Mapping[AgentId, Matrix]) -> Mapping[AgentId, Matrix]:
         """Return the mean of all messages of each agent."""
         self._newest = said
-        kept = {}
+        histories = {}
         for j, message in said.items():
             count, mean = self._kept.get(j, (0, message))
-            kept[j] = (count + 1, mean + (message - mean) / (count + 1))
-        self._kept = kept
-        return {j: mean for j, (_, mean) in kept.items()}
+            histories[j] = (count + 1, mean + (message - mean) / (count + 1))
+        self._kept = histories
+        return {j: mean for j, (_, mean) in histories.items()}
 
     def spread(self, agent: AgentId) -> float:
         """Return the largest absolute difference between an agent's newest message and its mean message."""

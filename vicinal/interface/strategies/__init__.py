@@ -44,10 +44,10 @@ def strategy_class(name: str) -> type[Strategy]:
         return STRATEGIES[name]
     if ":" not in name:
         raise ValueError(f"unknown strategy {name!r}; expected {', '.join(STRATEGIES)} or module:Class")
-    kind: Any = import_object(name)
-    if not (isinstance(kind, type) and issubclass(kind, Strategy)):
+    imported: Any = import_object(name)
+    if not (isinstance(imported, type) and issubclass(imported, Strategy)):
         raise ValueError(f"{name!r}: expected a class derived from vicinal.mechanisms.strategies.Strategy")
-    return kind
+    return imported
 
 
 def build(spec: Mapping[str, Any]) -> Strategy:

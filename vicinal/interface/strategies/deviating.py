@@ -38,9 +38,11 @@ def protocol_of(part: AgentConfig, resume: object = None) -> Protocol:
     """
     if STRATEGY_KEY not in part.private:
         return registry.protocol_of(part, resume)
-    own = dict(part.private)
-    spec = own.pop(STRATEGY_KEY)
-    return start_deviating_protocol(replace(part, utility=own), build(spec), resume, life=spec.get("life"))
+    private_input = dict(part.private)
+    description = private_input.pop(STRATEGY_KEY)
+    return start_deviating_protocol(
+        replace(part, utility=private_input), build(description), resume, life=description.get("life")
+    )
 
 
 def start_deviating_protocol(
@@ -54,4 +56,4 @@ def start_deviating_protocol(
     if part.free:
         raise ValueError("strategies run only in rounds, not in asynchronous mode")
     factory = import_object(life or registry.deviating_protocol_path(part.rules))
-    return start_with_capacity_share(lambda own, state: factory(own, state, strategy), part, resume)
+    return start_with_capacity_share(lambda config, state: factory(config, state, strategy), part, resume)
