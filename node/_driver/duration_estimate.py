@@ -6,8 +6,10 @@ omit samples from repeated requests, since the reply could belong to any of them
 
 from __future__ import annotations
 
-# The weights of a new sample in the smoothed mean and deviation, from RFC 6298, section 2.3.
-MEAN_GAIN, DEVIATION_GAIN = 0.125, 0.25
+# The weight of a new sample in the smoothed mean, from RFC 6298, section 2.3.
+MEAN_GAIN = 0.125
+# Its weight in the smoothed deviation, from the same section.
+DEVIATION_GAIN = 0.25
 
 
 class DurationEstimate:

@@ -20,9 +20,10 @@ if TYPE_CHECKING:
 
 # An agent sends a heartbeat after this many seconds without publishing.
 HEARTBEAT_SECONDS = 0.5
-# A neighbour is suspected of failure after PATIENCE missed heartbeats. If neighbours are often silent for
-# long periods, the agent waits longer, up to MOST times as long.
-MISSED_HEARTBEATS_LIMIT, MAX_TIMEOUT_FACTOR = 4, 8.0
+# A neighbour is suspected of failure after this many missed heartbeats.
+MISSED_HEARTBEATS_LIMIT = 4
+# If neighbours are often silent for long periods, the agent waits longer, up to this many times as long.
+MAX_TIMEOUT_FACTOR = 8.0
 # Seconds allowed for a neighbour's first message. Starting 1,000 agents can take a minute on a busy machine.
 FIRST_MESSAGE_TIMEOUT = 60.0
 # Seconds between two checks for silent neighbours.

@@ -11,9 +11,10 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from vicinal.node.protocol.agent_config import AgentId
 
-# An agent counts as stalled once it has rejected at least COUNT consecutive messages from one neighbour, over
-# at least SECONDS seconds.
-MIN_REJECTIONS, MIN_REJECTION_SECONDS = 5, 3.0
+# An agent counts as stalled once it has rejected at least this many consecutive messages from one neighbour.
+MIN_REJECTIONS = 5
+# Those rejections must also span at least this many seconds.
+MIN_REJECTION_SECONDS = 3.0
 
 
 class RejectionLog:

@@ -25,10 +25,12 @@ if TYPE_CHECKING:
 # An agent that restarts at epoch 0 can still catch up: even at ten restarts per second, an honest network
 # needs over a day to reach an epoch this high.
 MAX_EPOCH_JUMP = 1 << 20
-# A token bucket limits how often neighbours can restart this agent's computation: BURST times at once, then
-# once per EVERY seconds. A series of crashes would cause fewer than BURST restarts. If a restart is refused,
-# the neighbour's next heartbeat requests it again.
-MAX_RESTART_BURST, RESTART_INTERVAL = 32, HEARTBEAT_SECONDS
+# A token bucket lets neighbours restart this agent's computation this many times at once. A series of crashes
+# would cause fewer restarts.
+MAX_RESTART_BURST = 32
+# After such a burst, the seconds between two restarts. If a restart is refused, the neighbour's next
+# heartbeat requests it again.
+RESTART_INTERVAL = HEARTBEAT_SECONDS
 
 
 class RestartLimiter:

@@ -18,10 +18,11 @@ from vicinal.node._driver.duration_estimate import DurationEstimate
 MIN_TIMEOUT = 0.01
 # The retransmission timeout in seconds before any round trip has been measured.
 INITIAL_TIMEOUT = 0.05
-# The factor by which the retransmission timeout grows after each request, and its maximum in seconds. The
-# factor is below 2, because doubling would stall a run for seconds after a few consecutive losses, which
-# occur in every lossy run.
-BACKOFF_FACTOR, TIMEOUT_CEILING = 1.5, 10.0
+# The factor by which the retransmission timeout grows after each request. It is below 2, because doubling
+# would stall a run for seconds after a few consecutive losses, which occur in every lossy run.
+BACKOFF_FACTOR = 1.5
+# The longest retransmission timeout in seconds.
+TIMEOUT_CEILING = 10.0
 # The retransmission timer stays on for this many rounds after a message was lost. At a loss rate of 1%,
 # another message is usually lost within that time, so the timer keeps running.
 LOSS_MEMORY_ROUNDS = 16

@@ -20,7 +20,8 @@ SLOT_BYTES = 32
 # The most numbers in one masked sum. They fill a message, with room for its header and two counters.
 MAX_MASKED_NUMBERS = SIZE_LIMIT // SLOT_BYTES - 768
 # Inputs of these magnitudes are summed exactly, with room for the prices and amounts that a search tries.
-MIN_MASKED_MAGNITUDE, MAX_MASKED_MAGNITUDE = 1e-20, 1e30
+MIN_MASKED_MAGNITUDE = 1e-20
+MAX_MASKED_MAGNITUDE = 1e30
 
 
 class MaskSettings(TypedDict):

@@ -24,9 +24,10 @@ RETRY_DELAY_RANGE = (0.05, 1.0)
 CONNECT_TIMEOUT_RANGE = (5.0, 40.0)
 # The timeout, in seconds, for subscribing to topics again in order to fetch their retained messages.
 RESUBSCRIBE_TIMEOUT = 1.0
-# A connection counts as unstable if it is lost _UNSTABLE_LOSSES times in a row, each time within
-# _STABLE_SECONDS of reconnecting.
-_UNSTABLE_LOSSES, _STABLE_SECONDS = 3, 10.0
+# A connection counts as unstable if it is lost this many times in a row.
+_UNSTABLE_LOSSES = 3
+# A connection that lasts longer than this many seconds ends such a series.
+_STABLE_SECONDS = 10.0
 
 
 class ConnectionAttemptLimiter(asyncio.Semaphore):

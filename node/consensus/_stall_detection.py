@@ -37,10 +37,10 @@ SAMPLES_PER_INTERVAL = 16
 REQUIRED_SHRINKAGE = 0.7
 # The iteration has stalled after this many consecutive intervals without progress.
 MAX_IDLE_INTERVALS = 2
-# An iterate that moves less than these thresholds is assumed to move only by rounding error. ROUNDING_DRIFT
-# applies to its net displacement, and ROUNDING_PATH to the total distance travelled. Both are per round and
-# relative to the iterate's magnitude.
-ROUNDING_DRIFT, ROUNDING_PATH = 1e-15, 1e-13
+# A net displacement below this, per round and relative to the iterate's magnitude, counts as rounding error.
+ROUNDING_DRIFT = 1e-15
+# The same threshold for the total distance travelled.
+ROUNDING_PATH = 1e-13
 TRACE_SUMMARY_SHAPE = many(AMOUNT, 3, 3)
 
 

@@ -60,9 +60,10 @@ class UserUtility(Protocol):
 
 
 # An absolute tolerance is too coarse for computing demand at small prices. The solver therefore uses a
-# relative tolerance if the magnitude of the prices and marginal utilities is between _NO_PRICE and
-# _SMALL_PRICE. Below _NO_PRICE, squaring such numbers would underflow.
-_NO_PRICE, _SMALL_PRICE = 1e-100, 1e-3
+# relative tolerance if the magnitude of the prices and marginal utilities is below this.
+_SMALL_PRICE = 1e-3
+# Below this magnitude it keeps the absolute tolerance, because squaring such numbers would underflow.
+_NO_PRICE = 1e-100
 
 
 class Custom:

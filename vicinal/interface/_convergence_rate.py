@@ -11,7 +11,8 @@ if TYPE_CHECKING:
 
 # The convergence rate is fitted to the middle of the error curve, because rounding distorts small errors and
 # the initial transient distorts large ones. These limits are fractions of the range of log(error).
-_FIT_FROM, _FIT_TO = 0.15, 0.75
+_FIT_FROM = 0.15
+_FIT_TO = 0.75
 _FIT_POINTS = 8
 
 
