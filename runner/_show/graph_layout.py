@@ -21,11 +21,13 @@ if TYPE_CHECKING:
 # That takes quadratic time, about 0.3 s at this size. Larger graphs use only their edges and the distances to
 # a few sampled nodes, called pivots.
 MAX_EXACT_NODES = 120
-PIVOTS, SWEEPS = 60, 80
+PIVOTS = 60  # the number of sampled nodes
+SWEEPS = 80  # the iterations of a larger graph's layout
 # The centre of a layout counts as crowded if the nodes' median distance from the centre is below SKEWED times
 # the largest distance. To spread the nodes out, such a layout is averaged with a layout of uniform density.
-# EVENED is the weight of the uniform layout in that average.
-SKEWED, EVENED = 0.4, 0.8
+SKEWED = 0.4
+# The weight of the uniform layout in that average.
+EVENED = 0.8
 
 
 def lay_out_graph(graph: nx.DiGraph, agents: Sequence[str]) -> NodePositions:

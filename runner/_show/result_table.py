@@ -43,7 +43,8 @@ SHORTEST = 40
 _RESTART_COUNTS_NOTE = "agent restarts; counts may miss the last 0.2 s before each kill"
 _DROP_NOTES = {"duplicate": "dropped; harmless copies, as when agents resend to a slow neighbour"}
 PLOT_FILE = "convergence.png"
-_WHOLE, _FIRST = 20, 10  # With more than _WHOLE agents, the outcome table lists only _FIRST of them.
+_WHOLE = 20  # A table with at most this many rows is printed whole.
+_FIRST = 10  # Of a longer table, only this many rows are printed.
 _TABLE_WIDTH = 96  # Further tables omit the columns beyond this many characters.
 
 

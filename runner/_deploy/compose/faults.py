@@ -24,9 +24,10 @@ if TYPE_CHECKING:
 
     from vicinal.topologies import LoadedScenario
 
-# The recorder's container injects faults through two ports. PROXY_PORT serves a proxy that drops or delays
-# the agents' messages. LINE_PORT serves the connections that start and signal the agent processes.
-PROXY_PORT, CONTROL_PORT = 8885, 8886
+# The recorder's port for the proxy that drops or delays the agents' messages.
+PROXY_PORT = 8885
+# The recorder's port for the connections that start and signal the agent processes.
+CONTROL_PORT = 8886
 
 
 @dataclass(frozen=True, slots=True)

@@ -20,13 +20,15 @@ if TYPE_CHECKING:
 # use 43 MiB with one agent, and 114 MiB with 500 agents that each have a TLS connection. Each agent may also
 # hold 1 MiB of telemetry (`vicinal.node._driver.telemetry.MAX_BUFFER_BYTES`). The telemetry stays buffered
 # because the recorder has no permission to publish acknowledgements.
-_PER_PROCESS, _PER_AGENT = 128, 2  # MiB
+_PER_PROCESS = 128  # MiB
+_PER_AGENT = 2  # MiB
 # The smallest memory limit in MiB. With a lower limit, a container engine may fail to create the container.
 _MIN_LIMIT_MIB = 16
 _OPTION_PATTERN = re.compile(r"(?:(agent|recorder|broker)s?=)?(.*)", re.DOTALL)
-# A container's memory limit is a fixed base plus _HEADROOM times its estimated memory use. The added amount
-# is rounded down to a multiple of _STEP MiB.
-_HEADROOM, _STEP = 3, 16
+# A container's memory limit is a fixed base plus this many times its estimated memory use.
+_HEADROOM = 3
+# The added amount is rounded down to a multiple of this many MiB.
+_STEP = 16
 # The copies of a full-size message that a process or the broker may hold for each edge. A retransmission has
 # two messages, and is copied as it is bundled, buffered, encrypted and decoded, in each direction.
 _COPIES_PER_EDGE = 24

@@ -17,8 +17,8 @@ if TYPE_CHECKING:
     from vicinal.runner._deploy.compose.plan import DeploymentPlan
 
 SETUP_SERVICE = "setup"
-# The setup container's mount points for the project directory and for all named volumes.
-PROJECT, VOLUMES = "/project", "/volumes"
+PROJECT = "/project"  # the setup container's mount point for the project directory
+VOLUMES = "/volumes"  # the setup container's mount point for all named volumes
 # The volume `state` coordinates the containers' shutdown. It holds no secrets, and the broker and the agents
 # mount it read-only. While they run, they hold a shared lock on the file ACTIVE in this volume. They exit
 # when the recorder's container creates the file FINISHED there. Agents also lock the file AGENTS, so that the
@@ -27,7 +27,8 @@ STATE = "state"
 STATE_PATH = "/run/state"
 ACTIVE = "active"
 FINISHED = "finished"
-AGENTS, SUPERVISOR_FILE = "agents", "supervise.sh"
+AGENTS = "agents"
+SUPERVISOR_FILE = "supervise.sh"  # the name of SUPERVISOR_SCRIPT in this volume
 SUPERVISOR_SCRIPT = f"""exec 9< {STATE_PATH}/{ACTIVE} 8< {STATE_PATH}/{AGENTS}
 flock -s 9
 if [ "$1" = python ]; then flock -s 8; wait_for_agents=:; else wait_for_agents='flock -x 8'; fi

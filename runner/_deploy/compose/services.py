@@ -49,7 +49,9 @@ CUTS_FILE = "/tmp/cuts"
 # The limit on open files in a container. Broker connections and the agents' state files count towards it.
 # Some container engines default to 1,024, so the limit is set explicitly. Nearly all engines allow 4,096, so
 # request more only when necessary.
-_BASE_OPEN_FILES, _FILES_PER_AGENT = 4096, 4
+_BASE_OPEN_FILES = 4096
+# The open files that each agent needs. A container with many agents gets this many for each.
+_FILES_PER_AGENT = 4
 # `docker compose up` shows only the recorder's output. `docker compose logs` shows the other services.
 _QUIET = {"attach": False}
 

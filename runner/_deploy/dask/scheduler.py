@@ -22,8 +22,8 @@ if TYPE_CHECKING:
 
 SCHEMES = {"dask": "tcp", "dask+tls": "tls"}
 DEFAULT_SCHEDULER_PORT = 8786
-# Seconds to wait for the scheduler to reply, and seconds to wait for the workers to stop their tasks.
-REPLY_TIMEOUT, STOP_TIMEOUT = 5.0, 20.0
+REPLY_TIMEOUT = 5.0  # seconds to wait for the scheduler to reply
+STOP_TIMEOUT = 20.0  # seconds to wait for the workers to stop their tasks
 
 
 class DaskScheduler:

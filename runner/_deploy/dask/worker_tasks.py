@@ -39,9 +39,8 @@ if TYPE_CHECKING:
     from vicinal.broker.access import Grant
 
 POLL_SECONDS = 0.25
-# REACH is the timeout for connecting to the broker, and GOODBYE the timeout for the agents' orderly shutdown.
-# Both are in seconds.
-CONNECT_TIMEOUT, EXIT_TIMEOUT = 10.0, 5.0
+CONNECT_TIMEOUT = 10.0  # seconds to wait for a connection to the broker
+EXIT_TIMEOUT = 5.0  # seconds to wait for the agents' orderly shutdown
 CA_FILE = "ca.pem"
 _STDERR_TAIL_CHARS = 500  # number of trailing characters of a process's stderr to include in an error
 

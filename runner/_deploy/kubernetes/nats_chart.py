@@ -14,9 +14,8 @@ from vicinal.runner._deploy.kubernetes.pods import (
 )
 
 VALUES_FILE = "nats-values.yaml"
-# The component label that the Helm chart gives the NATS pods, and the port on which the servers connect to
-# each other.
-COMPONENT, ROUTE_PORT = "nats", 6222
+COMPONENT = "nats"  # the component label that the Helm chart gives the NATS pods
+ROUTE_PORT = 6222  # the port on which the servers connect to each other
 
 
 def helm_chart_values(image: str | None, workload: Workload = DEFAULT_WORKLOAD) -> KubernetesObject:

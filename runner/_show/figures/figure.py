@@ -56,10 +56,10 @@ MAX_PANELS = 40
 MAX_GOODS = 3  # With more goods than this, the default figure omits the per-good panels.
 # The maximum number of line plots in a run's default figure, if that figure has no convergence plot.
 _OVERVIEW_PANELS = 8
-_TALL, _FLAT = 4.1, 2.3  # The heights of tall and flat panels, in inches.
-# _SIDE is the side length of a graph drawing, in inches. _BESIDE_BAR is the fraction of the figure's width
-# that the colour bar leaves free.
-_SIDE, _BESIDE_BAR = 5.4, 0.86
+_TALL = 4.1  # the height of a tall panel, in inches
+_FLAT = 2.3  # the height of a flat panel, in inches
+_SIDE = 5.4  # the side length of a graph drawing, in inches
+_BESIDE_BAR = 0.86  # the fraction of the figure's width that the colour bar leaves free
 _TITLE_HEIGHT = 0.5  # height of the title in inches
 DEFAULT_STYLE = FigureStyle()
 

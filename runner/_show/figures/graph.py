@@ -29,8 +29,10 @@ MAX_LABELLED_NODES = 40  # label every node in graphs with at most this many age
 _MIN_LABELLED_DIAMETER = (
     17.0  # The smallest node diameter, in points, at which a value can be written inside the node.
 )
-_MAX_DIAMETER, _MIN_DIAMETER = 30.0, 2.2  # node diameters in points
-_GAP, _MARGIN = 0.25, 0.17  # gap between graphs and outer margin, as fractions of a graph's width
+_MAX_DIAMETER = 30.0  # of a node, in points
+_MIN_DIAMETER = 2.2  # of a node, in points
+_GAP = 0.25  # the gap between graphs, as a fraction of a graph's width
+_MARGIN = 0.17  # the outer margin, as a fraction of a graph's width
 _LOG_COLOUR_RATIO = 20  # use a logarithmic colour scale if a value exceeds this multiple of the median
 _EQUAL_WITHIN = 1e-6  # values whose relative range is smaller get the same colour
 _EDGE_COLOUR = "#9a9a9a"

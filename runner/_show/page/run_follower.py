@@ -46,9 +46,10 @@ READ_EVERY = 5.0
 # that the recorder, which writes once per second, has yet to write. Without them the curves have a step.
 _CATCH_UP_SECONDS = 3.0
 # Two page servers for one run can disconnect each other forever, because the embedded Mosquitto uses their
-# shared user name as the client id. So stop reconnecting after MAX_CONNECTION_LOSSES consecutive connections
-# that each last less than STABLE_CONNECTION_SECONDS.
-MAX_CONNECTION_LOSSES, STABLE_CONNECTION_SECONDS = 5, 5.0
+# shared user name as the client id. So stop reconnecting after this many unstable connections in a row.
+MAX_CONNECTION_LOSSES = 5
+# A connection that lasts fewer seconds than this is unstable.
+STABLE_CONNECTION_SECONDS = 5.0
 # One-character codes for the agent states sent to the browser.
 UNKNOWN = "-"
 JOINING = "j"
