@@ -63,8 +63,8 @@ def set_flooding(
         acknowledgements: tuple[Mark, ...] = ()
         completed = 0
     else:
-        entries, known, acknowledgements, completed = resume
-        table = _Table.unpack(entries, known)
+        entries, neighbour_states, acknowledgements, completed = resume
+        table = _Table.unpack(entries, neighbour_states)
     while completed != rounds:
         heard = yield Say(
             (table.entries[me][0], table.list_unacknowledged(), acknowledgements),
@@ -104,16 +104,19 @@ class _Table:
     def pack(self) -> tuple[tuple[Any, ...], tuple[Any, ...]]:
         """Return the entries and the knowledge about neighbours as plain values."""
         entries = tuple((i, version, value) for i, (version, value) in self.entries.items())
-        known = tuple((j, own, tuple(self.acknowledged[j].items())) for j, own in self.own_versions.items())
-        return entries, known
+        neighbour_states = tuple(
+            (j, own_version, tuple(self.acknowledged[j].items()))
+            for j, own_version in self.own_versions.items()
+        )
+        return entries, neighbour_states
 
     @classmethod
-    def unpack(cls, entries: Sequence[Any], known: Sequence[Any]) -> _Table:
+    def unpack(cls, entries: Sequence[Any], neighbour_states: Sequence[Any]) -> _Table:
         """Rebuild a table from the output of ``pack``."""
         return cls(
             {i: (version, value) for i, version, value in entries},
-            {j: own for j, own, _ in known},
-            {j: dict(marks) for j, _, marks in known},
+            {j: own_version for j, own_version, _ in neighbour_states},
+            {j: dict(marks) for j, _, marks in neighbour_states},
         )
 
     def list_unacknowledged(self) -> tuple[tuple[AgentId, int, Any], ...]:

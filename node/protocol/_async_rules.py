@@ -35,7 +35,7 @@ def has_async_agents(rules: Mapping[str, object]) -> bool:
     return rules.get("mechanism") == ASYNC_MECHANISM and rules.get("driver") == ASYNC_DRIVER["driver"]
 
 
-def to_user_config(part: AgentConfig) -> AgentConfig:
+def to_user_config(config: AgentConfig) -> AgentConfig:
     """Return a configuration that holds only the user's own private input and rules."""
-    wire = wire_format_of(part)
-    return replace(part, utility=part.private["value"], contract=part.rules["rules"], _wire_format=wire)
+    wire = wire_format_of(config)
+    return replace(config, utility=config.private["value"], contract=config.rules["rules"], _wire_format=wire)

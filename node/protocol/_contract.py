@@ -46,16 +46,16 @@ def require_say(yielded: Any, protocol: object, tables: Iterable[str] = ()) -> N
         tables: the fields, of ``to`` and ``record``, that must be mappings.
     """
     if isinstance(yielded, type) or not (hasattr(yielded, "body") and hasattr(yielded, "kind")):
-        name, place = _locate_yield(protocol)
+        name, location = _locate_yield(protocol)
         advice = "; run another protocol with `yield from`" if inspect.isgenerator(yielded) else ""
-        raise TypeError(f"{name} yielded {_SHORT.repr(yielded)}; expected Say(...){advice}{place}")
+        raise TypeError(f"{name} yielded {_SHORT.repr(yielded)}; expected Say(...){advice}{location}")
     for field in tables:
         table = getattr(yielded, field)
         if not hasattr(table, "values") and (table is not None or field == "to"):
-            name, place = _locate_yield(protocol)
+            name, location = _locate_yield(protocol)
             raise TypeError(
                 f"{name} yielded Say({field}={_SHORT.repr(table)}); "
-                f"expected {field}={_TABLE_EXAMPLES[field]}{place}"
+                f"expected {field}={_TABLE_EXAMPLES[field]}{location}"
             )
 
 
@@ -101,14 +101,14 @@ def _rejects_arguments(
 
 
 def _explain_missing_generator(function: Callable[..., Any], returned: object) -> str:
-    name, place = name_function(function), locate_definition(function)
+    name, location = name_function(function), locate_definition(function)
     if inspect.iscoroutine(returned):
         returned.close()  # or Python would warn that it was never awaited
     if inspect.iscoroutine(returned) or inspect.isasyncgen(returned):
-        return f"{name} is an `async def` function; expected a plain `def` that yields Say(...){place}"
+        return f"{name} is an `async def` function; expected a plain `def` that yields Say(...){location}"
     return (
         f"{name} has no `yield`, and returned {_SHORT.repr(returned)}; "
-        f"expected a function that yields Say(...) in each round{place}"
+        f"expected a function that yields Say(...) in each round{location}"
     )
 
 

@@ -65,10 +65,10 @@ class MemberMessages(Mapping[AgentId, Say]):
 
     def __init__(self, members: Mapping[AgentId, int], make: Callable[[int], Say]) -> None:
         self._members = members
-        self._make = make
+        self._build_message = make
 
     def __getitem__(self, member: AgentId) -> Say:
-        return self._make(self._members[member])
+        return self._build_message(self._members[member])
 
     def __contains__(self, member: object) -> bool:
         return member in self._members
@@ -281,9 +281,9 @@ def _validate_local_messages(
                 if reason := describe_rejection(say, receiver, round_, j, decoded[j]):
                     raise AgentError(reason)
                 accepted[j] = say.accepts
-    for j, told in heard.told.items():
+    for j, direct_message in heard.told.items():
         if j in decoded:
-            body = _simulate_transmission(say, told, j, round_, wire)
+            body = _simulate_transmission(say, direct_message, j, round_, wire)
             if reason := describe_rejection(say, receiver, round_, j, body, direct=True):
                 raise AgentError(reason)
 

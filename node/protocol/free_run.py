@@ -99,35 +99,35 @@ def _run_setup_then_stopping_rule(
     """
     if resume is None:
         round_ = 0
-        found = None
+        setup = None
         state = None
         preparing = plan.set_up()
-        said = next(preparing)
+        say = next(preparing)
         while True:
-            heard = yield Say(said.body, kind=said.kind, accepts=said.accepts)
+            heard = yield Say(say.body, kind=say.kind, accepts=say.accepts)
             round_ += 1
             try:
-                said = preparing.send(heard)
+                say = preparing.send(heard)
             except StopIteration as end:
-                found = end.value
+                setup = end.value
                 break
     else:
         round_, packed, state = resume
-        found = plan.unpack(packed)
-    packed = plan.pack(found)
-    rule = plan.rule(found, state)
-    said = next(rule)
+        setup = plan.unpack(packed)
+    packed = plan.pack(setup)
+    rule = plan.rule(setup, state)
+    say = next(rule)
     while True:
         heard = yield Say(
-            said.body,
-            kind=said.kind,
-            accepts=said.accepts,
+            say.body,
+            kind=say.kind,
+            accepts=say.accepts,
             # Signal "set-up finished" or "stop" to the main protocol. Repeat the signal in every round, so
             # that an agent restored from any round's snapshot also receives it.
-            report=SetupDecision(found) if said.report is None else StopDecision(round_ - 1),
-            snapshot=(round_, packed, said.snapshot),
+            report=SetupDecision(setup) if say.report is None else StopDecision(round_ - 1),
+            snapshot=(round_, packed, say.snapshot),
         )
-        said = rule.send(heard)
+        say = rule.send(heard)
         round_ += 1
 
 
@@ -136,29 +136,29 @@ def _run_main_after_setup(plan: AsynchronousPlan[T], resume: tuple[Any, int, Any
     protocol.
     """
     if resume is None:
-        verdict = None
-        while not isinstance(verdict, SetupDecision):
-            verdict = (yield Say(kind=WAITING)).verdict
-        found = verdict.found
+        decision = None
+        while not isinstance(decision, SetupDecision):
+            decision = (yield Say(kind=WAITING)).verdict
+        setup = decision.found
         ticks = 0
         state = None
     else:
-        found, ticks, state = plan.unpack(resume[0]), *resume[1:]
-    packed = plan.pack(found)
-    work, stopped = plan.work(found, state), None
-    said = next(work)
+        setup, ticks, state = plan.unpack(resume[0]), *resume[1:]
+    packed = plan.pack(setup)
+    work, stopped = plan.work(setup, state), None
+    say = next(work)
     while True:
-        accepts = said.accepts
+        accepts = say.accepts
         heard = yield Say(
-            said.body,
-            to=said.to,
-            kind=said.kind,
+            say.body,
+            to=say.to,
+            kind=say.kind,
             accepts=_also_accept_waiting(accepts),
-            accepts_told=said.accepts_told,
-            report=said.report,
-            record=said.record,
-            snapshot=None if said.snapshot is None else (packed, ticks, said.snapshot),
-            takes=said.takes,
+            accepts_told=say.accepts_told,
+            report=say.report,
+            record=say.record,
+            snapshot=None if say.snapshot is None else (packed, ticks, say.snapshot),
+            takes=say.takes,
         )
         if isinstance(heard.verdict, StopDecision):
             stopped = heard.verdict.round
@@ -170,11 +170,11 @@ def _run_main_after_setup(plan: AsynchronousPlan[T], resume: tuple[Any, int, Any
             if (j in heard.told if body is None else accepts is None or accepts(body, j))
         }
         ticks += 1
-        told = {j: words for j, words in heard.told.items() if j in bodies}
+        direct = {j: message for j, message in heard.told.items() if j in bodies}
         try:
-            said = work.send(Heard(bodies, told, heard.gone, verdict=stopped))
+            say = work.send(Heard(bodies, direct, heard.gone, verdict=stopped))
         except StopIteration as end:
-            return plan.result(found, end.value, stopped, ticks)
+            return plan.result(setup, end.value, stopped, ticks)
 
 
 def _also_accept_waiting(accepts: Accepts | None) -> Accepts | None:

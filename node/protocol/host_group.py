@@ -59,8 +59,8 @@ def build_host_config(
     return replace(
         first,
         agent=host,
-        hears=hosts(j for part in members.values() for j in part.hears),
-        heard_by=hosts(j for part in members.values() for j in part.heard_by),
+        hears=hosts(j for config in members.values() for j in config.hears),
+        heard_by=hosts(j for config in members.values() for j in config.heard_by),
         utility={},
         record_every=0,
     )
@@ -84,45 +84,47 @@ def run_host_group(
         observe: called with each round number (from 0) and the members' messages.
         stopping: a side protocol that detects when all hosts have finished.
     """
-    there = {*own.hears, *own.heard_by}
-    gone = frozenset(j for j, host in homes.items() if host not in there)
-    present = {i: _config_without_agents(part, gone, own.epoch) for i, part in members.items()}
+    present_hosts = {*own.hears, *own.heard_by}
+    gone = frozenset(j for j, host in homes.items() if host not in present_hosts)
+    present = {i: _config_without_agents(config, gone, own.epoch) for i, config in members.items()}
     # Agents that are stepped together must finish in the same round. If a neighbouring process is missing,
     # the graph may split into parts that finish at different times. In that case, step each connected
     # component of the local agents separately.
     groups = list(_connected_components(present)) if gone else [present]
-    ended = HostGroupResult()
-    playing = [_LocalAgentGroup(group, make(group), observe, ended) for group in groups]
-    side, accepts_told = next(stopping), partial(_accepts_direct_messages, playing, homes)
+    result = HostGroupResult()
+    active_groups = [_LocalAgentGroup(group, make(group), observe, result) for group in groups]
+    stopping_say, accepts_told = next(stopping), partial(_accepts_direct_messages, active_groups, homes)
     while True:
-        playing[:] = [group for group in playing if not group.finished]
-        public = []
-        private: dict[AgentId, list[tuple[AgentId, AgentId, Any]]] = {}
-        for group in playing:
-            public.append(group.outgoing_broadcasts())
-            for i, j, told in group.outgoing_direct_messages() if group.messages.private else ():
-                private.setdefault(homes[j], []).append((i, j, told))
+        active_groups[:] = [group for group in active_groups if not group.finished]
+        broadcasts = []
+        direct_by_host: dict[AgentId, list[tuple[AgentId, AgentId, Any]]] = {}
+        for group in active_groups:
+            broadcasts.append(group.outgoing_broadcasts())
+            for i, j, direct in group.outgoing_direct_messages() if group.messages.private else ():
+                direct_by_host.setdefault(homes[j], []).append((i, j, direct))
         heard = yield Say(
-            (tuple(public), side.body),
-            to={host: tuple(told) for host, told in private.items()} if private else {},
+            (tuple(broadcasts), stopping_say.body),
+            to={host: tuple(direct) for host, direct in direct_by_host.items()} if direct_by_host else {},
             kind=KIND,
-            accepts=partial(_accepts_broadcast_bundle, playing, homes, side.accepts),
+            accepts=partial(_accepts_broadcast_bundle, active_groups, homes, stopping_say.accepts),
             accepts_told=accepts_told,
         )
-        side = stopping.send(Heard({j: body[1] for j, body in heard.said.items()}, report=not playing))
-        if side.report is not None:
-            return ended
-        said = {
-            i: (kind, Say((*shared, word) if shared else word))
-            for words, _ in heard.said.values()
-            for kind, entries, *shared in words
-            for i, word in entries
+        stopping_say = stopping.send(
+            Heard({j: body[1] for j, body in heard.said.items()}, report=not active_groups)
+        )
+        if stopping_say.report is not None:
+            return result
+        received = {
+            i: (kind, Say((*shared, message) if shared else message))
+            for bundle, _ in heard.said.values()
+            for kind, entries, *shared in bundle
+            for i, message in entries
         }
-        for told in heard.told.values():
-            for i, j, word in told:
-                said[i][1].to = {**said[i][1].to, j: word}
-        for group in playing:
-            group.step(said)
+        for direct in heard.told.values():
+            for i, j, message in direct:
+                received[i][1].to = {**received[i][1].to, j: message}
+        for group in active_groups:
+            group.step(received)
 
 
 class _LocalAgentGroup:
@@ -141,7 +143,7 @@ class _LocalAgentGroup:
         members: Mapping[AgentId, AgentConfig],
         block: Block,
         observe: RoundObserver,
-        ended: HostGroupResult,
+        result: HostGroupResult,
     ) -> None:
         self.finished = False
         self.readers: dict[AgentId, list[AgentId]] = {}
@@ -150,16 +152,18 @@ class _LocalAgentGroup:
         self._members = members
         self._block = block
         self._observe = observe
-        self._result = ended
+        self._result = result
         self._round = 0
         self._broadcasters = [
-            i for i, part in members.items() if any(j not in members for j in part.heard_by)
+            i for i, config in members.items() if any(j not in members for j in config.heard_by)
         ]
-        for i, part in members.items():
-            for j in part.hears:
+        for i, config in members.items():
+            for j in config.hears:
                 if j not in members:
                     self.readers.setdefault(j, []).append(i)
-        self._border = sorted({*self._broadcasters, *(i for near in self.readers.values() for i in near)})
+        self._border = sorted(
+            {*self._broadcasters, *(i for readers in self.readers.values() for i in readers)}
+        )
         self._advance(lambda: next(block))
 
     def outgoing_broadcasts(self) -> tuple[object, ...]:
@@ -171,15 +175,15 @@ class _LocalAgentGroup:
         """
         bodies = tuple([(i, self.says[i].body) for i in self._broadcasters])
         if self.messages.shared and bodies:
-            return self.messages.kind, tuple((i, own) for i, (_, own) in bodies), bodies[0][1][0]
+            return self.messages.kind, tuple((i, rest) for i, (_, rest) in bodies), bodies[0][1][0]
         return self.messages.kind, bodies
 
     def outgoing_direct_messages(self) -> Iterator[tuple[AgentId, AgentId, object]]:
         """Yield (sender, receiver, body) for each direct message to an agent in another process."""
         for i, say in self.says.items():
-            for j, word in say.to.items():
+            for j, message in say.to.items():
                 if j not in self._members:
-                    yield i, j, word
+                    yield i, j, message
 
     def step(self, outside: Mapping[AgentId, tuple[str, Say]]) -> None:
         """Deliver one round of messages from other processes to this group's agents, and advance them by a
@@ -188,23 +192,23 @@ class _LocalAgentGroup:
         Raises:
             ProtocolMisaligned: if agents of other hosts are in another protocol.
         """
-        heard: dict[AgentId, Say] = {}
+        received: dict[AgentId, Say] = {}
         for j in self.readers:
-            kind, heard[j] = outside[j]
+            kind, received[j] = outside[j]
             if kind != self.messages.kind:
                 raise ProtocolMisaligned(
                     f"round {self._round}: agent {j} sent kind {kind[:64]!r}, expected {self.messages.kind!r}"
                 )
         self._round += 1
-        self._advance(lambda: self._block.send(heard))
+        self._advance(lambda: self._block.send(received))
 
-    def _advance(self, on: Callable[[], BlockMessages]) -> None:
+    def _advance(self, next_messages: Callable[[], BlockMessages]) -> None:
         try:
-            self.messages = on()
+            self.messages = next_messages()
         except StopIteration as stop:
             self._result.results.update(stop.value)
-        except ComponentTooSmall as few:
-            self._result.stranded.update(dict.fromkeys(self._members, str(few)))
+        except ComponentTooSmall as error:
+            self._result.stranded.update(dict.fromkeys(self._members, str(error)))
         else:
             self.says = {i: self.messages.says[i] for i in self._border}
             self._observe(self._round, self.messages)
@@ -214,7 +218,7 @@ class _LocalAgentGroup:
 
 
 def _accepts_broadcast_bundle(
-    playing: Sequence[_LocalAgentGroup],
+    active_groups: Sequence[_LocalAgentGroup],
     homes: Mapping[AgentId, AgentId],
     stopping: Accepts | None,
     body: object,
@@ -226,89 +230,92 @@ def _accepts_broadcast_bundle(
     # This runs in every round, so it avoids ``match`` class patterns, which are slow.
     if type(body) is not tuple or len(body) != 2 or type(body[0]) is not tuple:
         return False
-    said: dict[AgentId, Any] = {}
-    for words in body[0]:
+    broadcasts: dict[AgentId, Any] = {}
+    for bundle in body[0]:
         if (
-            type(words) is not tuple
-            or len(words) < 2
-            or type(words[0]) is not str
-            or type(words[1]) is not tuple
+            type(bundle) is not tuple
+            or len(bundle) < 2
+            or type(bundle[0]) is not str
+            or type(bundle[1]) is not tuple
         ):
             return False
-        shared = words[2:]
-        for entry in words[1]:
+        shared = bundle[2:]
+        for entry in bundle[1]:
             if type(entry) is not tuple or len(entry) != 2:
                 return False
-            i, word = entry
-            if type(i) is not str or i in said or homes.get(i, host) != host:
+            i, message = entry
+            if type(i) is not str or i in broadcasts or homes.get(i, host) != host:
                 return False
-            said[i] = (*shared, word) if shared else word
-    for group in playing:
+            broadcasts[i] = (*shared, message) if shared else message
+    for group in active_groups:
         for j in group.readers:
-            if homes[j] == host and not (j in said and _is_valid_broadcast(group, j, said[j])):
+            if homes[j] == host and not (j in broadcasts and _is_valid_broadcast(group, j, broadcasts[j])):
                 return False
     return stopping is None or stopping(body[1], host)
 
 
-def _is_valid_broadcast(group: _LocalAgentGroup, src: AgentId, word: object) -> bool:
+def _is_valid_broadcast(group: _LocalAgentGroup, src: AgentId, message: object) -> bool:
     # The last validator that accepted the message. Receivers often share a validator, so this avoids running
     # it again.
     passed = None
     for reader in group.readers[src]:
         accepts = group.says[reader].accepts
-        if accepts is not None and accepts != passed and not accepts(word, src):
+        if accepts is not None and accepts != passed and not accepts(message, src):
             return False
         passed = accepts
     return True
 
 
 def _accepts_direct_messages(
-    playing: Sequence[_LocalAgentGroup], homes: Mapping[AgentId, AgentId], told: object, host: AgentId
+    active_groups: Sequence[_LocalAgentGroup],
+    homes: Mapping[AgentId, AgentId],
+    direct_messages: object,
+    host: AgentId,
 ) -> bool:
     """Return whether every direct message from another process passes the validator of the local agent that
     it addresses.
     """
-    if type(told) is not tuple:
+    if type(direct_messages) is not tuple:
         return False
-    for entry in told:
+    for entry in direct_messages:
         match entry:
-            case (str(i), str(j), word) if homes.get(i) == host:
-                group = next((group for group in playing if j in group.readers.get(i, ())), None)
+            case (str(i), str(j), message) if homes.get(i) == host:
+                group = next((group for group in active_groups if j in group.readers.get(i, ())), None)
                 if group is None:
                     return False
                 accepts = group.says[j].accepts_told
-                if accepts is not None and not accepts(word, i):
+                if accepts is not None and not accepts(message, i):
                     return False
             case _:
                 return False
     return True
 
 
-def _config_without_agents(part: AgentConfig, gone: frozenset[AgentId], epoch: int) -> AgentConfig:
+def _config_without_agents(config: AgentConfig, gone: frozenset[AgentId], epoch: int) -> AgentConfig:
     """Return an agent's configuration for the computation numbered ``epoch``, with the agents in ``gone``
     removed from its neighbours.
     """
-    if gone.isdisjoint(part.hears) and gone.isdisjoint(part.heard_by):
-        return part if part.epoch == epoch else replace(part, epoch=epoch)
+    if gone.isdisjoint(config.hears) and gone.isdisjoint(config.heard_by):
+        return config if config.epoch == epoch else replace(config, epoch=epoch)
     return replace(
-        part,
-        hears=tuple(j for j in part.hears if j not in gone),
-        heard_by=tuple(j for j in part.heard_by if j not in gone),
-        absent=tuple(sorted(gone.intersection({*part.hears, *part.heard_by}))),
+        config,
+        hears=tuple(j for j in config.hears if j not in gone),
+        heard_by=tuple(j for j in config.heard_by if j not in gone),
+        absent=tuple(sorted(gone.intersection({*config.hears, *config.heard_by}))),
         epoch=epoch,
     )
 
 
 def _connected_components(members: Mapping[AgentId, AgentConfig]) -> Iterator[dict[AgentId, AgentConfig]]:
     """Yield the connected components of the graph restricted to the agents in this process."""
-    left = dict(members)
-    while left:
-        start = next(iter(left))
-        found, reached = {start: left.pop(start)}, [start]
+    remaining = dict(members)
+    while remaining:
+        start = next(iter(remaining))
+        component, reached = {start: remaining.pop(start)}, [start]
         while reached:
-            part = members[reached.pop()]
-            for j in (*part.hears, *part.heard_by):
-                if j in left:
-                    found[j] = left.pop(j)
+            config = members[reached.pop()]
+            for j in (*config.hears, *config.heard_by):
+                if j in remaining:
+                    component[j] = remaining.pop(j)
                     reached.append(j)
-        yield dict(sorted(found.items()))
+        yield dict(sorted(component.items()))

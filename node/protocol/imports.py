@@ -24,12 +24,12 @@ def extend_import_path(folders: Iterable[str]) -> None:
     """
     later: str | None = None
     for folder in reversed(tuple(folders)):
-        place = len(sys.path) if later is None else sys.path.index(later)
+        index = len(sys.path) if later is None else sys.path.index(later)
         if folder not in sys.path:
-            sys.path.insert(place, folder)
-        elif sys.path.index(folder) > place:
+            sys.path.insert(index, folder)
+        elif sys.path.index(folder) > index:
             sys.path.remove(folder)
-            sys.path.insert(place, folder)
+            sys.path.insert(index, folder)
         later = folder
 
 
@@ -62,7 +62,7 @@ def import_object(name: str) -> Any:
     try:
         return getattr(module, attribute)
     except AttributeError:
-        where = getattr(module, "__file__", None) or "built in"
+        location = getattr(module, "__file__", None) or "built in"
         raise ValueError(
-            f"{name!r}: not in the module {module_name} ({where}); expected one of its names"
+            f"{name!r}: not in the module {module_name} ({location}); expected one of its names"
         ) from None

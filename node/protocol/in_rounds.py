@@ -149,8 +149,8 @@ class _Peers:
         return {j: reached[j][1 if reached[j][0] == round_ else 2] for j in self._senders}
 
 
-def _is_round_number(told: object, src: AgentId) -> bool:
-    return type(told) is int and told >= 0
+def _is_round_number(message: object, src: AgentId) -> bool:
+    return type(message) is int and message >= 0
 
 
 def _round_validator(round_: int, inner: Accepts | None) -> Accepts:

@@ -100,7 +100,7 @@ class IncomingEdges(Segments):
 
     def __init__(self, hears: Mapping[AgentId, Sequence[AgentId]]) -> None:
         self.members = {i: k for k, i in enumerate(hears)}
-        self.pairs = [(i, j) for i, near in hears.items() for j in sorted(near)]
+        self.pairs = [(i, j) for i, senders in hears.items() for j in sorted(senders)]
         self.outside = tuple(dict.fromkeys(j for _, j in self.pairs if j not in self.members))
         number = {j: k for k, j in enumerate((*hears, *self.outside))}
         self.speaker = np.array([number[j] for _, j in self.pairs], dtype=np.intp)

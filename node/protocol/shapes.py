@@ -76,8 +76,8 @@ def many(shape: Callable[[Any], bool], least: int = 0, most: int = sys.maxsize) 
     def fits(value: object, src: str = "") -> bool:
         if type(value) is not tuple or not least <= len(value) <= most:
             return False
-        for piece in value:  # noqa: SIM110  # all() is slower, and this runs for every message
-            if not shape(piece):
+        for item in value:  # noqa: SIM110  # all() is slower, and this runs for every message
+            if not shape(item):
                 return False
         return True
 

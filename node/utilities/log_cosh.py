@@ -81,8 +81,10 @@ class LogCosh:
         without overflow for large arguments and without cancellation for small ones.
         """
         u = np.abs((x - self.centre) / self.width)
-        near = np.log1p(2.0 * np.square(np.sinh(0.5 * np.minimum(u, 1.0))))  # cosh u = 1 + 2 sinh(u/2)^2
-        log_cosh = np.where(u < 1.0, near, u + np.log1p(np.exp(-2.0 * u)) - math.log(2.0))
+        near_centre = np.log1p(
+            2.0 * np.square(np.sinh(0.5 * np.minimum(u, 1.0)))
+        )  # cosh u = 1 + 2 sinh(u/2)^2
+        log_cosh = np.where(u < 1.0, near_centre, u + np.log1p(np.exp(-2.0 * u)) - math.log(2.0))
         peak_term = (self.high - self.low) * np.square(self.width) * log_cosh
         return math.fsum(((self.sigma - 0.5 * self.low * x) * x - peak_term).tolist())
 

@@ -26,8 +26,8 @@ def fit_convergence_rate(rounds: NDArray[np.int64], errors: NDArray[np.float64])
     Returns:
         The rate, or None if there are fewer than eight such rounds or the error fell less than tenfold.
     """
-    known = errors > 0  # false for NaN
-    times, logs = rounds[known].astype(float), np.log(errors[known])
+    positive = errors > 0  # false for NaN
+    times, logs = rounds[positive].astype(float), np.log(errors[positive])
     if logs.size < _FIT_POINTS:
         return None
     times, logs = times[logs.argmax() :], logs[logs.argmax() :]

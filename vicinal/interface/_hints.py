@@ -22,17 +22,17 @@ def suggest_mechanism(typed: str) -> str:
     """Return `` (did you mean ...?)`` for an unknown mechanism name, or "". The name may be a synonym, a
     misspelling or the value of a mechanism's option.
     """
-    word = typed.casefold()
-    if word in _SYNONYMS:
-        return f" (did you mean {_SYNONYMS[word]}?)"
+    folded = typed.casefold()
+    if folded in _SYNONYMS:
+        return f" (did you mean {_SYNONYMS[folded]}?)"
     for name in plugins.mechanism_names():
         try:
             fields = plugins.load_mechanism(name).section.model_fields
         except plugins.BadFamily:
             continue  # a broken plugin is reported when it is used
         for key, field in fields.items():
-            if key != "name" and word in get_args(field.annotation):
-                return f' (did you mean {name} with mechanism.{key} = "{word}"?)'
+            if key != "name" and folded in get_args(field.annotation):
+                return f' (did you mean {name} with mechanism.{key} = "{folded}"?)'
     return did_you_mean(typed, plugins.mechanism_names())
 
 

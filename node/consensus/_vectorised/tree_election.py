@@ -38,11 +38,11 @@ class VectorisedSpanningTree(Segments):
 
     def __init__(self, edges: IncomingEdges, parent: Indices, hops: Indices) -> None:
         downward = parent[edges.speaker] == edges.owner
-        kept = downward | (parent[edges.owner] == edges.speaker)
-        super().__init__(edges.owner[kept], edges.count)
+        in_tree = downward | (parent[edges.owner] == edges.speaker)
+        super().__init__(edges.owner[in_tree], edges.count)
         self.parent = parent
-        self.neighbour = edges.speaker[kept]
-        self.downward = downward[kept]
+        self.neighbour = edges.speaker[in_tree]
+        self.downward = downward[in_tree]
         self._deepest_first = np.argsort(-hops)[:-1]
         heights, self.diameter = [0] * edges.count, 0
         for child, above in self._edges_bottom_up():

@@ -73,30 +73,30 @@ def compare_return_values(expected: ExpectedAnswer, results: Results) -> dict[st
     for agent, result in results.items():
         if agent not in expected.values:
             continue
-        returned, wanted = to_number_array(result["value"]), expected.values[agent]
-        if returned is None or returned.shape != wanted.shape:
+        returned, target = to_number_array(result["value"]), expected.values[agent]
+        if returned is None or returned.shape != target.shape:
             return numbers | {"mismatch": _explain_mismatch(agent, result["value"], expected)}
-        errors[agent] = float(_scale_differences(returned, wanted, expected.scale).max())
+        errors[agent] = float(_scale_differences(returned, target, expected.scale).max())
     if not errors:
         return numbers
     worst = max(errors, key=errors.__getitem__)
     return numbers | {"error": errors[worst], "worst_agent": worst}
 
 
-def _scale_differences(values: NDArray[np.float64], wanted: object, scale: float) -> NDArray[np.float64]:
-    """Return |values - wanted| / scale. An overflow gives the largest float, which JSON can store."""
+def _scale_differences(values: NDArray[np.float64], target: object, scale: float) -> NDArray[np.float64]:
+    """Return |values - target| / scale. An overflow gives the largest float, which JSON can store."""
     with np.errstate(over="ignore"):
-        differences: NDArray[np.float64] = np.abs(values - np.asarray(wanted)) / scale
+        differences: NDArray[np.float64] = np.abs(values - np.asarray(target)) / scale
     return differences.clip(max=sys.float_info.max)
 
 
 def _explain_mismatch(agent: str, value: object, expected: ExpectedAnswer) -> str:
-    returned, wanted = to_number_array(value), expected.values[agent]
-    got = format_for_error(value) if returned is None else _describe_shape(returned)
-    text = f"agent {agent} returned {got}, but expected is {_describe_shape(wanted)}"
+    returned, target = to_number_array(value), expected.values[agent]
+    description = format_for_error(value) if returned is None else _describe_shape(returned)
+    text = f"agent {agent} returned {description}, but expected is {_describe_shape(target)}"
     if value is None and expected.loaded._has_async_agents:
         text += f"; return it, or call node.record({ESTIMATE}=...)"
-    elif wanted.shape == (len(expected.loaded.agents),):
+    elif target.shape == (len(expected.loaded.agents),):
         text += "; for one value per agent, use a dict"
     return text
 
@@ -133,11 +133,11 @@ def _measure_errors(
     Estimates whose length differs from their target's are left out.
     """
     largest: dict[int, float] = {}
-    for piece in record._scan():
-        rounds, agent_errors, _ = measure_agent_errors(piece, expected, scale)
+    for chunk in record._scan():
+        rounds, agent_errors, _ = measure_agent_errors(chunk, expected, scale)
         errors = np.fmax.reduce(agent_errors, axis=1, initial=np.nan)
-        known = ~np.isnan(errors)
-        largest.update(zip(rounds[known].tolist(), errors[known].tolist(), strict=True))
+        has_error = ~np.isnan(errors)
+        largest.update(zip(rounds[has_error].tolist(), errors[has_error].tolist(), strict=True))
     return np.array(list(largest), np.int64), np.array(list(largest.values()))
 
 

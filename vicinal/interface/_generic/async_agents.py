@@ -191,14 +191,14 @@ class AsyncAgents(BareProtocol):
 
     def checks(self, found: Result) -> Iterator[Check]:
         conditions = found.numbers["conditions"]
-        violated = any(each["kind"] == "always" and each["flaw"] for each in conditions)
-        for each in conditions:
-            name, flaw = each["name"].partition(":")[2], each["flaw"]
-            if not each["checked"]:
-                remedy = "needs --virtual" if each["kind"] == "always" else _NEEDS_HISTORY
+        violated = any(condition["kind"] == "always" and condition["flaw"] for condition in conditions)
+        for condition in conditions:
+            name, flaw = condition["name"].partition(":")[2], condition["flaw"]
+            if not condition["checked"]:
+                remedy = "needs --virtual" if condition["kind"] == "always" else _NEEDS_HISTORY
                 yield unchecked(name, "the run ended at a violation" if violated else remedy)
             else:
-                reason = f"must hold {'after every step' if each['kind'] == 'always' else 'at the end'}"
+                reason = f"must hold {'after every step' if condition['kind'] == 'always' else 'at the end'}"
                 yield Check(
                     name, "fail" if flaw else "pass", None, None, reason, flaw, "fails" if flaw else "holds"
                 )
@@ -216,10 +216,10 @@ class AsyncAgents(BareProtocol):
 def _answer_with_estimates(results: Results, expected: ExpectedAnswer) -> Results:
     """Return the results, with the last ``estimate`` as the value of each agent that returned none."""
     answered = dict(results)
-    for agent, wanted in expected.values.items():
+    for agent, target in expected.values.items():
         if agent in results and results[agent]["value"] is None and ESTIMATE in results[agent]:
             estimate = np.array(results[agent][ESTIMATE])
-            value = estimate.reshape(wanted.shape) if estimate.size == wanted.size else estimate
+            value = estimate.reshape(target.shape) if estimate.size == target.size else estimate
             answered[agent] = {**results[agent], "value": value.tolist()}
     return answered
 

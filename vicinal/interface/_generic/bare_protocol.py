@@ -95,10 +95,10 @@ class ProtocolFunctionSection(BareProtocolSection):
     )
 
 
-def records_initial_values(spec: Scenario) -> bool:
+def records_initial_values(scenario: Scenario) -> bool:
     """Return whether the measurements ``initial.NAME`` are those of ``record_initial``, not the user's."""
     # A stored run that is opened without its code has a stand-in for the section.
-    return spec.mechanism.name == "protocol" and bool(getattr(spec.mechanism, "record_initial", None))
+    return scenario.mechanism.name == "protocol" and bool(getattr(scenario.mechanism, "record_initial", None))
 
 
 class BareProtocol(Mechanism):
@@ -129,10 +129,10 @@ class BareProtocol(Mechanism):
         return {key: value for key, value in super().rules(spec).items() if key not in hidden}
 
     def _load_expected_answer(self, loaded: LoadedScenario) -> ExpectedAnswer | None:
-        given = getattr(loaded.spec.mechanism, "expected", None)
-        if given is None and getattr(loaded.spec.mechanism, "expected_except", None) is not None:
+        expected = getattr(loaded.spec.mechanism, "expected", None)
+        if expected is None and getattr(loaded.spec.mechanism, "expected_except", None) is not None:
             raise invalid(EXCEPT_KEY, "given alone", f"{KEY} beside it")
-        return None if given is None else ExpectedAnswer(given, loaded)
+        return None if expected is None else ExpectedAnswer(expected, loaded)
 
     def precheck_game(self, game: Game, *, thorough: bool = False) -> Precheck | None:
         if problem := _why_not_runnable(game.rules["function"]):
@@ -156,12 +156,12 @@ class BareProtocol(Mechanism):
             if name in found.numbers:
                 yield shown(name, found.numbers[name], meaning)
 
-    def _list_run_notices(self, found: Result) -> Iterator[str]:
-        numbers = found.numbers
-        for name, what in numbers.get("not_recorded", {}).items():
+    def _list_run_notices(self, result: Result) -> Iterator[str]:
+        numbers = result.numbers
+        for name, description in numbers.get("not_recorded", {}).items():
             judged = name == ESTIMATE and "error" in numbers
             advice = "only the return value is judged" if judged else "record a number, such as a norm"
-            yield f"record[{name!r}] was left out, because it held {what}; {advice}"
+            yield f"record[{name!r}] was left out, because it held {description}; {advice}"
         if numbers.get("estimate_mismatch"):
             yield f"record[{ESTIMATE!r}] differs in length from expected; only the return value is judged"
 

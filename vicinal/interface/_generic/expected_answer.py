@@ -62,8 +62,8 @@ class ExpectedAnswer:
             return {i: common for i in agents if i not in excepted}
         by_agent = {self._find_agent(name): value for name, value in self.answer.items()}
         by_agent |= dict.fromkeys(excepted)
-        wanted = f"an entry in {EXCEPT_KEY}, a number or an array"
-        if problems := find_agent_entry_problems(KEY, by_agent, agents, wanted):
+        expected = f"an entry in {EXCEPT_KEY}, a number or an array"
+        if problems := find_agent_entry_problems(KEY, by_agent, agents, expected):
             raise Invalid(*problems)
         return {i: _require_numbers(f"{KEY}.{i}", by_agent[i]) for i in agents if by_agent[i] is not None}
 
@@ -87,8 +87,8 @@ class ExpectedAnswer:
         try:
             function = import_object(self.given) if isinstance(self.given, str) else self.given
         except ValueError as error:
-            got, _, wanted = str(error).partition("; expected ")
-            raise invalid(KEY, got, wanted or '"module:function"') from None
+            problem, _, expected = str(error).partition("; expected ")
+            raise invalid(KEY, problem, expected or '"module:function"') from None
         return self._call(function) if callable(function) else function
 
     @cached_property
@@ -107,7 +107,7 @@ class ExpectedAnswer:
         return max((value.size for value in self.values.values()), default=0)
 
     def require_valid(self) -> None:
-        """Evaluate the answer now, so that a mistake raises ``Invalid`` before the run."""
+        """Evaluate the answer now, so that an error raises ``Invalid`` before the run."""
         _ = self.values
 
     def to_json(self) -> Any:
@@ -127,14 +127,18 @@ class ExpectedAnswer:
 
     def _call(self, function: Callable[..., object]) -> object:
         inputs = _InputsByAgent(self._find_agent)
-        inputs.update({i: copy.deepcopy(own["value"]) for i, own in self.loaded.private.items()})
+        inputs.update(
+            {i: copy.deepcopy(private_input["value"]) for i, private_input in self.loaded.private.items()}
+        )
         try:
             if _has_parameter(function, "rules"):
                 return function(inputs, rules=copy.deepcopy(self.loaded.spec.mechanism.rules))
             return function(inputs)
         except Exception as error:
-            got = f"the function raised {type(error).__name__}: {error}{format_user_error_location(error)}"
-            raise invalid(KEY, got, "a function of a dict from each agent to its input") from error
+            problem = (
+                f"the function raised {type(error).__name__}: {error}{format_user_error_location(error)}"
+            )
+            raise invalid(KEY, problem, "a function of a dict from each agent to its input") from error
 
 
 class _InputsByAgent(dict[str, Any]):

@@ -112,7 +112,7 @@ def _build_input_adapter(mechanism: type) -> TypeAdapter[Any]:
 
 
 def _list_inputs(game: Game) -> dict[AgentId, Any]:
-    return {i: own["value"] for i, own in game.private.items()}
+    return {i: private_input["value"] for i, private_input in game.private.items()}
 
 
 def _find_claiming_mechanism(game: Game) -> DirectMechanism[Any] | None:
