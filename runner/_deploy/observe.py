@@ -72,9 +72,9 @@ class RecorderAccess:
         try:
             run = data["run"]
             client = data["client"]
-            place = data["broker"]
+            broker_settings = data["broker"]
             access = cls(
-                *(run, client, place, data["recorder"], data["judge"]),
+                *(run, client, broker_settings, data["recorder"], data["judge"]),
                 *(data.get("observer"), data.get("faults"), tuple(data.get("hosts", ()))),
                 patient=bool(data.get("patient")),
             )
@@ -135,19 +135,21 @@ async def record_external_run(
             tls.context(address)
     except BrokerError as error:
         raise UserError(str(error)) from None
-    foreseen = precheck.require_solvable(loaded, options.warn)
+    precheck_result = precheck.require_solvable(loaded, options.warn)
     out = options.out if options.out is not None else _unused_run_directory(options.runs, access.run)
     run_dir = directory.create_run_directory(out, access.run)
     try:
         directory.write_scenario_and_metadata(run_dir, loaded, access.run, {options.mode: True})
-        look = {"client": access.client, "broker": access.place, "observer": access.observer}
-        directory.mark_run_live(run_dir, **(look if access.observer is not None else {}))
+        observer_settings = {"client": access.client, "broker": access.place, "observer": access.observer}
+        directory.mark_run_live(run_dir, **(observer_settings if access.observer is not None else {}))
         with directory.record_failure_on_error(run_dir, options.warn):
-            watch, seconds = await _collect_final_reports(loaded, access, address, run_dir, options)
-        ended = RunReports(access.run, options.mode, watch.reports, seconds, None, str(run_dir), watch.roll)
+            collector, seconds = await _collect_final_reports(loaded, access, address, run_dir, options)
+        reports = RunReports(
+            access.run, options.mode, collector.reports, seconds, None, str(run_dir), collector.roll
+        )
         try:
             return await asyncio.to_thread(
-                api.evaluate_and_save_run, loaded, ended, foreseen, api.Options(warn=options.warn)
+                api.evaluate_and_save_run, loaded, reports, precheck_result, api.Options(warn=options.warn)
             )
         except (KeyError, TypeError, ValueError, IndexError) as error:
             raise RunFailed(f"the agents' final reports cannot be evaluated: {error!r}") from error
@@ -163,8 +165,10 @@ async def _collect_final_reports(
 
     The duration is measured from when this process is ready to observe until the last report.
     """
-    ended, on_file = asyncio.Event(), asyncio.Event()
-    watch = ReportCollector(loaded.parts(access.run), options.watch, options.warn, ended.set, access.hosts)
+    ended, all_recorded = asyncio.Event(), asyncio.Event()
+    collector = ReportCollector(
+        loaded.parts(access.run), options.watch, options.warn, ended.set, access.hosts
+    )
     async with AsyncExitStack() as stack:
         if loaded.spec.record.every:
             config = {
@@ -176,74 +180,78 @@ async def _collect_final_reports(
                 "agents": sorted(loaded.recorded),
                 "patient": access.patient,
             }
-            scribe = RecorderProcess(
-                config, options.warn, restart=loaded.spec.recovery.restart, over=on_file.set
+            recorder = RecorderProcess(
+                config, options.warn, restart=loaded.spec.recovery.restart, over=all_recorded.set
             )
-            stack.push_async_callback(scribe.stop)
+            stack.push_async_callback(recorder.stop)
         else:
-            scribe = None
-        connection = ReconnectingConnection(access.client, address, access.judge["client_id"], watch.receive)
+            recorder = None
+        connection = ReconnectingConnection(
+            access.client, address, access.judge["client_id"], collector.receive
+        )
         stack.push_async_callback(connection.close)
         opened = asyncio.Event()
-        heard = [topics.all_reports(access.run), topics.all_status(access.run)]
-        keeping = asyncio.create_task(
-            connection.keep(heard, opened.set, patient=access.patient), name="judge"
+        subscriptions = [topics.all_reports(access.run), topics.all_status(access.run)]
+        connection_task = asyncio.create_task(
+            connection.keep(subscriptions, opened.set, patient=access.patient), name="judge"
         )
-        stack.push_async_callback(_cancel_and_wait, keeping)
+        stack.push_async_callback(_cancel_and_wait, connection_task)
         opening = asyncio.create_task(opened.wait(), name="opened")
         stack.push_async_callback(_cancel_and_wait, opening)
-        longest = options.patience if access.patient else None
-        await asyncio.wait({keeping, opening}, timeout=longest, return_when=asyncio.FIRST_COMPLETED)
-        if keeping.done():
-            raise UserError(str(keeping.exception()))
+        connect_timeout = options.patience if access.patient else None
+        await asyncio.wait(
+            {connection_task, opening}, timeout=connect_timeout, return_when=asyncio.FIRST_COMPLETED
+        )
+        if connection_task.done():
+            raise UserError(str(connection_task.exception()))
         if not opening.done():
             raise UserError(
                 f"{address}: not reached within {options.patience:g} s; check that the broker is running"
             )
-        if scribe is not None:
-            await scribe.start()
-        patience = max(options.patience, loaded.spec.synchrony.step_timeout or 0.0)
-        must_go_on = {"the judge lost its connection to the broker": keeping}
+        if recorder is not None:
+            await recorder.start()
+        stall_timeout = max(options.patience, loaded.spec.synchrony.step_timeout or 0.0)
+        required_tasks = {"the judge lost its connection to the broker": connection_task}
         if access.faults is not None and loaded.spec.faults is not None:
-            harming, standstill = await _start_fault_injection(
-                stack, loaded, access, run_dir, options.warn, watch
+            injection_task, fault_stall_seconds = await _start_fault_injection(
+                stack, loaded, access, run_dir, options.warn, collector
             )
-            patience += standstill
-            must_go_on["fault injection failed"] = harming
-        if not watch.unreported_agents:
+            stall_timeout += fault_stall_seconds
+            required_tasks["fault injection failed"] = injection_task
+        if not collector.unreported_agents:
             options.on_late_start()
         if options.ready is not None:
             try:
                 options.ready.touch()
             except OSError as error:
                 raise UserError(f"ready file {options.ready}: {error.strerror}") from None
-        since = watch.moved = time.monotonic()
-        beside = None
+        started = collector.moved = time.monotonic()
+        background_task = None
         if options.beside is not None:
-            beside = asyncio.create_task(options.beside(run_dir), name="beside")
-            stack.push_async_callback(_cancel_and_wait, beside)
+            background_task = asyncio.create_task(options.beside(run_dir), name="beside")
+            stack.push_async_callback(_cancel_and_wait, background_task)
         try:
-            await _wait_for_run_end(ended, must_go_on, beside, watch, patience)
+            await _wait_for_run_end(ended, required_tasks, background_task, collector, stall_timeout)
         except asyncio.CancelledError:
-            if words := watch.describe_disconnected():
+            if description := collector.describe_disconnected():
                 # The run was cancelled, possibly because an agent disconnected without a result. Raise an
                 # error that names the agent.
-                raise RunFailed(words) from None
+                raise RunFailed(description) from None
             raise
-        if watch.failure is not None:
-            raise watch.failure
-        seconds = time.monotonic() - since
-        if scribe is not None and (connection.losses or access.patient):
+        if collector.failure is not None:
+            raise collector.failure
+        seconds = time.monotonic() - started
+        if recorder is not None and (connection.losses or access.patient):
             # The recorder may have missed telemetry if it reconnected later than the agents. It cannot
             # request that data, so wait for the agents to retransmit it on their own. The recorder warns of
             # any remaining gaps when it stops.
             with suppress(TimeoutError):
                 async with asyncio.timeout(sum(RETRANSMIT_DELAY_RANGE)):
-                    await on_file.wait()
-    if watch.rejected:
-        dropped = ", ".join(f"{count} {kind}" for kind, count in sorted(watch.rejected.items()))
+                    await all_recorded.wait()
+    if collector.rejected:
+        dropped = ", ".join(f"{count} {kind}" for kind, count in sorted(collector.rejected.items()))
         options.warn(f"the judge dropped messages: {dropped}")
-    return watch, seconds
+    return collector, seconds
 
 
 async def _start_fault_injection(
@@ -252,7 +260,7 @@ async def _start_fault_injection(
     access: RecorderAccess,
     run_dir: Path,
     warn: Callable[[str], None],
-    watch: ReportCollector,
+    collector: ReportCollector,
 ) -> tuple[asyncio.Task[None], float]:
     """Start injecting the scenario's faults. Return the injecting task, and the number of seconds for which
     the faults may stall the run.
@@ -264,54 +272,58 @@ async def _start_fault_injection(
     broker, listening = Address.at(access.place, None, None), asyncio.Event()
 
     def moved() -> None:
-        watch.moved = time.monotonic()
+        collector.moved = time.monotonic()
 
-    journal = RunEventLog(run_dir, warn)
-    play = container_faults.start_agents_and_inject_faults(
-        loaded, access.faults, broker, journal, warn, listening.set, moved
+    event_log = RunEventLog(run_dir, warn)
+    injection = container_faults.start_agents_and_inject_faults(
+        loaded, access.faults, broker, event_log, warn, listening.set, moved
     )
-    harming = asyncio.create_task(play, name="faults")
-    stack.push_async_callback(_cancel_and_wait, harming)
-    there = asyncio.create_task(listening.wait(), name="listening")
-    stack.push_async_callback(_cancel_and_wait, there)
-    await asyncio.wait({harming, there}, return_when=asyncio.FIRST_COMPLETED)
-    if harming.done():
-        harming.result()
-    return harming, container_faults.fault_stall_seconds(loaded)
+    injection_task = asyncio.create_task(injection, name="faults")
+    stack.push_async_callback(_cancel_and_wait, injection_task)
+    listening_task = asyncio.create_task(listening.wait(), name="listening")
+    stack.push_async_callback(_cancel_and_wait, listening_task)
+    await asyncio.wait({injection_task, listening_task}, return_when=asyncio.FIRST_COMPLETED)
+    if injection_task.done():
+        injection_task.result()
+    return injection_task, container_faults.fault_stall_seconds(loaded)
 
 
 async def _wait_for_run_end(
     ended: asyncio.Event,
-    must_go_on: Mapping[str, asyncio.Task[None]],
-    beside: asyncio.Task[None] | None,
-    watch: ReportCollector,
-    patience: float,
+    required_tasks: Mapping[str, asyncio.Task[None]],
+    background_task: asyncio.Task[None] | None,
+    collector: ReportCollector,
+    stall_timeout: float,
 ) -> None:
     """Wait until the run has ended.
 
     Args:
         ended: the event that is set when the run ends.
-        must_go_on: tasks that must keep running, keyed by the error text to use if they end.
-        watch: the collector of the agents' reports.
-        patience: the stall timeout in seconds.
+        required_tasks: tasks that must keep running, keyed by the error text to use if they end.
+        collector: the collector of the agents' reports.
+        stall_timeout: the stall timeout in seconds.
     Raises:
         RunFailed: if the run stalls or a required task, such as the broker connection, ends.
-        Exception: any exception raised by ``beside``.
+        Exception: any exception raised by ``background_task``.
     """
     ending = asyncio.create_task(ended.wait(), name="ended")
-    waiting = StallTimer(patience)
+    stall_timer = StallTimer(stall_timeout)
     try:
         while not ended.is_set():
-            tasks = {ending, *must_go_on.values(), *([beside] if beside is not None else ())}
+            tasks = {
+                ending,
+                *required_tasks.values(),
+                *([background_task] if background_task is not None else ()),
+            }
             await asyncio.wait(tasks, timeout=STALL_POLL_SECONDS, return_when=asyncio.FIRST_COMPLETED)
-            if beside is not None and beside.done() and not ended.is_set():
-                beside.result()
-            for lost, task in must_go_on.items():
+            if background_task is not None and background_task.done() and not ended.is_set():
+                background_task.result()
+            for error_text, task in required_tasks.items():
                 if task.done():
-                    raise RunFailed(f"{lost}: {task.exception()}") from task.exception()
-            watch.end_without_absent_agents()
-            if waiting.has_expired(watch.moved):
-                raise RunFailed(describe_timeout(patience, watch.describe_stall(patience)))
+                    raise RunFailed(f"{error_text}: {task.exception()}") from task.exception()
+            collector.end_without_absent_agents()
+            if stall_timer.has_expired(collector.moved):
+                raise RunFailed(describe_timeout(stall_timeout, collector.describe_stall(stall_timeout)))
     finally:
         await _cancel_and_wait(ending)
 

@@ -106,10 +106,10 @@ def _require_editable(path: Path) -> None:
         raise UserError(f"{path}: is UTF-16, which neither Git nor Docker reads; save it as UTF-8")
 
 
-def _add_missing_lines(path: Path, wanted: Sequence[str]) -> None:
+def _add_missing_lines(path: Path, lines: Sequence[str]) -> None:
     content = path.read_bytes() if path.exists() else b""
     present = {line.rstrip() for line in content.removeprefix(codecs.BOM_UTF8).splitlines()}
-    missing = [line for line in wanted if line.encode() not in present]
+    missing = [line for line in lines if line.encode() not in present]
     if missing:
         write_file_atomically(path, _append_lines(content, missing))
 

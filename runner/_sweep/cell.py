@@ -28,9 +28,9 @@ if TYPE_CHECKING:
 MetricsRow = dict[str, Any]
 
 STATUS_COLUMNS = ("kept", "verdict", "error", "hash")
-# The key of a row that words its verdict if the run was not fully checked. It is no column of the table.
+# The key of a row that holds the text of its verdict if the run was not fully checked. It is no column.
 INCONCLUSIVE_KEY = "inconclusive verdict"
-# The key of a row that words its failure more clearly than ``verdict``, if it can. It is no column either.
+# The key of a row that states its failure more clearly than ``verdict``, if it can. It is no column.
 PRINTED_VERDICT_KEY = "printed verdict"
 # The key of a row that lists its run's other notices, if there are any. It is not stored.
 NOTICES_KEY = "notices of the run"

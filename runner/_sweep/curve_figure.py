@@ -32,7 +32,7 @@ _HOW_TO_GET = {
 
 
 def build_curve_figure(
-    rows: Sequence[MetricsRow], keys: Sequence[str], axes: Sequence[str], look: FigureStyle
+    rows: Sequence[MetricsRow], keys: Sequence[str], axes: Sequence[str], style: FigureStyle
 ) -> Figure:
     """Return a figure with a panel for each of ``axes``. Call this inside the style's ``rc_context``.
 
@@ -40,7 +40,7 @@ def build_curve_figure(
         rows: the sweep's rows.
         keys: the grid's keys.
         axes: names from ``X_AXES``. By default the axis is rounds, or seconds if some run has none.
-        look: size, fonts and scale.
+        style: size, fonts and scale.
     Raises:
         UserError: if the rows have no curves, lack an axis, or cannot share one figure.
     """
@@ -53,14 +53,14 @@ def build_curve_figure(
     tolerances = {row[CURVE_TOLERANCE] for row in with_curve if row["error"] is None}
     tolerance = tolerances.pop() if len(tolerances) == 1 else None
 
-    inches = _PANEL_INCHES * look.height_factor
-    figure = create_empty_figure((look.width, 0.3 + 0.1 * len(groups) + (inches + 0.5) * len(axes)))
+    inches = _PANEL_INCHES * style.height_factor
+    figure = create_empty_figure((style.width, 0.3 + 0.1 * len(groups) + (inches + 0.5) * len(axes)))
     panels = list(figure.subplots(len(axes), 1, squeeze=False)[:, 0])
     for panel, x in zip(panels, axes, strict=True):
         lines = [[read_line(row, x) for row in group] for group in groups.values()]
-        draw_error_bands(panel, inches, groups=lines, scale=look.scale, label=label, tolerance=tolerance)
+        draw_error_bands(panel, inches, groups=lines, scale=style.scale, label=label, tolerance=tolerance)
         format_horizontal_axis([panel], x)
-    if not look.headline:
+    if not style.headline:
         remove_captions(panels)
     entries = [
         describe_group(

@@ -67,16 +67,16 @@ def extract_curve(folder: Path, loaded: LoadedScenario, result: Result | None, m
     record = read_downsampled_record(folder)
     if not len(record):
         return {}
-    shown = result if result is not None else build_placeholder_result("", mode, record, loaded)
-    run = PlottedRun("", shown, record, loaded, ended=result is not None, directory=folder)
+    plotted_result = result if result is not None else build_placeholder_result("", mode, record, loaded)
+    run = PlottedRun("", plotted_result, record, loaded, ended=result is not None, directory=folder)
     by_round = trace_error_line(run)
     if not by_round.x.size:
         return {}
-    kept = _choose_points(by_round.x.size)
+    indices = _choose_points(by_round.x.size)
     columns = {
-        CURVE_ERROR: by_round.y[kept].tolist(),
+        CURVE_ERROR: by_round.y[indices].tolist(),
         CURVE_LABEL: error_axis_label(run),
-        CURVE_TOLERANCE: shown.numbers.get("tolerance"),
+        CURVE_TOLERANCE: plotted_result.numbers.get("tolerance"),
         CURVE_ENDING: run.ending,
     }
     for x in X_AXES:
@@ -84,13 +84,13 @@ def extract_curve(folder: Path, loaded: LoadedScenario, result: Result | None, m
             placed = place_on_axis(run, x)
         except MissingAxis:
             continue
-        if x == "seconds" and shown.synchrony == "free" and not loaded._has_async_agents:
+        if x == "seconds" and plotted_result.synchrony == "free" and not loaded._has_async_agents:
             in_time = trace_error_line(placed)
             moments = _choose_points(in_time.x.size)
             columns[CURVE_ERROR_IN_TIME] = in_time.y[moments].tolist()
             positions = in_time.x[moments]
         else:
-            positions = placed.locate(by_round.x[kept].astype(np.int64))
+            positions = placed.locate(by_round.x[indices].astype(np.int64))
         columns[f"curve.{x}"] = positions.astype(float if x == "seconds" else np.int64).tolist()
     return columns
 

@@ -160,10 +160,10 @@ def _mark_missed_tolerance(axes: Axes, metric: str, lines: Sequence[_Line], x_ax
 
 def _describe_seeds(summary: Sequence[ParameterGroup], metrics: Sequence[str]) -> str:
     """Return the number of seeds behind each mean, such as "3 to 5 seeds"."""
-    most = max(group["runs"] for group in summary)
-    fewest = min(group["metrics"][metric].runs or most for group in summary for metric in metrics)
-    count = f"{fewest} to {most}" if fewest < most else most
-    return f"{count} seed{'s' if most > 1 else ''}"
+    max_runs = max(group["runs"] for group in summary)
+    min_runs = min(group["metrics"][metric].runs or max_runs for group in summary for metric in metrics)
+    count = f"{min_runs} to {max_runs}" if min_runs < max_runs else max_runs
+    return f"{count} seed{'s' if max_runs > 1 else ''}"
 
 
 def _draw_legend(axes: Axes, labels: Sequence[str], inches: float) -> None:

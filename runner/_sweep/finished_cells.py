@@ -88,8 +88,8 @@ def sweep_identity(
     content.pop("title", None)
     optional: _OptionalIdentity = {"includes_imports": True} if modules else {}
     used = {name: digest for variant in variants for name, digest in variant._bundle.digests.items()}
-    if further := {name: digest for name, digest in used.items() if name not in modules}:
-        optional["grid_modules"] = further
+    if grid_modules := {name: digest for name, digest in used.items() if name not in modules}:
+        optional["grid_modules"] = grid_modules
     return {
         "format": FORMAT,
         "scenario": _digest(json.dumps(content, default=str).encode()),
@@ -123,8 +123,8 @@ def sweep_directory_name(
     """
     # Version 0.1.0 included its version number in the hash. Keep hashing "0.1.0", so that the directories
     # created by that version are still found.
-    named = {key: value for key, value in what.items() if key in _COMPARED} | {"version": "0.1.0"}
-    content = json.dumps([named, grid, list(seeds)], sort_keys=True)
+    compared = {key: value for key, value in what.items() if key in _COMPARED} | {"version": "0.1.0"}
+    content = json.dumps([compared, grid, list(seeds)], sort_keys=True)
     return f"sweep-{loaded.spec.name}-{_digest(content.encode())[:8]}"
 
 
@@ -187,8 +187,8 @@ class FinishedCells:
     def __init__(self, directory: Path, what: SweepIdentity, grid: Grid, seeds: Sequence[int]) -> None:
         self.directory = directory
         self.done: dict[SweepCell, MetricsRow] = {}
-        self._what = what.copy()
-        self._asked: dict[str, Any] = {
+        self._identity = what.copy()
+        self._request: dict[str, Any] = {
             "version": version("vicinal"),
             "grid": {k: list(v) for k, v in grid.items()},
             "seeds": list(seeds),
@@ -204,53 +204,58 @@ class FinishedCells:
         self._stack.close()
 
     def _open(self, stack: contextlib.ExitStack) -> None:
-        where = self.directory
+        directory = self.directory
         try:
-            where.mkdir(mode=0o700, parents=True, exist_ok=True)
-            manifest = where / MANIFEST_FILE
-            if not manifest.is_file() and any(where.iterdir()):
-                raise UserError(f"{where}: is not empty and contains no sweep; choose another --out")
-            self._file = stack.enter_context((where / CELLS_FILE).open("a+b"))
+            directory.mkdir(mode=0o700, parents=True, exist_ok=True)
+            manifest = directory / MANIFEST_FILE
+            if not manifest.is_file() and any(directory.iterdir()):
+                raise UserError(f"{directory}: is not empty and contains no sweep; choose another --out")
+            self._file = stack.enter_context((directory / CELLS_FILE).open("a+b"))
         except OSError as error:
-            raise UserError(f"{where}: cannot be used ({error.strerror}); expected a directory") from None
+            raise UserError(f"{directory}: cannot be used ({error.strerror}); expected a directory") from None
         try:
-            stack.enter_context(lock_file(where / CELLS_FILE))
+            stack.enter_context(lock_file(directory / CELLS_FILE))
         except OSError:
             raise UserError(
-                f"{where}: another sweep is using this directory; wait for it or choose another --out"
+                f"{directory}: another sweep is using this directory; wait for it or choose another --out"
             ) from None
         if manifest.is_file():
             self._require_same_settings(manifest)
         with replace_atomically(manifest) as temporary:
-            temporary.write_bytes(json.dumps({**self._what, **self._asked}, indent=2).encode() + b"\n")
+            temporary.write_bytes(json.dumps({**self._identity, **self._request}, indent=2).encode() + b"\n")
         self._read()
 
     def _require_same_settings(self, manifest: Path) -> None:
-        before, hint = read_manifest(manifest), ""
-        if before["format"] == 1 and before["text"] == self._what.get("text"):
-            before["scenario"] = self._what["scenario"]
+        stored, hint = read_manifest(manifest), ""
+        if stored["format"] == 1 and stored["text"] == self._identity.get("text"):
+            stored["scenario"] = self._identity["scenario"]
         # A sweep saved by an earlier version has hashes of the Python modules that its scenario names, but
         # not of their imports. Let it resume if the hashed modules are unchanged.
-        if not before.get("includes_imports") and before["modules"].items() <= self._what["modules"].items():
-            before["modules"] = self._what["modules"]
-        differs = [key for key in _COMPARED if before[key] != self._what.get(key)]
-        if has_edited_modules(before, self._what):
+        if (
+            not stored.get("includes_imports")
+            and stored["modules"].items() <= self._identity["modules"].items()
+        ):
+            stored["modules"] = self._identity["modules"]
+        differs = [key for key in _COMPARED if stored[key] != self._identity.get(key)]
+        if has_edited_modules(stored, self._identity):
             differs = list(dict.fromkeys([*differs, "modules"]))
-        elif "modules" in differs and _FUNCTION_KEYS & {*before.get("grid", ()), *self._asked["grid"]}:
+        elif "modules" in differs and _FUNCTION_KEYS & {*stored.get("grid", ()), *self._request["grid"]}:
             differs.remove("modules")  # the grid begins with another function than before
-        if before["format"] == 1 and differs == ["scenario"]:
+        if stored["format"] == 1 and differs == ["scenario"]:
             hint = " (if only the title has changed, resume once with the old title)"
         if differs:
             raise UserError(
                 f"{self.directory}: contains a sweep that differs in its {' and '.join(differs)}; "
                 f"choose another --out{hint}"
             )
-        for kept in ("defaults", "counts_steps", "text"):
-            self._what[kept] = before[kept]
+        for key in ("defaults", "counts_steps", "text"):
+            self._identity[key] = stored[key]
         # Keep the hashes of modules that this grid does not use, because their rows are kept too.
-        known = list_all_modules(before) | list_all_modules(self._what)
-        if further := {name: digest for name, digest in known.items() if name not in self._what["modules"]}:
-            self._what["grid_modules"] = further
+        known = list_all_modules(stored) | list_all_modules(self._identity)
+        if grid_modules := {
+            name: digest for name, digest in known.items() if name not in self._identity["modules"]
+        }:
+            self._identity["grid_modules"] = grid_modules
 
     def _read(self) -> None:
         self._file.seek(0)
@@ -293,15 +298,15 @@ class FinishedCells:
         schema += [(key, kinds[type(next(iter(values[key].values())))]) for key in grid]
         schema += [("seed", pa.int64())]
         schema += [(m, pa.int64() if m in (*_COUNTS, "diameter", "steps") else pa.float64()) for m in METRICS]
-        own = dict.fromkeys(key for row in rows for key in row if key not in dict(schema))
-        if EXPECTED_COLUMN in own:
-            own |= dict.fromkeys(CONVERGENCE_MEASURES)  # rows of earlier versions lack some
+        extra_columns = dict.fromkeys(key for row in rows for key in row if key not in dict(schema))
+        if EXPECTED_COLUMN in extra_columns:
+            extra_columns |= dict.fromkeys(CONVERGENCE_MEASURES)  # rows of earlier versions lack some
         no_metrics = (EXPECTED_COLUMN, *STATUS_COLUMNS, INCONCLUSIVE_KEY, PRINTED_VERDICT_KEY, *CURVE_COLUMNS)
-        schema += [(name, pa.float64()) for name in own if name not in no_metrics]
-        if EXPECTED_COLUMN in own:
+        schema += [(name, pa.float64()) for name in extra_columns if name not in no_metrics]
+        if EXPECTED_COLUMN in extra_columns:
             schema.append((EXPECTED_COLUMN, pa.bool_()))
         schema += [(name, pa.bool_() if name == "kept" else pa.string()) for name in STATUS_COLUMNS]
-        if own.keys() & CURVE_COLUMNS:
+        if extra_columns.keys() & CURVE_COLUMNS:
             schema += [(name, pa.list_(pa.int64())) for name in CURVE_COUNTS]
             schema += [(name, pa.list_(pa.float64())) for name in CURVE_MEASUREMENTS]
             schema += [

@@ -86,8 +86,8 @@ def parse_grid(
             raise UserError(f"--grid {option}: expected key=value,value,..., as in environment.eta=10.0,25.0")
         if key == "seed":
             raise UserError("--grid seed: seeds have their own option; use --seeds A-B")
-        plain = ".".join(key.split(".")[:2])
-        if plain not in known and not _is_custom_key(plain, source, overrides, options):
+        section_key = ".".join(key.split(".")[:2])
+        if section_key not in known and not _is_custom_key(section_key, source, overrides, options):
             hint = did_you_mean(key, known) or did_you_mean(key.rpartition(".")[2], known)
             raise UserError(f"--grid {key}: not a scenario key; see docs/guides/scenarios.md{hint}")
         if key in grid:
@@ -123,10 +123,10 @@ def plugin_setting_keys(source: SweepSource, overrides: Sequence[str]) -> set[st
     accept. Either may be a user-defined class with its own settings.
     """
     try:
-        spec = load_sweep_scenario(source, overrides).spec
+        scenario = load_sweep_scenario(source, overrides).spec
     except ScenarioError:
         return set()  # The invalid scenario is reported later, when the grid is validated.
-    sections = {"environment": type(spec.environment), "mechanism": type(spec.mechanism)}
+    sections = {"environment": type(scenario.environment), "mechanism": type(scenario.mechanism)}
     return {f"{name}.{key}" for name, model in sections.items() for key in fields_by_key(model)}
 
 
@@ -192,16 +192,16 @@ def load_grid_variants(
     """
     tried: dict[tuple[tuple[str, str], ...], LoadedScenario | str] = {}
     for key, value in [(k, v) for k, values in grid.items() for v in values] or [("", "")]:
-        first = ""
+        first_error = ""
         for combination in itertools.islice(_combinations_with_value(grid, key, value), MAX_VALIDATION_TRIES):
             if combination not in tried:
                 tried[combination] = _load_cell_scenario(source, overrides, SweepCell(combination, seed))
-            found = tried[combination]
-            if not isinstance(found, str):
+            outcome = tried[combination]
+            if not isinstance(outcome, str):
                 break
-            first = first or found
+            first_error = first_error or outcome
         else:
-            raise UserError(first.replace("(from --set ", "(from --grid "))
+            raise UserError(first_error.replace("(from --set ", "(from --grid "))
     return [loaded for loaded in tried.values() if not isinstance(loaded, str)]
 
 
@@ -229,17 +229,19 @@ def seeds_matter(source: SweepSource, overrides: Sequence[str], grid: Grid, seed
     If it does not, all seeds repeat the same run.
     """
     for combination in grid_combinations(grid)[:SEED_TEST_COMBINATIONS]:
-        found = [_load_cell_scenario(source, overrides, SweepCell(combination, seed)) for seed in seeds[:2]]
-        drawn = []
-        for loaded in found:
+        scenarios = [
+            _load_cell_scenario(source, overrides, SweepCell(combination, seed)) for seed in seeds[:2]
+        ]
+        resolved = []
+        for loaded in scenarios:
             if isinstance(loaded, str) or loaded.spec.faults is not None:
                 # Assume that the seed matters if the scenario has faults, which always depend on the seed.
                 # Assume the same for an invalid scenario, whose error is reported when it runs.
                 return True
             if loaded.spec.synchrony.mode == "free":
                 return True  # the seed sets the message delays, which asynchronous agents notice
-            drawn.append({**loaded.resolved(), "seed": None})
-        if drawn[0] != drawn[-1]:
+            resolved.append({**loaded.resolved(), "seed": None})
+        if resolved[0] != resolved[-1]:
             return True
     return len(seeds) < 2
 
@@ -248,8 +250,8 @@ def _combinations_with_value(
     grid: Mapping[str, tuple[str, ...]], key: str, value: str
 ) -> Iterator[tuple[tuple[str, str], ...]]:
     """Yield every combination of the grid's parameter values in which ``key`` equals ``value``."""
-    own = [(value,) if k == key else values for k, values in grid.items()]
-    for values in itertools.product(*own):
+    choices = [(value,) if k == key else values for k, values in grid.items()]
+    for values in itertools.product(*choices):
         yield tuple(zip(grid, values, strict=True))
 
 

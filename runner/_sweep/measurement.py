@@ -70,7 +70,7 @@ def _search_gain(
     except (UserError, RunFailed) as error:
         warn(f"the gain was not measured: {str(error).removeprefix(f'{loaded.path}: ')}")
         return None
-    if not any(one.usable_runs for one in findings):
+    if not any(finding.usable_runs for finding in findings):
         warn("the gain was not measured: no false input gave an allocation that its agent can use")
         return None
     if notice := describe_foreign_sign(findings[0], loaded):
@@ -79,7 +79,9 @@ def _search_gain(
         warn(caveat)
     if findings[0].pays:
         return findings[0].gain
-    if not is_bundled(loaded.family) and any(one.runs and not one.usable_runs for one in findings):
+    if not is_bundled(loaded.family) and any(
+        finding.runs and not finding.usable_runs for finding in findings
+    ):
         warn("the gain was not measured: every false input of an agent failed, and no other agent gains")
         return None
     return 0.0
@@ -124,8 +126,16 @@ def _extract_metrics(result: Result, loaded: LoadedScenario) -> dict[str, Any]:
     }
     if result._tick_seconds:
         row["rounds"] = row["play_rounds"] = None
-    said = ("price_error", "welfare", "tax_sum", "tax_scale", "regret", "overshoot", *result.family.measures)
-    row |= {name: result.numbers.get(name) for name in said}
+    metric_names = (
+        "price_error",
+        "welfare",
+        "tax_sum",
+        "tax_scale",
+        "regret",
+        "overshoot",
+        *result.family.measures,
+    )
+    row |= {name: result.numbers.get(name) for name in metric_names}
     if loaded._expected is not None:
         row |= {name: result.numbers[name] for name in CONVERGENCE_MEASURES}
     if isinstance(loaded.family, DirectMechanism):

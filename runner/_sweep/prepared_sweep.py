@@ -78,24 +78,26 @@ class PreparedSweep:
             warn(warning)
         with (
             self._open_runner(jobs, workers, warn) as run_cells,
-            FinishedCells(out, resumed_identity(out, plan, self.variants), self.grid, self.seeds) as journal,
+            FinishedCells(out, resumed_identity(out, plan, self.variants), self.grid, self.seeds) as finished,
         ):
-            left = [cell for cell in cells if _needs_run(journal.done.get(cell), plan, again=again)]
-            if len(left) < len(cells) and progress:
-                sys.stderr.write(f"{out}: {len(cells) - len(left)} of {len(cells)} runs are already done\n")
-            if workers is not None or min(jobs, len(left)) > 1:
+            pending = [cell for cell in cells if _needs_run(finished.done.get(cell), plan, again=again)]
+            if len(pending) < len(cells) and progress:
+                sys.stderr.write(
+                    f"{out}: {len(cells) - len(pending)} of {len(cells)} runs are already done\n"
+                )
+            if workers is not None or min(jobs, len(pending)) > 1:
                 warn_of_changed_constants(self.loaded, warn)
             failed = 0
             notices = Counter[str]()
-            with show_finished_runs(len(left), progress=progress) as advance:
-                for cell, row in run_cells(left):
+            with show_finished_runs(len(pending), progress=progress) as advance:
+                for cell, row in run_cells(pending):
                     notices.update(row.pop(NOTICES_KEY, ()))
-                    journal.add(cell, _keep_optional_columns(journal.done.get(cell), row))
+                    finished.add(cell, _keep_optional_columns(finished.done.get(cell), row))
                     failed += row["error"] is not None
                     advance(f"{failed} failed" if failed else "")
-            rows, path = list(journal.rows(cells, self.grid)), journal.write_parquet(cells, self.grid)
+            rows, path = list(finished.rows(cells, self.grid)), finished.write_parquet(cells, self.grid)
         for notice, count in notices.most_common(_MAX_VERDICT_NOTICES):
-            warn(f"in {count} of {len(left)} runs: {notice}")
+            warn(f"in {count} of {len(pending)} runs: {notice}")
         if plan.counts_steps and any(row.get("steps") is not None for row in rows):
             warn(f"{out} was begun by version 0.1, so its column play_rounds counts steps")
         if plan.gain and (untested := sum(bool(row["kept"]) and row.get("gain") is None for row in rows)):
@@ -160,7 +162,7 @@ def prepare_sweep(
     with _limits.enforce_limits_on_load(plan._execution):
         if plan.lockstep and loaded._has_async_agents:
             raise UserError(f"--lockstep: the async agents of {loaded.path} have no rounds; omit it")
-        alike = not grids.seeds_matter(plan.source, plan.settings, grid, seeds)
+        seeds_irrelevant = not grids.seeds_matter(plan.source, plan.settings, grid, seeds)
     if any(map(grids.may_read_seed, variants)):
-        alike = False
-    return PreparedSweep(plan, grid, seeds, cells, out, variants, alike)
+        seeds_irrelevant = False
+    return PreparedSweep(plan, grid, seeds, cells, out, variants, seeds_irrelevant)

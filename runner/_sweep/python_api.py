@@ -204,8 +204,8 @@ def _format_axis(key: str, values: object) -> str:
 
 
 def _list_seeds(seeds: object) -> list[int]:
-    given = to_builtin_types(list(seeds) if isinstance(seeds, Iterable) else seeds)
-    listed = list(range(given)) if isinstance(given, int) else given
+    plain_seeds = to_builtin_types(list(seeds) if isinstance(seeds, Iterable) else seeds)
+    listed = list(range(plain_seeds)) if isinstance(plain_seeds, int) else plain_seeds
     if not (isinstance(listed, list) and listed and all(isinstance(s, int) and s >= 0 for s in listed)):
         raise UserError(f"seeds = {seeds!r}: expected a count >= 1, or a list of whole numbers >= 0")
     return list(dict.fromkeys(listed))
@@ -245,11 +245,11 @@ def plot_sweep(
     keys = names[names.index("cell") + 1 : names.index("seed")]
     _require_choice("interval", interval, INTERVAL_METHODS)
     if x is None or (isinstance(x, str) and x not in X_AXES):
-        shown = _select_metrics(table, [metrics] if isinstance(metrics, str) else metrics)
+        selected_metrics = _select_metrics(table, [metrics] if isinstance(metrics, str) else metrics)
         _require_choice("x", x, [*keys, *X_AXES] if CURVE_COLUMNS[0] in names else keys)
         keys.sort(key=lambda key: key != x)
         title = Path(runs).resolve().name if isinstance(runs, str | Path) else "Sweep"
-        build = partial(_build_metric_figure, table, keys, shown, interval, title)
+        build = partial(_build_metric_figure, table, keys, selected_metrics, interval, title)
     else:
         axes = parse_axes(x)
         if metrics:
@@ -258,11 +258,11 @@ def plot_sweep(
             )
         build = partial(build_curve_figure, table.to_pylist(), keys, axes)
     try:
-        look = canvas.make_figure_style(width, font, font_size, headline=headline, scale=scale)
-        with canvas.require_matplotlib().rc_context(look.rc_params):
-            figure = build(look)
+        style = canvas.make_figure_style(width, font, font_size, headline=headline, scale=scale)
+        with canvas.require_matplotlib().rc_context(style.rc_params):
+            figure = build(style)
             if out is not None:
-                canvas.save_figure(figure, out, look.dpi)
+                canvas.save_figure(figure, out, style.dpi)
     except canvas.PlotUnavailable as error:
         raise UserError(str(error)) from None
     except OSError as error:
@@ -277,11 +277,13 @@ def _build_metric_figure(
     metrics: Sequence[str],
     interval: str,
     title: str,
-    look: canvas.FigureStyle,
+    style: canvas.FigureStyle,
 ) -> Figure:
     summary = summarise_by_parameters(table.to_pylist(), keys, metrics, interval)
-    figure = canvas.create_empty_figure((look.width, look.height_factor * (1.4 + 2.0 * len(metrics))))
-    draw_metric_panels(figure, title if look.headline else None, summary, keys, metrics, interval, look.scale)
+    figure = canvas.create_empty_figure((style.width, style.height_factor * (1.4 + 2.0 * len(metrics))))
+    draw_metric_panels(
+        figure, title if style.headline else None, summary, keys, metrics, interval, style.scale
+    )
     return figure
 
 
@@ -290,12 +292,12 @@ def _select_metrics(table: pa.Table, metrics: Sequence[str] | None) -> list[str]
     names = table.column_names
     no_metrics = (EXPECTED_COLUMN, *STATUS_COLUMNS, *CURVE_COLUMNS)
     known = [name for name in names[names.index("seed") + 1 :] if name not in no_metrics]
-    shown = list(metrics or _choose_default_metrics(table))
-    if "gain" in shown and "gain" not in known:
+    selected_metrics = list(metrics or _choose_default_metrics(table))
+    if "gain" in selected_metrics and "gain" not in known:
         raise UserError("metric gain: not measured; repeat the sweep with gain=True, or --metric gain")
-    for name in shown:
+    for name in selected_metrics:
         _require_choice("metric", name, known)
-    return shown
+    return selected_metrics
 
 
 def _choose_default_metrics(table: pa.Table) -> Sequence[str]:

@@ -54,14 +54,14 @@ def default_sweep_directory(
     """
     loaded = variants[0]
     current = sweep_identity(plan, loaded, variants)
-    own = parent / sweep_directory_name(loaded, current, grid, seeds)
-    has_manifest = (own / MANIFEST_FILE).is_file()
-    if has_manifest and has_edited_modules(read_manifest(own / MANIFEST_FILE), current):
+    default_directory = parent / sweep_directory_name(loaded, current, grid, seeds)
+    has_manifest = (default_directory / MANIFEST_FILE).is_file()
+    if has_manifest and has_edited_modules(read_manifest(default_directory / MANIFEST_FILE), current):
         # The usual name covers only the modules of the grid's first combination.
         current["modules"] = list_all_modules(current)
         return parent / sweep_directory_name(loaded, current, grid, seeds)
-    if own.exists():
-        return own
+    if default_directory.exists():
+        return default_directory
     for manifest in sorted(parent.glob(f"sweep-{loaded.spec.name}-*/{MANIFEST_FILE}")):
         try:
             stored = read_manifest(manifest)
@@ -74,7 +74,7 @@ def default_sweep_directory(
         former_name = sweep_directory_name(loaded, former, grid, seeds)
         if manifest.parent.name == former_name and _is_same_scenario(manifest.parent, stored, plan, loaded):
             return manifest.parent
-    return own
+    return default_directory
 
 
 def resumed_identity(directory: Path, plan: SweepPlan, variants: Sequence[LoadedScenario]) -> SweepIdentity:

@@ -81,10 +81,10 @@ def estimate_mean(values: Sequence[float], interval: str = "student") -> MeanEst
 def _bootstrap_interval(x: Vector) -> Vector:
     rng = np.random.default_rng(0)
     # Resample in batches, since 10,000 resamples of 10,000 runs would need too much memory.
-    most = max(1, 2_000_000 // len(x))
+    batch_size = max(1, 2_000_000 // len(x))
     means = [
-        x[rng.integers(len(x), size=(min(most, RESAMPLES - k), len(x)))].mean(axis=1)
-        for k in range(0, RESAMPLES, most)
+        x[rng.integers(len(x), size=(min(batch_size, RESAMPLES - k), len(x)))].mean(axis=1)
+        for k in range(0, RESAMPLES, batch_size)
     ]
     return np.concatenate(means)
 
@@ -99,11 +99,11 @@ def student_t_critical_value(freedom: int, level: float = CONFIDENCE_LEVEL) -> f
     # The t density is integrated over the angle atan(t / sqrt(n)), for n degrees of freedom. For large n,
     # stop at the angle 10 / sqrt(n), because the remaining tail is too small to affect a float.
     top = min(math.pi / 2, 10.0 / math.sqrt(freedom)) if freedom > 50 else math.pi / 2
-    whole = _integrate_t_density(freedom, top)
+    total = _integrate_t_density(freedom, top)
     low, high = 0.0, top
     for _ in range(60):
         middle = 0.5 * (low + high)
-        if _integrate_t_density(freedom, middle) < level * whole:
+        if _integrate_t_density(freedom, middle) < level * total:
             low = middle
         else:
             high = middle
@@ -141,7 +141,7 @@ def summarise_by_parameters(
         interval: one of ``INTERVAL_METHODS``.
     Returns:
         For each combination: ``parameters``, the counts ``runs``, ``failed`` (raised an error) and ``broken``
-            (failed a check), and ``metrics``, an ``MeanEstimate`` per metric over the runs without an error.
+            (failed a check), and ``metrics``, a ``MeanEstimate`` per metric over the runs without an error.
     """
     groups: dict[tuple[Any, ...], list[dict[str, Any]]] = {}
     for row in rows:

@@ -141,9 +141,9 @@ class CertificateAuthority:
         except ValueError:
             return self._x509.DNSName(name)
 
-    def _key_usage(self, **wanted: bool) -> x509.KeyUsage:
+    def _key_usage(self, **usages: bool) -> x509.KeyUsage:
         kinds = (
             *("digital_signature", "content_commitment", "key_encipherment", "data_encipherment"),
             *("key_agreement", "key_cert_sign", "crl_sign", "encipher_only", "decipher_only"),
         )
-        return self._x509.KeyUsage(**{kind: wanted.get(kind, False) for kind in kinds})
+        return self._x509.KeyUsage(**{kind: usages.get(kind, False) for kind in kinds})

@@ -73,18 +73,18 @@ def prepare_new_run(project: Path, volumes: Path, owner: tuple[int, int], user: 
         BROKER: select(*broker_secret_names(plan), "mosquitto.conf"),
         RECORDER: select(*recorder_secret_names(plan), *plan.modules),
     }
-    for seat in plan.seats:
-        secrets[seat.service] = {
+    for host in plan.seats:
+        secrets[host.service] = {
             **select("ca.pem", *plan.modules),
-            "part.json": files[f"{seat.service}.json"],
+            "part.json": files[f"{host.service}.json"],
         }
         if plan.restart:
-            _empty_folder(volumes / store_volume_name(seat))
-            os.chown(volumes / store_volume_name(seat), *user)
-    for service, own in secrets.items():
+            _empty_folder(volumes / store_volume_name(host))
+            os.chown(volumes / store_volume_name(host), *user)
+    for service, service_files in secrets.items():
         folder = volumes / layout.secrets_volume(service)
         _empty_folder(folder)
-        write_private_files(folder, own, owner if service == RECORDER else user)
+        write_private_files(folder, service_files, owner if service == RECORDER else user)
     (state / layout.SUPERVISOR_FILE).write_text(layout.SUPERVISOR_SCRIPT, "utf-8")
     (state / layout.FINISHED).unlink(missing_ok=True)
     os.chown(state, *owner)

@@ -32,7 +32,7 @@ CONTROL_PORT = 8886
 
 @dataclass(frozen=True, slots=True)
 class FaultTargets:
-    """Flags that say whether a scenario's injected faults affect messages and whether they kill the broker.
+    """Flags for whether a scenario's injected faults affect messages and whether they kill the broker.
 
     Faults that affect the agents' processes need no flag.
 
@@ -46,7 +46,7 @@ class FaultTargets:
 
 
 def find_fault_targets(loaded: LoadedScenario, shares: Sequence[Sequence[str]]) -> FaultTargets | None:
-    """Check that the scenario's faults can be injected in containers. Return two flags that say whether
+    """Check that the scenario's faults can be injected in containers. Return two flags for whether
     the faults affect messages and whether they kill the broker, or None if the scenario has no faults.
 
     Args:
@@ -57,25 +57,25 @@ def find_fault_targets(loaded: LoadedScenario, shares: Sequence[Sequence[str]]) 
     """
     if loaded._has_async_agents and loaded.spec.mechanism.intercept:
         raise UserError(f"mechanism.intercept: {INTERCEPT_NEEDS_SIMULATION}; use --virtual")
-    if (wanted := loaded.spec.faults) is None:
+    if (faults := loaded.spec.faults) is None:
         return None
-    if wanted.drift:
+    if faults.drift:
         raise UserError("faults.drift: containers use the machine's clock; remove it, or use --virtual")
-    if wanted.first_hold_key:
+    if faults.first_hold_key:
         raise UserError(
-            f"{wanted.first_hold_key}: containers cannot hold messages; remove it, or use --virtual"
+            f"{faults.first_hold_key}: containers cannot hold messages; remove it, or use --virtual"
         )
-    for k, event in enumerate(wanted.event):
+    for k, event in enumerate(faults.event):
         if isinstance(event, LeaveEvent) or (isinstance(event, CrashEvent) and event.downtime == math.inf):
             raise UserError(
                 f"faults.event[{k}]: a permanent {event.kind} is not supported in containers, where "
                 "the recorder waits for every agent's result; remove the event or use `vicinal run`"
             )
-    events = schedule(wanted, loaded.agents, loaded.graph.edges, loaded.spec.seed)
-    fault_injector.reject_unsupported_faults(wanted, events, loaded, own_broker=True)
+    events = schedule(faults, loaded.agents, loaded.graph.edges, loaded.spec.seed)
+    fault_injector.reject_unsupported_faults(faults, events, loaded, own_broker=True)
     fault_injector.reject_partial_host_faults(events, shares)
     return FaultTargets(
-        has_message_faults(wanted, events), any(isinstance(event, BrokerRestartEvent) for event in events)
+        has_message_faults(faults, events), any(isinstance(event, BrokerRestartEvent) for event in events)
     )
 
 

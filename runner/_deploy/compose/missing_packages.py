@@ -46,14 +46,14 @@ def warn_of_missing_packages(
 
 def _packages_with_dependencies(requirements: Iterable[str]) -> set[str]:
     """Return the packages that the requirements name, and all that their installed versions depend on."""
-    found: set[str] = set()
+    packages: set[str] = set()
     pending = list(requirements)
     while pending:
-        named = _PACKAGE_NAME.match(pending.pop())
-        if named and (package := _normalise_name(named[0])) not in found:
-            found.add(package)
+        match = _PACKAGE_NAME.match(pending.pop())
+        if match and (package := _normalise_name(match[0])) not in packages:
+            packages.add(package)
             pending += _installed_dependencies(package)
-    return found
+    return packages
 
 
 def _installed_dependencies(package: str) -> list[str]:

@@ -98,7 +98,7 @@ class DeploymentPlan:
         """The containers' memory limits. If the plan was constructed without a scenario, default limits
         apply.
         """
-        return self._memory or MemoryLimits(base_memory_mib(max(len(seat.agents) for seat in self.seats)))
+        return self._memory or MemoryLimits(base_memory_mib(max(len(host.agents) for host in self.seats)))
 
     @property
     def containers(self) -> int:
@@ -126,23 +126,23 @@ def plan_deployment(
         UserError: if a memory limit is invalid, or the scenario's faults cannot be injected in containers.
     """
     if hosts is None:
-        seats = tuple(HostPlan(f"agent-{agent}", (agent,)) for agent in loaded.agents)
+        host_plans = tuple(HostPlan(f"agent-{agent}", (agent,)) for agent in loaded.agents)
     else:
         shares = assign_agents_to_hosts(loaded.agents, hosts, loaded.graph)
-        seats = tuple(HostPlan(f"host-{k}", tuple(sorted(share))) for k, share in enumerate(shares))
+        host_plans = tuple(HostPlan(f"host-{k}", tuple(sorted(share))) for k, share in enumerate(shares))
     recovery = loaded.spec.recovery
     return DeploymentPlan(
         # A Docker project name must be lowercase and start with a letter or digit.
         name=f"vicinal-{str(loaded.spec.name).lower()}",
-        seats=seats,
+        seats=host_plans,
         restart=recovery.restart,
         durable=recovery.durable != "none",
         modules=tuple(loaded._bundle.contents),
         guest=guest,
         page=page,
-        harm=find_fault_targets(loaded, [seat.agents for seat in seats]),
+        harm=find_fault_targets(loaded, [host.agents for host in host_plans]),
         _memory=compute_memory_limits(
-            loaded, [seat.agents for seat in seats], memory, adds_packages=adds_packages
+            loaded, [host.agents for host in host_plans], memory, adds_packages=adds_packages
         ),
         workload=workload_of(loaded.spec),
     )
@@ -165,42 +165,52 @@ def generate_secret_files(loaded: LoadedScenario, plan: DeploymentPlan, run: str
     and ``scenario.json``. The broker reads ``broker-acl`` (permissions from the graph) and
     ``broker-passwords`` (password hashes).
     """
-    parts = tag_with_launch_id(loaded.parts(run))
+    configs = tag_with_launch_id(loaded.parts(run))
     shared = loaded.spec.broker.connections == "host"
-    parties = plan_host_groups(loaded, parts, [seat.agents for seat in plan.seats]) if shared else None
-    grants = _create_agent_grants(run, plan, parts, parties, shared=shared)
+    host_groups = plan_host_groups(loaded, configs, [host.agents for host in plan.seats]) if shared else None
+    grants = _create_agent_grants(run, plan, configs, host_groups, shared=shared)
     recorder = access.recorder_grant(run)
     judge = access.judge_grant(run)
     observer = access.observer_grant(run)
-    place = Address(BROKER, PORT, tls=True, ca=f"{SECRETS_PATH}/ca.pem").place()
-    harm, agents_place = plan.harm, place
-    if harm is not None and harm.messages:
-        agents_place = {**place, "host": RECORDER, "port": PROXY_PORT}
+    broker_settings = Address(BROKER, PORT, tls=True, ca=f"{SECRETS_PATH}/ca.pem").place()
+    fault_targets, agents_broker_settings = plan.harm, broker_settings
+    if fault_targets is not None and fault_targets.messages:
+        agents_broker_settings = {**broker_settings, "host": RECORDER, "port": PROXY_PORT}
     client = loaded.spec.broker.client
     # The user's data files may be binary. Decode them with surrogateescape, so that encoding with the same
     # error handler restores their bytes.
     files = {name: data.decode(errors="surrogateescape") for name, data in loaded._bundle.contents.items()}
-    for k, seat in enumerate(plan.seats):
-        start = _host_start_message(loaded, seat, parts, grants, agents_place) | {"build": build_id()}
-        party = {"party": parties[k].start} if parties is not None else {}
+    for k, host in enumerate(plan.seats):
+        start = _host_start_message(loaded, host, configs, grants, agents_broker_settings) | {
+            "build": build_id()
+        }
+        host_group = {"party": host_groups[k].start} if host_groups is not None else {}
         nats = {"watched": True, "embedded": True} if plan.nats else {}
-        files[f"{seat.service}.json"] = _encode_json({**start, **party, **nats})
+        files[f"{host.service}.json"] = _encode_json({**start, **host_group, **nats})
     files["recorder.json"] = _encode_json(
         {
             "run": run,
             "build": build_id(),
             "client": client,
-            "broker": place,
+            "broker": broker_settings,
             "recorder": _credentials(recorder),
             "judge": _credentials(judge),
             **({"patient": True} if plan.unordered else {}),
-            **({"hosts": [party.seat.agent for party in parties]} if parties is not None else {}),
+            **(
+                {"hosts": [host_group.seat.agent for host_group in host_groups]}
+                if host_groups is not None
+                else {}
+            ),
             # Give the recorder the broker credentials for the run's live web page. The recorder writes them
             # to the run directory, where the page's server reads them.
             **({"observer": _credentials(observer)} if plan.page else {}),
             **(
-                {"faults": fault_injector_settings(harm, [seat.agents for seat in plan.seats], SECRETS_PATH)}
-                if harm
+                {
+                    "faults": fault_injector_settings(
+                        fault_targets, [host.agents for host in plan.seats], SECRETS_PATH
+                    )
+                }
+                if fault_targets
                 else {}
             ),
         }
@@ -216,9 +226,9 @@ def generate_secret_files(loaded: LoadedScenario, plan: DeploymentPlan, run: str
         # The guest user, meant for clients outside the project, may use every topic except this run's.
         files["guest-acl"] = f"user {GUEST}\ntopic deny {run}/#\ntopic readwrite #\n"
     if plan.guest == "password":
-        visitor = access.Grant(GUEST, access.new_password(), (), ())
-        files["guest-passwords"] = access.mosquitto_passwords([visitor])
-        files["guest-password"] = visitor.password
+        guest_grant = access.Grant(GUEST, access.new_password(), (), ())
+        files["guest-passwords"] = access.mosquitto_passwords([guest_grant])
+        files["guest-password"] = guest_grant.password
     return files
 
 
@@ -244,54 +254,56 @@ def mosquitto_conf(plan: DeploymentPlan) -> str:
 def _create_agent_grants(
     run: str,
     plan: DeploymentPlan,
-    parts: Mapping[str, AgentConfig],
-    parties: Sequence[HostGroupPlan] | None,
+    configs: Mapping[str, AgentConfig],
+    host_groups: Sequence[HostGroupPlan] | None,
     *,
     shared: bool,
 ) -> dict[str, Grant]:
     """Create the broker accounts for a deployment's agents. Each agent gets its own account, unless the
     agents in a container share one connection and therefore one account.
     """
-    if parties is not None:
+    if host_groups is not None:
         return {
-            seat.service: access.allow_reporting(
-                access.party_grant(run, str(k), party.seat, seat.agents), run, seat.agents
+            host.service: access.allow_reporting(
+                access.party_grant(run, str(k), host_group.seat, host.agents), run, host.agents
             )
-            for k, (seat, party) in enumerate(zip(plan.seats, parties, strict=True))
+            for k, (host, host_group) in enumerate(zip(plan.seats, host_groups, strict=True))
         }
     if shared:
         return {
-            seat.service: access.allow_reporting(
-                create_host_grant(run, seat.service, [parts[agent] for agent in seat.agents]),
+            host.service: access.allow_reporting(
+                create_host_grant(run, host.service, [configs[agent] for agent in host.agents]),
                 run,
-                seat.agents,
+                host.agents,
             )
-            for seat in plan.seats
+            for host in plan.seats
         }
     return {
-        agent: access.allow_reporting(create_agent_grant(run, part), run, [agent])
-        for agent, part in parts.items()
+        agent: access.allow_reporting(create_agent_grant(run, config), run, [agent])
+        for agent, config in configs.items()
     }
 
 
 def _host_start_message(
     loaded: LoadedScenario,
-    seat: HostPlan,
-    parts: Mapping[str, AgentConfig],
+    host: HostPlan,
+    configs: Mapping[str, AgentConfig],
     grants: Mapping[str, Grant],
-    place: Mapping[str, object],
+    broker_settings: Mapping[str, object],
 ) -> dict[str, object]:
-    recovery, shared = loaded.spec.recovery, grants.get(seat.service)
-    own: Sequence[str] = seat.agents if shared is None else ()
+    recovery, shared = loaded.spec.recovery, grants.get(host.service)
+    connecting_agents: Sequence[str] = host.agents if shared is None else ()
     return build_start_message(
-        [parts[agent] for agent in seat.agents],
-        place,
+        [configs[agent] for agent in host.agents],
+        broker_settings,
         client=loaded.spec.broker.client,
         protocol=DEFAULT_PROTOCOL,
-        access={agent: _credentials(grants[agent]) for agent in own} if shared is None else None,
+        access={agent: _credentials(grants[agent]) for agent in connecting_agents}
+        if shared is None
+        else None,
         shared=_credentials(shared) if shared is not None else None,
         # A volume may outlive its run, so each run has a folder of its own.
-        stores={agent: f"{STORE_PATH}/{parts[agent].run}/{agent}" for agent in seat.agents}
+        stores={agent: f"{STORE_PATH}/{configs[agent].run}/{agent}" for agent in host.agents}
         if recovery.durable != "none"
         else {},
         sync=recovery.durable == "round",

@@ -152,7 +152,7 @@ def write_project(
 
 
 def write_self_contained_project(
-    loaded: LoadedScenario, wishes: ComposeOptions, overrides: Sequence[str], seed: int | None, warn: Warn
+    loaded: LoadedScenario, options: ComposeOptions, overrides: Sequence[str], seed: int | None, warn: Warn
 ) -> DeploymentPlan:
     """Write a Compose project that generates its own secrets in a setup container. That container loads
     the scenario file again, applying ``overrides`` and ``seed``.
@@ -160,10 +160,10 @@ def write_self_contained_project(
     Raises:
         UserError: if the project cannot be written, or needs a feature that such projects lack.
     """
-    out = wishes.out
-    plan = _validate_and_plan(loaded, wishes, warn)
-    context = _collect_build_context(wishes, warn)
-    _check_imports(loaded, wishes, context, warn)
+    out = options.out
+    plan = _validate_and_plan(loaded, options, warn)
+    context = _collect_build_context(options, warn)
+    _check_imports(loaded, options, context, warn)
     if plan.guest or plan.page or (plan.harm and plan.harm.broker):
         raise UserError("--self-contained does not support --guest, --page or broker-kill faults; omit it")
     if not loaded.path.resolve().is_relative_to(out.resolve()):
@@ -172,11 +172,13 @@ def write_self_contained_project(
         raise foreign_file_error(out / setup_settings.SETUP_FILE, "compose")
     scenario = loaded.path.resolve().relative_to(out.resolve()).as_posix()
     settings = setup_settings.SetupSettings(
-        scenario, overrides, seed, wishes.hosts, wishes.days, setup_settings.compose_file_settings(plan)
+        scenario, overrides, seed, options.hosts, options.days, setup_settings.compose_file_settings(plan)
     )
-    converted = self_contained.make_self_contained(_build_document(plan, wishes, context), plan, NON_ROOT_UID)
+    converted = self_contained.make_self_contained(
+        _build_document(plan, options, context), plan, NON_ROOT_UID
+    )
     text = dump_yaml(converted, _SELF_CONTAINED_COMMENT.format(name=loaded.spec.name))
-    public_files = _collect_public_files(wishes, plan, text, user=None, run=None)
+    public_files = _collect_public_files(options, plan, text, user=None, run=None)
     try:
         public_files.refuse_foreign_files(out)
         _refuse_foreign_folders(out)
@@ -196,18 +198,18 @@ def _is_self_contained(out: Path) -> bool:
     )
 
 
-def _validate_and_plan(loaded: LoadedScenario, wishes: ComposeOptions, warn: Warn) -> DeploymentPlan:
+def _validate_and_plan(loaded: LoadedScenario, options: ComposeOptions, warn: Warn) -> DeploymentPlan:
     """Validate the options, and plan the deployment."""
-    adds_packages = wishes.requirements is not None
+    adds_packages = options.requirements is not None
     validate_for_containers(
-        loaded, wishes.hosts, wishes.days, wishes.images, warn, adds_packages=adds_packages
+        loaded, options.hosts, options.days, options.images, warn, adds_packages=adds_packages
     )
     plan = plan_deployment(
         loaded,
-        wishes.hosts,
-        wishes.guest,
-        page=wishes.page,
-        memory=wishes.memory,
+        options.hosts,
+        options.guest,
+        page=options.page,
+        memory=options.memory,
         adds_packages=adds_packages,
     )
     if plan.containers > MAX_CONTAINERS:
@@ -218,34 +220,34 @@ def _validate_and_plan(loaded: LoadedScenario, wishes: ComposeOptions, warn: War
     return plan
 
 
-def _collect_build_context(wishes: ComposeOptions, warn: Warn) -> BuildContext | None:
+def _collect_build_context(options: ComposeOptions, warn: Warn) -> BuildContext | None:
     """Return the files from which the project builds its own images, or None if it does not."""
-    if not wishes.with_dockerfile and wishes.requirements is None:
+    if not options.with_dockerfile and options.requirements is None:
         return None
-    if wishes.checkout is not None:
-        option = "--with-dockerfile" if wishes.with_dockerfile else "--requirements"
-        raise UserError(f"--build {wishes.checkout}: {option} builds from the installed vicinal; omit one")
-    requirements = "" if wishes.requirements is None else read_requirements(wishes.requirements, warn)
+    if options.checkout is not None:
+        option = "--with-dockerfile" if options.with_dockerfile else "--requirements"
+        raise UserError(f"--build {options.checkout}: {option} builds from the installed vicinal; omit one")
+    requirements = "" if options.requirements is None else read_requirements(options.requirements, warn)
     context = BuildContext.collect(requirements)
-    context.warn_of_other_python(wishes.out, warn)
+    context.warn_of_other_python(options.out, warn)
     return context
 
 
 def _check_imports(
-    loaded: LoadedScenario, wishes: ComposeOptions, context: BuildContext | None, warn: Warn
+    loaded: LoadedScenario, options: ComposeOptions, context: BuildContext | None, warn: Warn
 ) -> None:
     """Warn of imports that the images lack. The contents of the user's own images are unknown."""
-    if context is not None or wishes.images == DEFAULT_IMAGE_PREFIX:
+    if context is not None or options.images == DEFAULT_IMAGE_PREFIX:
         requirements = "" if context is None else context.files["requirements.txt"].decode()
         warn_of_missing_packages(loaded._bundle.third_party_imports, requirements, warn)
 
 
 def _build_document(
-    plan: DeploymentPlan, wishes: ComposeOptions, context: BuildContext | None
+    plan: DeploymentPlan, options: ComposeOptions, context: BuildContext | None
 ) -> dict[str, Any]:
-    agent, recorder = agent_and_recorder_images(wishes.images)
+    agent, recorder = agent_and_recorder_images(options.images)
     if context is None:
-        return build_compose_document(plan, (agent, recorder), wishes.checkout)
+        return build_compose_document(plan, (agent, recorder), options.checkout)
     images = f"{agent}-{context.digest}", f"{recorder}-{context.digest}"
     return build_compose_document(plan, images, f"./{build_context.CONTEXT_FOLDER}", build_context.DOCKERFILE)
 

@@ -60,21 +60,21 @@ def make_self_contained(document: dict[str, Any], plan: DeploymentPlan, user: in
     # Agents print only errors, so `docker compose up` can show their output.
     shared = {**document["x-agent"].own, "attach": True, "entrypoint": _SUPERVISED}
     agent = AnchoredMapping(shared, process, name="agent")
-    own = {
+    settings_by_service = {
         name: _replace_secrets_with_volumes(name, service.own)
         for name, service in document["services"].items()
     }
     volumes = [
         STATE,
-        *map(secrets_volume, own),
-        *(store_volume_name(seat) for seat in plan.seats if plan.restart),
+        *map(secrets_volume, settings_by_service),
+        *(store_volume_name(host) for host in plan.seats if plan.restart),
     ]
-    own[BROKER] |= {
+    settings_by_service[BROKER] |= {
         "entrypoint": _SUPERVISED,
         "command": ["mosquitto", "-c", f"{SECRETS_PATH}/mosquitto.conf"],
         "depends_on": {SETUP_SERVICE: {"condition": "service_completed_successfully"}},
     }
-    own[RECORDER] |= {
+    settings_by_service[RECORDER] |= {
         # Start as root, so that the entry point can switch to the user who owns ./runs. The container's init
         # process needs the KILL capability to forward signals.
         "user": "0:0",
@@ -84,7 +84,7 @@ def make_self_contained(document: dict[str, Any], plan: DeploymentPlan, user: in
     }
     services = {
         name: AnchoredMapping(settings, process if name in (BROKER, RECORDER) else agent)
-        for name, settings in own.items()
+        for name, settings in settings_by_service.items()
     }
     return {
         "name": document["name"],

@@ -78,10 +78,10 @@ def build_compose_document(
         ),
         **({PAGE_SERVICE: AnchoredMapping(_page_service(images[1]), process)} if plan.page else {}),
     }
-    for k, seat in enumerate(plan.seats):
+    for k, host in enumerate(plan.seats):
         # Only the first agent service builds the shared image.
         build = _build_settings(checkout if k == 0 else None, dockerfile, "agent")
-        services[seat.service] = AnchoredMapping({**build, **_host_service(plan, seat)}, agent)
+        services[host.service] = AnchoredMapping({**build, **_host_service(plan, host)}, agent)
     return {
         "name": plan.name,
         "x-process": process,
@@ -92,7 +92,7 @@ def build_compose_document(
         "secrets": {
             secret_name_for_file(name): {"file": f"./secrets/{name}"} for name in _declare_secrets(plan)
         },
-        **({"volumes": {store_volume_name(seat): {} for seat in plan.seats}} if plan.restart else {}),
+        **({"volumes": {store_volume_name(host): {} for host in plan.seats}} if plan.restart else {}),
     }
 
 
@@ -121,18 +121,18 @@ def _common_container_settings() -> dict[str, object]:
 def _broker_service(plan: DeploymentPlan) -> dict[str, object]:
     # The health check connects anonymously and expects to be refused (exit code 5). A refusal shows that the
     # broker is running and its certificate is valid.
-    asked = f"mosquitto_sub -h localhost -p {PORT} --cafile {SECRETS_PATH}/ca.pem -t health -W 3"
+    probe_command = f"mosquitto_sub -h localhost -p {PORT} --cafile {SECRETS_PATH}/ca.pem -t health -W 3"
     return {
         "image": _BROKER_IMAGE,
         **_QUIET,
-        **_open_file_limits(sum(len(seat.agents) for seat in plan.seats)),
+        **_open_file_limits(sum(len(host.agents) for host in plan.seats)),
         **_restart_policy(plan),
         **broker_fault_settings(plan.harm, MOSQUITTO_CONF_PATH),
         "configs": [{"source": "mosquitto", "target": MOSQUITTO_CONF_PATH}],
         "secrets": broker_secret_names(plan),
         # Replace the volumes that the image declares with tmpfs.
         "tmpfs": ["/mosquitto/data:size=1m", "/mosquitto/log:size=1m"],
-        "healthcheck": _health_check(["CMD-SHELL", f"{asked} >/dev/null 2>&1; test $$? -eq 5"], "5s"),
+        "healthcheck": _health_check(["CMD-SHELL", f"{probe_command} >/dev/null 2>&1; test $$? -eq 5"], "5s"),
         **_resource_limits("1.0", plan._limits.broker, 32),
         **(
             {"networks": ["agents", "outside"], "ports": [f"127.0.0.1:{GUEST_PORT}:{GUEST_PORT}"]}
@@ -167,7 +167,9 @@ def _page_service(image: str) -> dict[str, object]:
     """Return the web page service. It reads the run directory, observes the broker, and is published on
     localhost only.
     """
-    asked = f"import urllib.request; urllib.request.urlopen('http://127.0.0.1:{PAGE_PORT}/run', timeout=4)"
+    probe_command = (
+        f"import urllib.request; urllib.request.urlopen('http://127.0.0.1:{PAGE_PORT}/run', timeout=4)"
+    )
     return {
         **_image_settings(image),
         **_QUIET,
@@ -185,7 +187,7 @@ def _page_service(image: str) -> dict[str, object]:
         ],
         "networks": ["agents", "outside"],
         "ports": [f"127.0.0.1:{PAGE_PORT}:{PAGE_PORT}"],
-        "healthcheck": _health_check(["CMD", "python", "-c", asked], "5s"),
+        "healthcheck": _health_check(["CMD", "python", "-c", probe_command], "5s"),
         # Start the web page once the recorder is healthy, because the run directory exists by then.
         "depends_on": _depends_on(RECORDER),
         **_resource_limits("0.5", 512, 64),
@@ -204,29 +206,29 @@ def _shared_agent_settings(plan: DeploymentPlan, image: str) -> dict[str, object
         "--stay",
         "--quiet",
     ]
-    lives = ["--lives", f"{STORE_PATH}/{_RUN_ID}.lives"] if plan.restart else []
+    incarnation_options = ["--lives", f"{STORE_PATH}/{_RUN_ID}.lives"] if plan.restart else []
     faults = ["--faults", f"{RECORDER}:{CONTROL_PORT}"] if plan.harm else []
-    most = max(len(seat.agents) for seat in plan.seats)
+    max_agents = max(len(host.agents) for host in plan.seats)
     return {
         **_image_settings(image),
         **_QUIET,
-        **_open_file_limits(most),
-        "command": [*command, "--alive", ALIVE_FILE, "--cuts", CUTS_FILE, *lives, *faults],
+        **_open_file_limits(max_agents),
+        "command": [*command, "--alive", ALIVE_FILE, "--cuts", CUTS_FILE, *incarnation_options, *faults],
         **_restart_policy(plan),
         "tmpfs": ["/tmp:mode=1777,size=1m"],
-        # The agent process touches the ALIVE file every 2 s. The check fails if the file is 15 s old.
+        # The agent process touches ALIVE_FILE every 2 s. The check fails if the file is 15 s old.
         "healthcheck": _health_check(["CMD-SHELL", f'test -n "$$(find {ALIVE_FILE} -mmin -0.25)"'], "15s"),
         # Wait for the recorder so that the first round is recorded.
         "depends_on": _depends_on(BROKER, RECORDER),
-        **_resource_limits("1.0" if most > 1 else "0.5", plan._limits.agent, 32),
+        **_resource_limits("1.0" if max_agents > 1 else "0.5", plan._limits.agent, 32),
     }
 
 
-def _host_service(plan: DeploymentPlan, seat: HostPlan) -> dict[str, object]:
-    volume = {"type": "volume", "source": store_volume_name(seat), "target": STORE_PATH}
+def _host_service(plan: DeploymentPlan, host: HostPlan) -> dict[str, object]:
+    volume = {"type": "volume", "source": store_volume_name(host), "target": STORE_PATH}
     return {
         # Each container gets only its own agents' configuration.
-        "secrets": [{"source": f"{seat.service}.json", "target": "part.json"}, "ca.pem", *_mount_code(plan)],
+        "secrets": [{"source": f"{host.service}.json", "target": "part.json"}, "ca.pem", *_mount_code(plan)],
         **({"volumes": [volume]} if plan.restart else {}),
     }
 
@@ -268,8 +270,8 @@ def _open_file_limits(agents: int) -> dict[str, object]:
     return {"ulimits": {"nofile": max(_BASE_OPEN_FILES, _FILES_PER_AGENT * agents)}}
 
 
-def store_volume_name(seat: HostPlan) -> str:
-    return f"{seat.service}-store"
+def store_volume_name(host: HostPlan) -> str:
+    return f"{host.service}-store"
 
 
 def broker_secret_names(plan: DeploymentPlan) -> list[str]:
@@ -295,5 +297,9 @@ def _mount_code(plan: DeploymentPlan) -> list[str | dict[str, str]]:
 
 
 def _declare_secrets(plan: DeploymentPlan) -> list[str]:
-    parts = [f"{seat.service}.json" for seat in plan.seats]
-    return [*dict.fromkeys([*broker_secret_names(plan), *recorder_secret_names(plan)]), *plan.modules, *parts]
+    config_files = [f"{host.service}.json" for host in plan.seats]
+    return [
+        *dict.fromkeys([*broker_secret_names(plan), *recorder_secret_names(plan)]),
+        *plan.modules,
+        *config_files,
+    ]

@@ -78,7 +78,7 @@ def compose_file_settings(plan: DeploymentPlan) -> dict[str, object]:
     requires generating that file again.
     """
     return {
-        "agents": [seat.service for seat in plan.seats],
+        "agents": [host.service for host in plan.seats],
         "recovery settings": {"restart": plan.restart},
         "faults": {"broker": plan.harm.broker} if plan.harm else None,
     }

@@ -65,11 +65,11 @@ class BrokerEndpoints:
 
         Certificates are given by their names in ``files``.
         """
-        place = self.address.place()
-        names = {key: f"{key}.pem" for key in ("ca", "cert", "key") if place[key] is not None}
+        broker_settings = self.address.place()
+        names = {key: f"{key}.pem" for key in ("ca", "cert", "key") if broker_settings[key] is not None}
         host, port = self.servers.get(machine, (self.address.host, self.address.port))
         others = [server for server in self.servers.values() if server != (host, port)]
-        return {**place, **names, "host": host, "port": port, "others": others}
+        return {**broker_settings, **names, "host": host, "port": port, "others": others}
 
 
 def external_broker_endpoints(address: Address) -> BrokerEndpoints:
@@ -139,41 +139,46 @@ async def start_broker_cluster(
     """
     ports = {}
     for machine, worker in machines.items():
-        found = (await scheduler.call_on_workers(worker_tasks.free_ports, machine, 2, workers=[worker]))[
+        free_ports = (await scheduler.call_on_workers(worker_tasks.free_ports, machine, 2, workers=[worker]))[
             worker
         ]
-        if not isinstance(found, list):
-            raise UserError(f"worker {worker} cannot listen on {machine}: {found}")
-        ports[machine] = found
-    places = [(machine, found[1]) for machine, found in ports.items()]
+        if not isinstance(free_ports, list):
+            raise UserError(f"worker {worker} cannot listen on {machine}: {free_ports}")
+        ports[machine] = free_ports
+    routes = [(machine, free_ports[1]) for machine, free_ports in ports.items()]
     password, probe = access.new_password(), access.Grant("command", access.new_password(), (), ())
     secure = not all(map(_is_loopback, machines))
     authority = CertificateAuthority(f"vicinal {run}", _CERTIFICATE_DAYS) if secure else None
-    placed = {}
+    server_tasks = {}
     for number, (machine, worker) in enumerate(machines.items()):
-        papers = None
+        tls_files = None
         if authority is not None:
             issued = authority.issue_cluster_certificate([machine])
-            papers = issued.certificate, issued.key, authority.certificate
+            tls_files = issued.certificate, issued.key, authority.certificate
         # With only one machine, start a standalone server, because NATS refuses to run a cluster that has no
         # routes to other servers.
-        member = ClusterServer(number, places, password) if len(machines) > 1 else None
-        arguments = run, [*grants, probe], machine, ports[machine][0], member, papers, restart, workload
-        placed[machine] = scheduler.submit_to_worker(
+        member = ClusterServer(number, routes, password) if len(machines) > 1 else None
+        arguments = run, [*grants, probe], machine, ports[machine][0], member, tls_files, restart, workload
+        server_tasks[machine] = scheduler.submit_to_worker(
             worker, f"{run}-server-{number}", worker_tasks.run_broker_server, *arguments
         )
-    stack.push_async_callback(scheduler.cancel_tasks, run, list(placed.values()), worker_tasks.stop_run_tasks)
-    servers = {machine: (machine, found[0]) for machine, found in ports.items()}
+    stack.push_async_callback(
+        scheduler.cancel_tasks, run, list(server_tasks.values()), worker_tasks.stop_run_tasks
+    )
+    servers = {machine: (machine, free_ports[0]) for machine, free_ports in ports.items()}
     (host, port), *others = servers.values()
     address = Address(host, port, others=tuple(others))
     if authority is not None:
         address = replace(address, tls=True, ca=_write_temporary_ca(stack, authority.certificate))
-    where = replace(address, user=probe.user, password=probe.password)
+    probe_address = replace(address, user=probe.user, password=probe.password)
     await asyncio.gather(
-        *(_wait_until_accepting(where.turn(number), future) for number, future in enumerate(placed.values()))
+        *(
+            _wait_until_accepting(probe_address.turn(number), future)
+            for number, future in enumerate(server_tasks.values())
+        )
     )
     files = {CA_FILE: authority.certificate} if authority is not None else {}
-    return BrokerEndpoints(address, files=files, servers=servers, errands=tuple(placed.values()))
+    return BrokerEndpoints(address, files=files, servers=servers, errands=tuple(server_tasks.values()))
 
 
 async def _wait_until_accepting(address: Address, serving: Future[object]) -> None:
@@ -182,22 +187,22 @@ async def _wait_until_accepting(address: Address, serving: Future[object]) -> No
     Raises:
         UserError: if the server exits or the start timeout expires.
     """
-    deadline, said = time.monotonic() + START_TIMEOUT, ""
+    deadline, last_error = time.monotonic() + START_TIMEOUT, ""
     while time.monotonic() < deadline:
         if serving.done():  # type: ignore[no-untyped-call]
-            ended = await serving
-            raise UserError(f"the server at {address} did not start: {ended.said}")
+            task_exit = await serving
+            raise UserError(f"the server at {address} did not start: {task_exit.said}")
         transport = make_transport("gmqtt", address, secrets.token_hex(8), lambda topic, payload: None)
         try:
             await transport.open()
         except BadCertificate as error:
             raise UserError(str(error)) from None
         except BrokerError as error:
-            said = str(error)
+            last_error = str(error)
             await asyncio.sleep(0.05)
         else:
             return await transport.close()
-    raise UserError(f"the server at {address} cannot be reached from here: {said}")
+    raise UserError(f"the server at {address} cannot be reached from here: {last_error}")
 
 
 def _write_temporary_ca(stack: AsyncExitStack, certificate: bytes) -> str:

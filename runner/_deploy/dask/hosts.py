@@ -30,8 +30,8 @@ class _HostPlacement:
     """
 
     worker: str
-    life: int
-    ending: Any
+    incarnation: int
+    future: Any
 
 
 class WorkerHosts:
@@ -68,7 +68,7 @@ class WorkerHosts:
         self._durable = durable
         self._restart = restart
         self._warn = warn
-        self._seats: list[_HostPlacement] = []
+        self._placements: list[_HostPlacement] = []
 
     async def supervise(self, workers: Sequence[str], run_dir: Path) -> None:
         """Start every agent process on its Dask worker, and keep it running until this coroutine is
@@ -80,59 +80,75 @@ class WorkerHosts:
         Raises:
             RunFailed: if a host ends and may not be restarted, or the scheduler is unreachable.
         """
-        journal = RunEventLog(run_dir, self._warn)
-        self._seats = [self._submit_host(host, worker, 0) for host, worker in enumerate(workers)]
+        event_log = RunEventLog(run_dir, self._warn)
+        self._placements = [self._submit_host(host, worker, 0) for host, worker in enumerate(workers)]
         while True:
             await asyncio.sleep(POLL_SECONDS)
-            there = await self._scheduler.threads_by_worker()
-            for host, seat in enumerate(self._seats):
-                if seat.worker not in there:
-                    ended = TaskExit(-9, f"worker {seat.worker} was lost")
-                elif seat.ending.done():
-                    ended = await seat.ending
+            live_workers = await self._scheduler.threads_by_worker()
+            for host, placement in enumerate(self._placements):
+                if placement.worker not in live_workers:
+                    task_exit = TaskExit(-9, f"worker {placement.worker} was lost")
+                elif placement.future.done():
+                    task_exit = await placement.future
                 else:
                     continue
-                if there:  # restart the process only if a worker is available; otherwise wait for one
-                    self._restart_host(host, seat, ended, list(there), journal)
+                if live_workers:  # restart the process only if a worker is available; otherwise wait for one
+                    self._restart_host(host, placement, task_exit, list(live_workers), event_log)
 
     async def stop_all(self) -> None:
         """Stop all of the run's agent processes on the Dask workers."""
         await self._scheduler.cancel_tasks(
-            self._run, [seat.ending for seat in self._seats], worker_tasks.stop_run_tasks
+            self._run, [placement.future for placement in self._placements], worker_tasks.stop_run_tasks
         )
 
     def _restart_host(
-        self, host: int, seat: _HostPlacement, ended: TaskExit, there: list[str], journal: RunEventLog
+        self,
+        host: int,
+        placement: _HostPlacement,
+        task_exit: TaskExit,
+        live_workers: list[str],
+        event_log: RunEventLog,
     ) -> None:
         share = self._shares[host]
         names = ", ".join(share[:4]) + (" ..." if len(share) > 4 else "")
-        if ended.code >= 0:
-            raise RunFailed(f"agent {names} on worker {seat.worker}: {ended.said}")
+        if task_exit.code >= 0:
+            raise RunFailed(f"agent {names} on worker {placement.worker}: {task_exit.said}")
         if not self._restart:
             hint = "set recovery.restart = true to restart it automatically"
-            raise RunFailed(f"agent {names}: {ended.said}; {hint}")
-        if seat.life >= MAX_RESTARTS:
-            raise RunFailed(f"agent {names}: {ended.said}; giving up after {seat.life} restarts")
-        journal.log_event("down", f"{names} ended", share)
-        worker = self._choose_restart_worker(seat, there)
-        self._warn(f"agent {names}: {ended.said}; started again on {worker}")
-        self._seats[host] = self._submit_host(host, worker, seat.life + 1)
-        journal.log_event("back", f"{names} started again", share)
+            raise RunFailed(f"agent {names}: {task_exit.said}; {hint}")
+        if placement.incarnation >= MAX_RESTARTS:
+            raise RunFailed(
+                f"agent {names}: {task_exit.said}; giving up after {placement.incarnation} restarts"
+            )
+        event_log.log_event("down", f"{names} ended", share)
+        worker = self._choose_restart_worker(placement, live_workers)
+        self._warn(f"agent {names}: {task_exit.said}; started again on {worker}")
+        self._placements[host] = self._submit_host(host, worker, placement.incarnation + 1)
+        event_log.log_event("back", f"{names} started again", share)
 
-    def _choose_restart_worker(self, seat: _HostPlacement, there: list[str]) -> str:
+    def _choose_restart_worker(self, placement: _HostPlacement, live_workers: list[str]) -> str:
         """Choose the Dask worker on which to restart an agent process. Prefer the process's previous machine,
         which has the agents' saved state, and then the worker with the fewest agent processes.
         """
-        carried = Counter(other.worker for other in self._seats)
-        before = worker_host_name(seat.worker)
-        return min(there, key=lambda worker: (worker_host_name(worker) != before, carried[worker], worker))
+        hosts_per_worker = Counter(other.worker for other in self._placements)
+        previous_machine = worker_host_name(placement.worker)
+        return min(
+            live_workers,
+            key=lambda worker: (
+                worker_host_name(worker) != previous_machine,
+                hosts_per_worker[worker],
+                worker,
+            ),
+        )
 
-    def _submit_host(self, host: int, worker: str, life: int) -> _HostPlacement:
-        message = worker_tasks.compress_start_message(self._message_for(host, life, worker_host_name(worker)))
-        name = f"{self._run}-host-{host}-{life}"
+    def _submit_host(self, host: int, worker: str, incarnation: int) -> _HostPlacement:
+        message = worker_tasks.compress_start_message(
+            self._message_for(host, incarnation, worker_host_name(worker))
+        )
+        name = f"{self._run}-host-{host}-{incarnation}"
         arguments = self._run, message, self._files, self._durable
         return _HostPlacement(
             worker,
-            life,
+            incarnation,
             self._scheduler.submit_to_worker(worker, name, worker_tasks.run_agent_process, *arguments),
         )

@@ -69,24 +69,28 @@ async def run_on_workers(
     run = directory.new_run_id(str(loaded.spec.name))
     async with AsyncExitStack() as stack:
         scheduler = await stack.enter_async_context(DaskScheduler(url, options.warn))
-        there = await scheduler.threads_by_worker()
-        if not there:
+        threads_by_worker = await scheduler.threads_by_worker()
+        if not threads_by_worker:
             raise UserError(f"--workers {url}: the scheduler has no workers; start some with `dask worker`")
-        await scheduler.check_worker_versions(list(there))
+        await scheduler.check_worker_versions(list(threads_by_worker))
         # Sort the workers by machine, so that consecutively numbered agent processes share a machine.
-        threads = [worker for worker in sorted(there, key=worker_host_name) for _ in range(there[worker])]
+        threads = [
+            worker
+            for worker in sorted(threads_by_worker, key=worker_host_name)
+            for _ in range(threads_by_worker[worker])
+        ]
         count = options.hosts or min(len(threads), len(loaded.agents))
         shares = assign_agents_to_hosts(loaded.agents, count, loaded.graph)
-        parts = tag_with_launch_id(loaded.parts(run))
+        configs = tag_with_launch_id(loaded.parts(run))
         shared = loaded.spec.broker.connections == "host"
-        parties = plan_host_groups(loaded, parts, shares) if shared else None
-        grants = _create_grants(run, parts, shares, parties, shared=shared)
+        host_groups = plan_host_groups(loaded, configs, shares) if shared else None
+        grants = _create_grants(run, configs, shares, host_groups, shared=shared)
         users = list(grants.values())
         if address is None:
-            reached = await _start_broker(stack, loaded, run, users, listen, scheduler, there)
+            endpoints = await _start_broker(stack, loaded, run, users, listen, scheduler, threads_by_worker)
         else:
             connections = len(shares if shared else loaded.agents) + 1 + bool(loaded.spec.record.every)
-            wills = not shared or parties is not None or min(map(len, shares)) == 1
+            wills = not shared or host_groups is not None or min(map(len, shares)) == 1
             client = loaded.spec.broker.client
             try:
                 await check_broker_features(
@@ -94,47 +98,50 @@ async def run_on_workers(
                 )
             except BrokerError as error:
                 raise UserError(str(error)) from None
-            reached = brokers.external_broker_endpoints(address)
-            speakers = [*loaded.agents, *(party.seat.agent for party in parties or ())]
+            endpoints = brokers.external_broker_endpoints(address)
+            publishers = [*loaded.agents, *(host_group.seat.agent for host_group in host_groups or ())]
             stack.push_async_callback(
-                delete_retained_messages, reached.address, client, speakers, run, options.warn
+                delete_retained_messages, endpoints.address, client, publishers, run, options.warn
             )
         recovery = loaded.spec.recovery
-        files = {**reached.files, **loaded._bundle.contents}
+        files = {**endpoints.files, **loaded._bundle.contents}
         hosts = WorkerHosts(
             scheduler,
             run,
             shares,
-            partial(_build_start_message, loaded, parts, shares, parties, grants, reached),
+            partial(_build_start_message, loaded, configs, shares, host_groups, grants, endpoints),
             files,
             durable=recovery.durable != "none",
             restart=recovery.restart,
             warn=options.warn,
         )
         stack.push_async_callback(hosts.stop_all)
-        seats = [threads[host * len(threads) // count] for host in range(count)]
+        initial_workers = [threads[host * len(threads) // count] for host in range(count)]
         # Give the run's live web page a broker login ("observer") only if vicinal started the broker. The
         # page reads its login from a file. An external broker has only one login, which also allows
         # publishing and is therefore unsafe to store in a file.
-        onlookers = ("recorder", "judge", "observer") if reached.own else ("recorder", "judge")
+        read_only_users = ("recorder", "judge", "observer") if endpoints.own else ("recorder", "judge")
         access_of = {
-            name: connection_credentials(grants[name], reached.address, reached.own) for name in onlookers
+            name: connection_credentials(grants[name], endpoints.address, endpoints.own)
+            for name in read_only_users
         }
         return await observe.record_external_run(
             loaded,
             observe.RecorderAccess(
                 run,
                 loaded.spec.broker.client,
-                reached.address.place(),
+                endpoints.address.place(),
                 **access_of,
-                hosts=tuple(party.seat.agent for party in parties or ()),
+                hosts=tuple(host_group.seat.agent for host_group in host_groups or ()),
                 patient=False,
             ),
             observe.ObserveOptions(
                 options.out,
                 watch=options.watch,
                 warn=options.warn,
-                beside=partial(_supervise_hosts_and_broker, loaded, hosts, seats, reached, options),
+                beside=partial(
+                    _supervise_hosts_and_broker, loaded, hosts, initial_workers, endpoints, options
+                ),
                 mode="workers",
             ),
         )
@@ -166,7 +173,7 @@ async def _start_broker(
     workers: Mapping[str, int],
 ) -> BrokerEndpoints:
     """Start the embedded broker on this machine, or on the workers' machines."""
-    spec = loaded.spec.broker
+    broker_section = loaded.spec.broker
     workload = workload_of(loaded.spec)
     if listen == brokers.LISTEN_ON_WORKERS:
         machines = {worker_host_name(worker): worker for worker in sorted(workers, reverse=True)}
@@ -176,15 +183,21 @@ async def _start_broker(
         )
     open_files.raise_open_file_limit(len(grants), 1)
     return await brokers.start_local_broker(
-        stack, run, grants, listen or brokers.LOOPBACK_HOST, spec.server, spec.port, workload
+        stack,
+        run,
+        grants,
+        listen or brokers.LOOPBACK_HOST,
+        broker_section.server,
+        broker_section.port,
+        workload,
     )
 
 
 def _create_grants(
     run: str,
-    parts: Mapping[str, AgentConfig],
+    configs: Mapping[str, AgentConfig],
     shares: Sequence[Sequence[str]],
-    parties: Sequence[HostGroupPlan] | None,
+    host_groups: Sequence[HostGroupPlan] | None,
     *,
     shared: bool,
 ) -> dict[str, access.Grant]:
@@ -193,11 +206,11 @@ def _create_grants(
     Unlike in a local run, the agents send their final reports through the broker. They may therefore publish
     those reports, and an additional user ("judge") may read them.
     """
-    grants = create_broker_grants(run, parts, shares, shared, parties)
+    grants = create_broker_grants(run, configs, shares, shared, host_groups)
     reports = (
         {f"host-{host}": share for host, share in enumerate(shares)}
         if shared
-        else {access.agent_user(agent): [agent] for agent in parts}
+        else {access.agent_user(agent): [agent] for agent in configs}
     )
     judge = access.judge_grant(run)
     return {
@@ -209,31 +222,33 @@ def _create_grants(
 
 def _build_start_message(
     loaded: LoadedScenario,
-    parts: Mapping[str, AgentConfig],
+    configs: Mapping[str, AgentConfig],
     shares: Sequence[Sequence[str]],
-    parties: Sequence[HostGroupPlan] | None,
+    host_groups: Sequence[HostGroupPlan] | None,
     grants: Mapping[str, access.Grant],
-    reached: BrokerEndpoints,
+    endpoints: BrokerEndpoints,
     host: int,
-    life: int,
+    incarnation: int,
     machine: str,
 ) -> dict[str, object]:
     """Build the configuration message for one start or restart of an agent process. The Dask worker later
     fills in the local paths, including the directories for the agents' saved state.
     """
     share, user = shares[host], f"host-{host}"
-    shared = connection_credentials(grants[user], reached.address, reached.own) if user in grants else None
-    own = {
-        agent: connection_credentials(grants[access.agent_user(agent)], reached.address, reached.own)
+    shared = (
+        connection_credentials(grants[user], endpoints.address, endpoints.own) if user in grants else None
+    )
+    agent_credentials = {
+        agent: connection_credentials(grants[access.agent_user(agent)], endpoints.address, endpoints.own)
         for agent in share
         if shared is None
     }
     message = build_start_message(
-        [parts[agent] for agent in share],
-        reached.connection_settings(machine),
+        [configs[agent] for agent in share],
+        endpoints.connection_settings(machine),
         client=loaded.spec.broker.client,
         protocol=DEFAULT_PROTOCOL,
-        access=own if shared is None else None,
+        access=agent_credentials if shared is None else None,
         shared=shared,
         stores={},
         sync=loaded.spec.recovery.durable == "round",
@@ -243,27 +258,27 @@ def _build_start_message(
         patient=True,
         step_timeout=loaded.spec.synchrony.step_timeout,
     )
-    party = {"party": parties[host].start} if parties is not None else {}
-    broker = {"embedded": reached.own, "external": not reached.own}
-    return {**message, **party, **broker, "life": life, "watched": True}
+    host_group = {"party": host_groups[host].start} if host_groups is not None else {}
+    broker = {"embedded": endpoints.own, "external": not endpoints.own}
+    return {**message, **host_group, **broker, "life": incarnation, "watched": True}
 
 
 async def _supervise_hosts_and_broker(
     loaded: LoadedScenario,
     hosts: WorkerHosts,
     workers: Sequence[str],
-    reached: BrokerEndpoints,
+    endpoints: BrokerEndpoints,
     options: api.Options,
     run_dir: Path,
 ) -> None:
     """Supervise the agent processes, and the local broker if any, until the run ends."""
     tasks = [asyncio.create_task(hosts.supervise(workers, run_dir), name="hosts")]
-    if reached.embedded is not None:
-        journal, revive = RunEventLog(run_dir, options.warn), loaded.spec.recovery.restart
-        keeping = supervise_broker(
-            reached.embedded, options.warn, journal, revive=revive, keeps_store=_keeps_store
+    if endpoints.embedded is not None:
+        event_log, revive = RunEventLog(run_dir, options.warn), loaded.spec.recovery.restart
+        supervision = supervise_broker(
+            endpoints.embedded, options.warn, event_log, revive=revive, keeps_store=_keeps_store
         )
-        tasks.append(asyncio.create_task(keeping, name="broker"))
+        tasks.append(asyncio.create_task(supervision, name="broker"))
     try:
         await asyncio.gather(*tasks)
     finally:

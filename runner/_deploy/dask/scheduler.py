@@ -64,8 +64,8 @@ class DaskScheduler:
             self._address, asynchronous=True, set_as_default=False, timeout=REPLY_TIMEOUT, name="vicinal"
         )
         try:
-            # Hide Dask's warnings about version mismatches, because check() compares vicinal's versions
-            # instead.
+            # Hide Dask's warnings about version mismatches, because check_worker_versions compares
+            # vicinal's versions instead.
             with warnings.catch_warnings(action="ignore"):
                 async with asyncio.timeout(2 * REPLY_TIMEOUT):  # a service other than Dask may never reply
                     await client
@@ -97,12 +97,12 @@ class DaskScheduler:
         """
         try:
             async with asyncio.timeout(REPLY_TIMEOUT):
-                found: dict[str, int] = await self._client.nthreads()
+                threads: dict[str, int] = await self._client.nthreads()
         except (OSError, TimeoutError) as error:
             raise RunFailed(
                 f"the Dask scheduler at {self.url} is no longer reachable: {_error_summary(error)}"
             ) from None
-        return found
+        return threads
 
     async def check_worker_versions(self, workers: Sequence[str]) -> None:
         """Check that the workers have the same version and build of vicinal as this process.
@@ -110,25 +110,27 @@ class DaskScheduler:
         Raises:
             UserError: if a worker lacks vicinal or has another version or build.
         """
-        mine = version("vicinal")
-        for worker, found in (
+        local_version = version("vicinal")
+        for worker, reply in (
             await self.call_on_workers(importlib.metadata.version, "vicinal", workers=workers)
         ).items():
-            if found != mine:
-                has = f"has vicinal {found}" if isinstance(found, str) else "has no package vicinal"
+            if reply != local_version:
+                description = f"has vicinal {reply}" if isinstance(reply, str) else "has no package vicinal"
                 raise UserError(
-                    f"worker {worker} {has}; expected {mine}, the local version: install it on the workers"
+                    f"worker {worker} {description}; expected {local_version}, the local version: "
+                    "install it on the workers"
                 )
-        for worker, found in (await self.call_on_workers(build_id, workers=workers)).items():
-            if found != build_id():
-                has = (
-                    f"build {found}"
-                    if isinstance(found, str)
-                    else f"an unknown build ({_error_summary(found)})"
+        for worker, reply in (await self.call_on_workers(build_id, workers=workers)).items():
+            if reply != build_id():
+                description = (
+                    f"build {reply}"
+                    if isinstance(reply, str)
+                    else f"an unknown build ({_error_summary(reply)})"
                 )
                 raise UserError(
-                    f"worker {worker} has {has} of vicinal {mine}; expected build {build_id()}, the local "
-                    "one: install the same source on the workers and restart them"
+                    f"worker {worker} has {description} of vicinal {local_version}; "
+                    f"expected build {build_id()}, the local one: "
+                    "install the same source on the workers and restart them"
                 )
 
     async def call_on_workers(
@@ -159,7 +161,7 @@ class DaskScheduler:
         try:
             async with asyncio.timeout(STOP_TIMEOUT):
                 await self._client.cancel(list(errands), force=True)
-                ended = await self.call_on_workers(
+                errors = await self.call_on_workers(
                     function, run, workers=list(await self.threads_by_worker())
                 )
         except (OSError, TimeoutError, RunFailed) as error:
@@ -167,9 +169,9 @@ class DaskScheduler:
                 "the workers do not answer, so their processes are left to stop by themselves: "
                 f"{_error_summary(error)}"
             )
-        for worker, failed in ended.items():
-            if failed is not None:
-                self._warn(f"worker {worker} may have left something behind: {_error_summary(failed)}")
+        for worker, failure in errors.items():
+            if failure is not None:
+                self._warn(f"worker {worker} may have left something behind: {_error_summary(failure)}")
 
 
 def worker_host_name(worker: str) -> str:

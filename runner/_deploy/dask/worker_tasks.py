@@ -82,9 +82,9 @@ def run_agent_process(run: str, message: bytes, files: Mapping[str, bytes], dura
     from distributed import get_worker
 
     start = json.loads(zlib.decompress(message))
-    if not start["life"] and (closed := _describe_unreachable_broker(start["broker"])):
-        return TaskExit(2, closed)
-    with long_running_task(run) as wanted, tempfile.TemporaryDirectory(prefix="vicinal-") as name:
+    if not start["life"] and (problem := _describe_unreachable_broker(start["broker"])):
+        return TaskExit(2, problem)
+    with long_running_task(run) as should_continue, tempfile.TemporaryDirectory(prefix="vicinal-") as name:
         stores = _state_directory(run, get_worker())
         if not _is_first_execution(stores):
             return TaskExit(-signal.SIGKILL, "its worker was killed")
@@ -97,12 +97,12 @@ def run_agent_process(run: str, message: bytes, files: Mapping[str, bytes], dura
         start["import_path"] = [name]
         if durable:
             start["stores"] = {agent: str(_ensure_folder(stores / "of" / agent)) for agent in _agents(start)}
-        with (folder / "said").open("w+") as said:
+        with (folder / "said").open("w+") as error_log:
             process = subprocess.Popen(
                 [sys.executable, "-P", "-m", "vicinal.node", "--part", "-", "--stay", "--quiet"],
                 stdin=subprocess.PIPE,
                 stdout=subprocess.DEVNULL,
-                stderr=said,
+                stderr=error_log,
                 cwd=folder,
                 env=os.environ | ONE_THREAD_ENVIRONMENT,
                 start_new_session=True,  # Ctrl-C in the worker's terminal must reach only the worker
@@ -112,17 +112,19 @@ def run_agent_process(run: str, message: bytes, files: Mapping[str, bytes], dura
             with contextlib.suppress(BrokenPipeError), process.stdin:
                 process.stdin.write(json.dumps(start).encode() + b"\n")
                 process.stdin.flush()
-                while process.poll() is None and wanted():
+                while process.poll() is None and should_continue():
                     time.sleep(POLL_SECONDS)
                 if run in _ended_runs:
                     process.terminate()
                     with contextlib.suppress(subprocess.TimeoutExpired):
                         process.wait(EXIT_TIMEOUT)
             code = process.wait()
-            if not wanted():
+            if not should_continue():
                 return None
-            said.seek(0)
-            return TaskExit(code, said.read()[-_STDERR_TAIL_CHARS:].strip() or f"it ended with code {code}")
+            error_log.seek(0)
+            return TaskExit(
+                code, error_log.read()[-_STDERR_TAIL_CHARS:].strip() or f"it ended with code {code}"
+            )
 
 
 def run_broker_server(
@@ -146,7 +148,7 @@ def run_broker_server(
         restart: whether to restart the server if it is killed.
         workload: what the server's limits must allow for.
     """
-    with long_running_task(run) as wanted, tempfile.TemporaryDirectory(prefix="vicinal-") as name:
+    with long_running_task(run) as should_continue, tempfile.TemporaryDirectory(prefix="vicinal-") as name:
         open_files.raise_open_file_limit(len(grants), 1)
         identity = None
         if papers is not None:
@@ -155,15 +157,15 @@ def run_broker_server(
         broker = EmbeddedBroker(
             grants, port=port, host=host, identity=identity, member=member, workload=workload
         )
-        return asyncio.run(_supervise_broker(broker, wanted, restart))
+        return asyncio.run(_supervise_broker(broker, should_continue, restart))
 
 
 async def _supervise_broker(
-    broker: EmbeddedBroker, wanted: Callable[[], bool], restart: bool
+    broker: EmbeddedBroker, should_continue: Callable[[], bool], restart: bool
 ) -> TaskExit | None:
     try:
         async with broker:
-            while wanted():
+            while should_continue():
                 if not broker.running:
                     if not restart:
                         return TaskExit(1, await broker.wait_ended())
@@ -182,10 +184,10 @@ def free_ports(host: str, count: int) -> list[int]:
     """
     with contextlib.ExitStack() as stack:
         family = socket.AF_INET6 if ":" in host else socket.AF_INET
-        held = [stack.enter_context(socket.socket(family)) for _ in range(count)]
-        for sock in held:
+        sockets = [stack.enter_context(socket.socket(family)) for _ in range(count)]
+        for sock in sockets:
             sock.bind((host, 0))
-        return [sock.getsockname()[1] for sock in held]
+        return [sock.getsockname()[1] for sock in sockets]
 
 
 async def stop_run_tasks(run: str, dask_worker: Worker) -> None:
@@ -263,15 +265,21 @@ def write_files(folder: Path, files: Mapping[str, bytes]) -> None:
         (folder / name).write_bytes(content)
 
 
-def _describe_unreachable_broker(place: Mapping[str, Any]) -> str:
+def _describe_unreachable_broker(broker_settings: Mapping[str, Any]) -> str:
     """Return an error message if no broker server is reachable from here, otherwise an empty string."""
-    said = ""
-    for host, port in [(place["host"], place["port"]), *place.get("others", ())]:
+    problem = ""
+    for host, port in [
+        (broker_settings["host"], broker_settings["port"]),
+        *broker_settings.get("others", ()),
+    ]:
         try:
             socket.create_connection((host, port), CONNECT_TIMEOUT).close()
         except OSError as error:
-            why = error.strerror or error
-            said = said or f"it cannot reach the broker at {host}:{port} ({why}); see --listen and --broker"
+            reason = error.strerror or error
+            problem = (
+                problem
+                or f"it cannot reach the broker at {host}:{port} ({reason}); see --listen and --broker"
+            )
         else:
             return ""
-    return said
+    return problem

@@ -133,14 +133,14 @@ def run_copier_pod(image: str) -> KubernetesObject:
         "volumeMounts": [{"name": RUNS, "mountPath": "/runs", "readOnly": True}],
         **resource_limits("1", 64),
     }
-    made = unprivileged_pod_template(
+    template = unprivileged_pod_template(
         "reader", [container], [{"name": RUNS, "persistentVolumeClaim": {"claimName": RUNS}}], "Never"
     )
     return {
         "apiVersion": "v1",
         "kind": "Pod",
-        "metadata": {"generateName": "reader-", **made["metadata"]},
-        "spec": {**made["spec"], "terminationGracePeriodSeconds": 1},
+        "metadata": {"generateName": "reader-", **template["metadata"]},
+        "spec": {**template["spec"], "terminationGracePeriodSeconds": 1},
     }
 
 
@@ -148,10 +148,10 @@ def _agents_job(plan: DeploymentPlan, image: str, shares: int) -> KubernetesObje
     """Return the Kubernetes Indexed Job that runs the agents' pods. Each pod mounts only its own agents'
     configuration, selected by the pod's index.
     """
-    most = max(len(seat.agents) for seat in plan.seats)
+    max_agents = max(len(host.agents) for host in plan.seats)
     # The process cannot touch its file during a step, and must not be killed for that.
     alive_minutes = 0.25 + (plan.workload.step_seconds or 0.0) / 60
-    again = ["sh", "-c", _RESTART_SCRIPT, "sh"] if plan.restart else []
+    restart_wrapper = ["sh", "-c", _RESTART_SCRIPT, "sh"] if plan.restart else []
     command = [
         "python",
         "-P",
@@ -162,7 +162,7 @@ def _agents_job(plan: DeploymentPlan, image: str, shares: int) -> KubernetesObje
         "--stay",
         "--quiet",
     ]
-    parts = {
+    config_mount = {
         "name": "parts",
         "mountPath": f"{SECRETS_PATH}/part.json",
         "subPathExpr": "$(SEAT).json",
@@ -171,7 +171,7 @@ def _agents_job(plan: DeploymentPlan, image: str, shares: int) -> KubernetesObje
     container = {
         "name": "agent",
         **image_settings(image),
-        "command": [*again, *command, "--alive", ALIVE_FILE],
+        "command": [*restart_wrapper, *command, "--alive", ALIVE_FILE],
         "env": [
             {
                 "name": name,
@@ -182,7 +182,7 @@ def _agents_job(plan: DeploymentPlan, image: str, shares: int) -> KubernetesObje
             for name, key in _POD_ANNOTATION_VARIABLES.items()
         ],
         "volumeMounts": [
-            parts,
+            config_mount,
             *secret_file_mounts("public", ["ca.pem", *plan.modules]),
             {"name": "tmp", "mountPath": "/tmp"},
             {"name": "store", "mountPath": STORE_PATH},
@@ -190,9 +190,9 @@ def _agents_job(plan: DeploymentPlan, image: str, shares: int) -> KubernetesObje
         "livenessProbe": command_health_check(
             ["sh", "-c", f'test -n "$(find {ALIVE_FILE} -mmin -{alive_minutes:g})"'], 15
         ),
-        **resource_limits("1" if most > 1 else "500m", plan._limits.agent),
+        **resource_limits("1" if max_agents > 1 else "500m", plan._limits.agent),
     }
-    waiting = {
+    wait_container = {
         "name": "wait",
         **image_settings(image),
         "command": ["python", "-c", _WAIT_FOR_RECORDER_SCRIPT],
@@ -218,7 +218,9 @@ def _agents_job(plan: DeploymentPlan, image: str, shares: int) -> KubernetesObje
             "completions": count,
             "parallelism": count,
             "backoffLimitPerIndex": MAX_RESTARTS if plan.restart else 0,
-            "template": unprivileged_pod_template("agent", [container], volumes, "Never", first=[waiting]),
+            "template": unprivileged_pod_template(
+                "agent", [container], volumes, "Never", first=[wait_container]
+            ),
         },
     }
 
@@ -226,7 +228,7 @@ def _agents_job(plan: DeploymentPlan, image: str, shares: int) -> KubernetesObje
 def _broker_objects(plan: DeploymentPlan, image: str) -> list[KubernetesObject]:
     # The health check connects anonymously and expects to be refused (exit code 5). A refusal shows that the
     # broker is running and its certificate is valid.
-    asked = f"mosquitto_sub -h localhost -p {PORT} --cafile {SECRETS_PATH}/ca.pem -t health -W 3"
+    probe_command = f"mosquitto_sub -h localhost -p {PORT} --cafile {SECRETS_PATH}/ca.pem -t health -W 3"
     container = {
         "name": BROKER,
         **image_settings(image),
@@ -244,7 +246,9 @@ def _broker_objects(plan: DeploymentPlan, image: str) -> list[KubernetesObject]:
             {"name": "data", "mountPath": "/mosquitto/data"},
             {"name": "log", "mountPath": "/mosquitto/log"},
         ],
-        "readinessProbe": command_health_check(["sh", "-c", f"{asked} >/dev/null 2>&1; test $? -eq 5"], 5),
+        "readinessProbe": command_health_check(
+            ["sh", "-c", f"{probe_command} >/dev/null 2>&1; test $? -eq 5"], 5
+        ),
         **resource_limits("1", plan._limits.broker),
     }
     volumes = [
@@ -318,13 +322,13 @@ def _network_policies(plan: DeploymentPlan) -> list[KubernetesObject]:
         "matchLabels": APP_LABELS,
         "matchExpressions": [{"key": COMPONENT_LABEL, "operator": "In", "values": ["agent", RECORDER]}],
     }
-    names = [{"port": 53, "protocol": protocol} for protocol in ("UDP", "TCP")]
+    dns_ports = [{"port": 53, "protocol": protocol} for protocol in ("UDP", "TCP")]
     rules = {
         "nobody": {"podSelector": {"matchLabels": APP_LABELS}, "policyTypes": ["Ingress", "Egress"]},
         "clients": {
             "podSelector": clients,
             "policyTypes": ["Egress"],
-            "egress": [{"to": [broker], "ports": [{"port": PORT}]}, {"ports": names}],
+            "egress": [{"to": [broker], "ports": [{"port": PORT}]}, {"ports": dns_ports}],
         },
         BROKER: {
             "podSelector": broker["podSelector"],
@@ -338,7 +342,7 @@ def _network_policies(plan: DeploymentPlan) -> list[KubernetesObject]:
             **broker,
             "policyTypes": ["Ingress", "Egress"],
             "ingress": [{"from": [broker], "ports": routes}],
-            "egress": [{"to": [broker], "ports": routes}, {"ports": names}],
+            "egress": [{"to": [broker], "ports": routes}, {"ports": dns_ports}],
         }
     return [
         {

@@ -17,7 +17,7 @@ CONTAINER_UID = 10001
 # existing namespace.
 APP_LABELS = {"app.kubernetes.io/name": "vicinal"}
 COMPONENT_LABEL = "app.kubernetes.io/component"
-# Security settings for each container (BOUND) and each pod (UNPRIVILEGED).
+# Security settings for each container and each pod.
 CONTAINER_SECURITY = {
     "allowPrivilegeEscalation": False,
     "readOnlyRootFilesystem": True,
@@ -53,11 +53,11 @@ def unprivileged_pod_template(
         "restartPolicy": restart,
         **POD_SECURITY,
         **(
-            {"initContainers": [{**one, "securityContext": CONTAINER_SECURITY} for one in first]}
+            {"initContainers": [{**container, "securityContext": CONTAINER_SECURITY} for container in first]}
             if first
             else {}
         ),
-        "containers": [{**one, "securityContext": CONTAINER_SECURITY} for one in containers],
+        "containers": [{**container, "securityContext": CONTAINER_SECURITY} for container in containers],
         "volumes": volumes,
     }
     return {"metadata": {"labels": component_labels(component)}, "spec": spec}

@@ -123,7 +123,10 @@ def write_deployment(
     run = directory.new_run_id(str(loaded.spec.name))
     files = generate_all_secrets(loaded, plan, run, wishes.days)
     secrets = _group_files_into_secrets(plan, files)
-    if max(sum(len(files[file]) for file in held.values()) for held in secrets.values()) > MAX_APPLY_BYTES:
+    if (
+        max(sum(len(files[file]) for file in file_names.values()) for file_names in secrets.values())
+        > MAX_APPLY_BYTES
+    ):
         warn("Secrets of this size need `kubectl apply --server-side`, unless you use play.sh")
     namespace = wishes.namespace or plan.name
     documents = _build_yaml_documents(plan, wishes, namespace, secrets)
@@ -140,25 +143,25 @@ def write_deployment(
     return KubernetesDeployment(out, plan, run, namespace)
 
 
-def _validate_options(loaded: LoadedScenario, wishes: DeployOptions, warn: Callable[[str], None]) -> None:
-    validate_for_containers(loaded, wishes.hosts, wishes.days, wishes.images, warn)
+def _validate_options(loaded: LoadedScenario, options: DeployOptions, warn: Callable[[str], None]) -> None:
+    validate_for_containers(loaded, options.hosts, options.days, options.images, warn)
     if loaded.spec.faults is not None:
         raise UserError("[faults]: fault injection is not supported on Kubernetes; remove the section")
-    if wishes.namespace is not None and not _NAMESPACE.fullmatch(wishes.namespace):
+    if options.namespace is not None and not _NAMESPACE.fullmatch(options.namespace):
         expected = "up to 63 lowercase letters, digits and hyphens, with no hyphen at an end"
-        raise UserError(f"--namespace {wishes.namespace}: expected {expected}")
-    if wishes.nats and any(option.lower().startswith(BROKER) for option in wishes.memory):
+        raise UserError(f"--namespace {options.namespace}: expected {expected}")
+    if options.nats and any(option.lower().startswith(BROKER) for option in options.memory):
         raise UserError("--memory broker=SIZE applies to Mosquitto; the servers of --nats have no limit")
 
 
 def _build_yaml_documents(
-    plan: DeploymentPlan, wishes: DeployOptions, namespace: str, secrets: dict[str, dict[str, str]]
+    plan: DeploymentPlan, options: DeployOptions, namespace: str, secrets: dict[str, dict[str, str]]
 ) -> dict[str, list[dict[str, Any]]]:
     """Return the documents of each YAML file of the deployment."""
-    images = agent_and_recorder_images(wishes.images)
+    images = agent_and_recorder_images(options.images)
     config_secrets = sum(name.startswith("parts-") for name in secrets)
-    applied = manifests.build_kubernetes_objects(plan, images, wishes.broker_image, config_secrets)
-    if wishes.namespace is None:
+    applied = manifests.build_kubernetes_objects(plan, images, options.broker_image, config_secrets)
+    if options.namespace is None:
         applied = {"namespace.yaml": [manifests.restricted_namespace(namespace)], **applied}
     documents = {
         KUSTOMIZATION_FILE: [manifests.build_kustomization(plan, namespace, list(applied), secrets)],
@@ -166,7 +169,9 @@ def _build_yaml_documents(
         "reader.yaml": [manifests.run_copier_pod(images[1])],
     }
     if plan.nats:
-        documents[nats_chart.VALUES_FILE] = [nats_chart.helm_chart_values(wishes.broker_image, plan.workload)]
+        documents[nats_chart.VALUES_FILE] = [
+            nats_chart.helm_chart_values(options.broker_image, plan.workload)
+        ]
     return documents
 
 
@@ -175,7 +180,9 @@ def _collect_public_files(
 ) -> ProjectFiles:
     """Return the files that hold no secrets."""
     texts = {
-        name: "---\n".join(dump_yaml(one, comment if k == 0 else "") for k, one in enumerate(objects))
+        name: "---\n".join(
+            dump_yaml(document, comment if k == 0 else "") for k, document in enumerate(objects)
+        )
         for name, objects in documents.items()
     }
     texts["play.sh"] = _PLAY_SCRIPT.read_text("utf-8")
@@ -204,20 +211,20 @@ def _group_files_into_secrets(plan: DeploymentPlan, files: Mapping[str, bytes]) 
         RECORDER: own(["scenario.json", "recorder.json"]),
     }
     share, size = -1, MAX_SECRET_BYTES + 1
-    for k, seat in enumerate(plan.seats):
-        file = f"{seat.service}.json"
+    for k, host in enumerate(plan.seats):
+        file = f"{host.service}.json"
         if size + len(files[file]) > MAX_SECRET_BYTES:
             share, size = share + 1, 0
             secrets[f"parts-{share}"] = {}
         size += len(files[file])
         secrets[f"parts-{share}"][f"{k}.json"] = file
-    for name, held in secrets.items():
-        if (size := sum(len(files[file]) for file in held.values())) > MAX_SECRET_BYTES:
+    for name, file_names in secrets.items():
+        if (size := sum(len(files[file]) for file in file_names.values())) > MAX_SECRET_BYTES:
             expected = "more --hosts" if name.startswith("parts-") else "fewer agents"
             if name == "public":
                 expected = "--images with images that contain the large files"
             raise UserError(
-                f"{', '.join(held.values())} have {size:,} bytes, and the Secret {name} holds "
+                f"{', '.join(file_names.values())} have {size:,} bytes, and the Secret {name} holds "
                 f"{MAX_SECRET_BYTES:,} at most; use {expected}"
             )
     return secrets

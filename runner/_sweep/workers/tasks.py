@@ -93,15 +93,15 @@ class _RunProcess:
         self._files |= files
         self._connection.send(request)
 
-    def receive(self, wanted: Callable[[], bool]) -> Any:
+    def receive(self, should_continue: Callable[[], bool]) -> Any:
         """Wait for the process's next message.
 
         Raises:
             EOFError: if the process ends first.
-            _Unwanted: as soon as ``wanted()`` is false.
+            _Unwanted: as soon as ``should_continue()`` is false.
         """
         while not self._connection.poll(POLL_SECONDS):
-            if not wanted():
+            if not should_continue():
                 raise _Unwanted
             if self._process.poll() is not None and not self._connection.poll():
                 raise EOFError  # a process that the user's code forked keeps the connection open
@@ -163,18 +163,18 @@ def execute_request(
         request: the run.
         files: the user's modules and data files, by relative name.
     """
-    with long_running_task(sweep) as wanted:
+    with long_running_task(sweep) as should_continue:
         process = _idle_processes.take(sweep) or _RunProcess()
         is_reusable = False
         try:
-            process.build = process.build or process.receive(wanted)
+            process.build = process.build or process.receive(should_continue)
             if process.build != build:
                 return UnusableWorker(
                     f"has build {process.build} of vicinal; expected build {build}, the local one: install "
                     "the same source on the workers and restart them"
                 )
             process.send(request, files)
-            row: MetricsRow = process.receive(wanted)
+            row: MetricsRow = process.receive(should_continue)
             is_reusable = True
         except _Unwanted:
             return None
