@@ -95,7 +95,7 @@ def print_result(
         details: print every figure, including the mechanism's constants, instead of a summary and checks in
             plain words. A failed run is always printed so.
     """
-    plain = console.options.ascii_only
+    ascii_only = console.options.ascii_only
     # On a narrower console rich would silently truncate numbers. Let the terminal wrap lines instead.
     console.width = max(console.width, MIN_CONSOLE_WIDTH)
     brief = not details and result.has_passed()
@@ -110,7 +110,7 @@ def print_result(
             table.add_column(min_width=width, no_wrap=True)
         table.add_column(style="dim")
         for row in rows:
-            table.add_row(_verdict_mark(row.holds, plain), row.name, Text(row.value), Text(row.remark))
+            table.add_row(_verdict_mark(row.holds, ascii_only), row.name, Text(row.value), Text(row.remark))
         console.print(f"\n{title}", style="bold", markup=False, highlight=False)
         console.print(table)
     if (verdict := summarise_verdict(result)).is_inconclusive:
@@ -208,11 +208,11 @@ def align_cells(outcome: OutcomeText) -> Iterator[str]:
 
 def create_titled_table(title: str, console: Console) -> Table:
     """Create an empty table in the style shared by all commands."""
-    plain = console.options.ascii_only
+    ascii_only = console.options.ascii_only
     return Table(
         title=title,
         title_justify="left",
-        box=box.ASCII if plain else box.SIMPLE_HEAD,
+        box=box.ASCII if ascii_only else box.SIMPLE_HEAD,
         padding=(0, 1, 0, 0),
         pad_edge=False,
     )
@@ -392,9 +392,9 @@ def _membership_rows(result: Result) -> list[ResultRow]:
     return rows
 
 
-def _verdict_mark(holds: bool | None, plain: bool) -> Text:
+def _verdict_mark(holds: bool | None, ascii_only: bool) -> Text:
     if holds is None:
         return Text()
     if holds:
-        return Text("ok" if plain else "✓", style="green")
-    return Text("NO" if plain else "✗", style="bold red")
+        return Text("ok" if ascii_only else "✓", style="green")
+    return Text("NO" if ascii_only else "✗", style="bold red")

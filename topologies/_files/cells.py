@@ -106,7 +106,7 @@ def _split_at_spaces(line: str) -> list[str]:
     """Split a line at spaces, keeping quoted names together. In a line without quotes, # starts a comment."""
     if '"' not in line:
         return line.partition("#")[0].split()
-    return [quoted.replace('""', '"') or plain for quoted, plain in _WORD.findall(line)]
+    return [quoted.replace('""', '"') or unquoted for quoted, unquoted in _WORD.findall(line)]
 
 
 def _reject_ambiguous_tabs(lines: Sequence[tuple[int, str]]) -> None:

@@ -130,13 +130,13 @@ def find_named_columns(rows: Rows, names: Sequence[str]) -> EdgeListColumns:
     """Find the header row that contains the user's column names, and return their positions. ``names`` gives
     the columns of an edge's two endpoints and, optionally, of its capacity.
     """
-    wanted = [normalise_name(name) for name in names]
-    if len(set(wanted)) < len(wanted):
+    normalised_names = [normalise_name(name) for name in names]
+    if len(set(normalised_names)) < len(normalised_names):
         raise UnreadableFile(f"columns names a column twice: {format_name_list(names)}")
     for k, (_, cells) in enumerate(rows[:_MAX_HEADER_SEARCH_ROWS]):
         headings = [normalise_name(cell) for cell in cells]
-        if all(headings.count(name) == 1 for name in wanted):
-            a, b, *capacity = map(headings.index, wanted)
+        if all(headings.count(name) == 1 for name in normalised_names):
+            a, b, *capacity = map(headings.index, normalised_names)
             return _columns_from_header(k, _merge_headers(rows, k, a, b), a, b, *capacity)
     raise UnreadableFile(
         f"no header has each of {format_name_list(names)} once; "

@@ -65,7 +65,7 @@ def _split_sections(text: str) -> Iterator[tuple[str, list[str], int, Lines]]:
     for k, line in enumerate(text.split("\n"), 1):
         if not line.strip() or line.lstrip().startswith("%"):
             continue
-        words = [quoted or plain for quoted, plain in _WORD.findall(line)]
+        words = [quoted or unquoted for quoted, unquoted in _WORD.findall(line)]
         if line.lstrip().startswith("*"):
             if name:
                 yield name, head, start, rows

@@ -252,8 +252,8 @@ def count_filled(cells: list[str]) -> int:
 
 def _find_row_with_heading(rows: Rows, candidates: list[int], heading: str) -> int | None:
     """Return the index of the first of the candidate rows that has a cell with this heading."""
-    wanted = normalise_name(heading)
-    return next((k for k in candidates if wanted in map(normalise_name, rows[k][1])), None)
+    normalised_heading = normalise_name(heading)
+    return next((k for k in candidates if normalised_heading in map(normalise_name, rows[k][1])), None)
 
 
 def _guess_header_row(rows: Rows, candidates: list[int], first_numeric: int) -> int:

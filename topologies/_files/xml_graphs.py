@@ -114,13 +114,13 @@ def _read_graphml(events: Iterator[tuple[str, Element, list[Element]]]) -> Graph
     return graph
 
 
-def _graphml_attribute(element: Element, keys: dict[tuple[str, str], str], wanted: str) -> str | None:
+def _graphml_attribute(element: Element, keys: dict[tuple[str, str], str], name: str) -> str | None:
     """Return the value of a declared GraphML attribute, matching its name case-insensitively."""
     kind = _local_tag_name(element)
     for data in element:
         if _local_tag_name(data) == "data":
             key = data.get("key", "")
-            if (keys.get((kind, key)) or keys.get(("all", key), "")).casefold() == wanted and data.text:
+            if (keys.get((kind, key)) or keys.get(("all", key), "")).casefold() == name and data.text:
                 return data.text.strip()
     return None
 

@@ -141,8 +141,8 @@ class PlottedRun:
 def _prepend_initial_values(run_record: record.Record) -> record.Record:
     """Return the record with each measurement ``initial.x`` as the value of ``x`` in round -1."""
     is_initial = np.array([name.startswith(INITIAL_PREFIX) for name in run_record.names], bool)
-    plain = [name.removeprefix(INITIAL_PREFIX) for name in run_record.names]
-    names, codes = np.unique(plain, return_inverse=True)
+    unprefixed = [name.removeprefix(INITIAL_PREFIX) for name in run_record.names]
+    names, codes = np.unique(unprefixed, return_inverse=True)
     rounds = np.where(is_initial[run_record.name], -1, run_record.round)
     return replace(run_record, names=tuple(names.tolist()), name=codes[run_record.name], round=rounds)
 
