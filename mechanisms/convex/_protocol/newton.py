@@ -36,9 +36,10 @@ _MAX_STEPS = 80
 # The target for the relative duality gap. It also serves as the tolerance when an infeasible problem is
 # solved for the smallest violation of its limits.
 _FINE_GAP = 1e-9
-# Prices grow without bound if the problem is infeasible, so the search gives up when the scaled prices reach
-# _DIVERGED. If ``task.suspicious`` is set, it gives up earlier, at _SUSPICIOUS.
-_SUSPICIOUS_MULTIPLIER, _DIVERGED_MULTIPLIER = 1e5, 1e15
+# If ``task.suspicious`` is set, the search already gives up when the scaled prices reach this value.
+_SUSPICIOUS_MULTIPLIER = 1e5
+# Prices grow without bound if the problem is infeasible, so every search gives up at this scaled price.
+_DIVERGED_MULTIPLIER = 1e15
 # Each shared limit's barrier term gets a weight: this factor times the number of agents subject to the limit.
 # Without that weight, the agents' private constraints would dominate the shared ones, and the number of
 # iterations would grow with the number of agents.

@@ -34,7 +34,9 @@ if TYPE_CHECKING:
 
 # A tax is the difference of two sums over all agents, so it needs prices that are more accurate than the
 # market's. "newton" gains these two digits in about one more step.
-_NEWTON_TOLERANCE_FACTOR, _FINEST_TOLERANCE = 1e-2, 1e-10
+_NEWTON_TOLERANCE_FACTOR = 1e-2
+# The tolerance is not tightened below this value.
+_FINEST_TOLERANCE = 1e-10
 
 
 def clear_with_vcg(config: AgentConfig, resume: None = None) -> Protocol:

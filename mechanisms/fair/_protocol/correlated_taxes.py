@@ -30,9 +30,10 @@ if TYPE_CHECKING:
 TaxTable = tuple[float, ...]
 # The tolerance for the taxes summing to zero, relative to the largest tax allowed.
 BALANCE_TOLERANCE = 1e-9
-# SOLVED is the accuracy of the linear-programming solver. ENOUGH is the expected loss that suffices to deter
-# a misreport, so the solver aims no higher. Both are fractions of the most that a share can be worth.
-SOLVER_TOLERANCE, SUFFICIENT_MARGIN = 1e-6, 0.1
+# The accuracy of the linear-programming solver, as a fraction of the highest value of a share.
+SOLVER_TOLERANCE = 1e-6
+# The expected loss that suffices to deter a misreport, in the same unit. The solver aims no higher.
+SUFFICIENT_MARGIN = 0.1
 
 
 @functools.lru_cache(maxsize=16)

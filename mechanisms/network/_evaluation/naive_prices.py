@@ -84,8 +84,10 @@ def scale_demands_to_fit(
 
 
 SUPPORTED_STRATEGIES = ("scale", "shift", "exaggerate")
-# The iteration has converged when the relative price change is below STILL. It fails after LIMIT rounds.
-PRICE_TOLERANCE, MAX_ROUNDS = 1e-12, 200_000
+# The iteration has converged when the relative price change is below this.
+PRICE_TOLERANCE = 1e-12
+# The iteration fails if it has not converged after this many rounds.
+MAX_ROUNDS = 200_000
 
 
 def can_model_case(game: Game, strategy: str = "scale") -> bool:

@@ -33,10 +33,12 @@ MAX_ITERATIONS = 200
 # again for those agents alone. This is the maximum number of such refinements. Each adds at least seven
 # digits of accuracy.
 _MAX_LEVELS = 40
-# Limits on the relative error in the optimality (KKT) conditions. The solver accepts an error below ENOUGH,
-# but aims for EXACT, which is about the size of rounding error. The extra accuracy matters when utilities are
-# nearly flat, because even a price as small as ENOUGH can then determine the allocation.
-ACCEPTABLE_RESIDUAL, TARGET_RESIDUAL = 1e-7, 1e-13
+# The largest relative error in the optimality (KKT) conditions that the solver accepts.
+ACCEPTABLE_RESIDUAL = 1e-7
+# The error that the solver aims for, about the size of rounding error. The extra accuracy matters when
+# utilities are nearly flat, because even a price as small as ``ACCEPTABLE_RESIDUAL`` can then determine the
+# allocation.
+TARGET_RESIDUAL = 1e-13
 # An agent counts as nearly saturated if its marginal utility is below this fraction of the largest marginal
 # utility at the solver's starting point.
 SATURATION_FRACTION = 1e-3

@@ -44,9 +44,10 @@ if TYPE_CHECKING:
 
 # The largest relative difference at which the optima found by cvxpy and by vicinal's solver count as equal.
 OPTIMA_TOLERANCE = 1e-6
-# The search for profitable deviations covers at most SEARCHED agents (about 1 ms each), and tries TRIES
-# random messages for each of them.
-MAX_SEARCHED_AGENTS, RANDOM_MESSAGE_TRIES = 400, 40
+# The search for profitable deviations covers at most this many agents (about 1 ms each).
+MAX_SEARCHED_AGENTS = 400
+# The number of random messages that the search tries for each agent.
+RANDOM_MESSAGE_TRIES = 40
 
 
 def check_network_run(evidence: RecordedRun) -> list[Check]:

@@ -38,9 +38,10 @@ SEARCH_GRID: tuple[float, ...] = (
     *(1.0 + np.logspace(-6.0, -1.0, 6)).tolist(),
     *(1.0 - np.logspace(-6.0, -1.0, 6)).tolist(),
 )
-# The search for an agent's best demand makes ZOOMS passes. Each pass after the first tries ZOOM points around
-# the best demand so far. The last grid is 16^7 = 2.7e8 times finer than the first.
-ZOOM_POINTS, ZOOM_COUNT = 33, 8
+# Each pass of the search after the first tries this many points around the best demand so far.
+ZOOM_POINTS = 33
+# The number of passes. The last grid is 16^7 = 2.7e8 times finer than the first.
+ZOOM_COUNT = 8
 # The largest demand searched, as a multiple of the current demand or the largest feasible amount.
 MAX_DEMAND_MULTIPLE = 1e4
 _GRID, _ZOOM_STEPS = np.array(SEARCH_GRID), np.linspace(0.0, 1.0, ZOOM_POINTS)

@@ -15,9 +15,11 @@ if TYPE_CHECKING:
 
     from vicinal.node.protocol.agent_config import AgentId
 
-# The solver stops when its relative error reaches ACCURACY. Its equations become singular near the optimum,
-# so once the error is below ROUGH, the solver undoes any step that fails to reduce the error.
-TARGET_ERROR, ROUGH_ERROR = 1e-9, 1e-5
+# The solver stops when its relative error reaches this value.
+TARGET_ERROR = 1e-9
+# The equations become singular near the optimum, so once the error is below this value, the solver undoes any
+# step that fails to reduce the error.
+ROUGH_ERROR = 1e-5
 # Each step goes at most this fraction of the way to the point where a price or slack variable would be 0.
 STEP_TO_BOUNDARY = 0.995
 
