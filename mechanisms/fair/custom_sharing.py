@@ -57,15 +57,15 @@ _CHECK_DESCRIPTIONS = {
 @dataclass(frozen=True)
 class _SharingTable:
     """Each agent's share and tax for every combination of reported types. ``scale`` is the most that any
-    share is worth. ``lie`` describes the most profitable misreport, and ``gain`` is the relative gain from
-    that misreport.
+    share is worth. ``misreport`` describes the most profitable misreport, and ``gain`` is the relative gain
+    from it.
     """
 
     shares: Vector
     taxes: Vector
     scale: float
     gain: float
-    lie: str
+    misreport: str
 
 
 class _TypeMisreports(MisreportDeviations):
@@ -75,21 +75,21 @@ class _TypeMisreports(MisreportDeviations):
 
     @staticmethod
     def _compute_payoff(game: Game, agent: str, strategy: Strategy, round_: int) -> float:
-        own, agents = cast("FairSharing", instantiate_mechanism(game.rules)), sorted(game.private)
-        if own.incentives == "dominant":
+        mechanism, agents = cast("FairSharing", instantiate_mechanism(game.rules)), sorted(game.private)
+        if mechanism.incentives == "dominant":
             return MisreportDeviations._compute_payoff(game, agent, strategy, round_)
-        true, table = game.private[agent]["value"], own._tabulate_shares_and_taxes(agents)
-        said = (
+        true, table = game.private[agent]["value"], mechanism._tabulate_shares_and_taxes(agents)
+        reported = (
             true
             if type(strategy) is Strategy
-            else own._nearest_type(agent, own.misreport(true, strategy.size))
+            else mechanism._nearest_type(agent, mechanism.misreport(true, strategy.size))
         )
         payoffs, weights = [], []
-        for types in itertools.product(*([said] if i == agent else own.types[i] for i in agents)):
+        for types in itertools.product(*([reported] if i == agent else mechanism.types[i] for i in agents)):
             reports = dict(zip(agents, types, strict=True))
-            at = (agents.index(agent), *(own.types[i].index(x) for i, x in reports.items()))
-            payoffs.append(own.value(table.shares[at], true) - table.taxes[at])
-            weights.append(own.belief(agent, {**reports, agent: true}))
+            index = (agents.index(agent), *(mechanism.types[i].index(x) for i, x in reports.items()))
+            payoffs.append(mechanism.value(table.shares[index], true) - table.taxes[index])
+            weights.append(mechanism.belief(agent, {**reports, agent: true}))
         return float(np.average(payoffs, weights=weights))
 
 
@@ -170,37 +170,40 @@ class FairSharing(SealedMechanism[float]):
         for i, prior in (self.priors or {}).items():
             valid = len(prior) == len(self.types[i]) and min(prior) > 0.0 and math.isclose(sum(prior), 1.0)
             self._require("priors", valid, f"a probability > 0 for each type of agent {i}, summing to 1")
-        least = math.fsum(map(self._minimum, values))
+        minimum_total = math.fsum(map(self._minimum, values))
         bounded = (
             self.cost > 0.0
             if self.capacity is None
-            else self.capacity > 0.0 and (self.capacity >= least or math.isclose(self.capacity, least))
+            else self.capacity > 0.0
+            and (self.capacity >= minimum_total or math.isclose(self.capacity, minimum_total))
         )
         self._require(
-            "capacity", bounded, f"a number > 0 that covers the minimums ({least:g}), or only a cost"
+            "capacity", bounded, f"a number > 0 that covers the minimums ({minimum_total:g}), or only a cost"
         )
         if (count := math.prod(map(len, self.types.values()))) > _MAX_PROFILES:
             raise invalid("mechanism.types", f"got {count} type profiles", f"at most {_MAX_PROFILES}")
         try:
             table = self._tabulate_shares_and_taxes(tuple(values))
         except Exception as error:  # the user's code may raise anything
-            got = f"{type(error).__name__}: {error}"
-            raise invalid("mechanism.name", got, "finite, concave valuations and positive beliefs") from error
+            description = f"{type(error).__name__}: {error}"
+            raise invalid(
+                "mechanism.name", description, "finite, concave valuations and positive beliefs"
+            ) from error
         self._require(
-            "eps", table.gain <= _TOLERANCE, f"a smaller number: no taxes are truthful ({table.lie})"
+            "eps", table.gain <= _TOLERANCE, f"a smaller number: no taxes are truthful ({table.misreport})"
         )
 
     def _marginal(self, theta: float, x: float) -> float:
         return max(1.0 - 2.0 * self.eps * self.value(x, theta), 0.0) * self.slope(x, theta)
 
-    def _check_concavity_and_slope(self, agent: str, theta: float, most: float) -> None:
+    def _check_concavity_and_slope(self, agent: str, theta: float, max_share: float) -> None:
         """Check at sample points that the user's ``value`` is concave and that ``slope`` is its derivative.
 
         Raise ValueError unless, on each sampled interval, the secant's slope lies between the slopes at the
         two ends.
         """
         for a, b in itertools.pairwise(
-            np.linspace(max(self._minimum(agent), MIN_EVALUATED_SHARE), most, 65).tolist()
+            np.linspace(max(self._minimum(agent), MIN_EVALUATED_SHARE), max_share, 65).tolist()
         ):
             first, last = self.value(a, theta), self.value(b, theta)
             low, high = ((b - a) * self.slope(x, theta) for x in (b, a))
@@ -216,45 +219,47 @@ class FairSharing(SealedMechanism[float]):
     def _tabulate_shares_and_taxes(self, agents: Sequence[str]) -> _SharingTable:
         sets = [self.types[i] for i in agents]
         shape, pairs = tuple(map(len, sets)), [(i, theta) for i in agents for theta in self.types[i]]
-        dearest = max(
+        max_price = max(
             0.0, *(self._marginal(theta, max(self._minimum(i), MIN_EVALUATED_SHARE)) for i, theta in pairs)
         )
         capacity = self.capacity or math.inf
-        most = max(
+        max_share = max(
             share_upper_bound(functools.partial(self._marginal, theta), self._minimum(i), self.cost, capacity)
             for i, theta in pairs
         )
         demand = {}
         for i, theta in pairs:
             low, marginal = self._minimum(i), functools.partial(self._marginal, theta)
-            self._check_concavity_and_slope(i, theta, max(low, most))
+            self._check_concavity_and_slope(i, theta, max(low, max_share))
             demand[i, theta] = functools.cache(
-                functools.partial(find_demand, marginal, low=low, high=max(low, most))
+                functools.partial(find_demand, marginal, low=low, high=max(low, max_share))
             )
         profiles = [dict(zip(agents, types, strict=True)) for types in itertools.product(*sets)]
         shares = np.array(
             [
-                market_clearing_demands([demand[x] for x in p.items()], dearest, self.cost, capacity)
+                market_clearing_demands([demand[x] for x in p.items()], max_price, self.cost, capacity)
                 for p in profiles
             ]
         ).T
-        worth = [
-            np.reshape([self.value(x, theta) for theta in types for x in own], (-1, *shape))
-            for types, own in zip(sets, shares.tolist(), strict=True)
+        values = [
+            np.reshape([self.value(x, theta) for theta in types for x in agent_entries], (-1, *shape))
+            for types, agent_entries in zip(sets, shares.tolist(), strict=True)
         ]
-        scale, beliefs = max(float(np.abs(own).max()) for own in worth), []
+        scale, beliefs = max(float(np.abs(agent_entries).max()) for agent_entries in values), []
         for i in agents if self.incentives == "bayesian" else ():
             beliefs.append(np.array([self.belief(i, p) for p in profiles], float).reshape(shape))
             if not (np.isfinite(beliefs[-1]) & (beliefs[-1] > 0.0)).all():
                 raise ValueError(f"agent {i}: belief() returned a weight that is not finite and positive")
         if beliefs:
-            swaps = find_identical_agents(sets, worth, beliefs)
-            taxes = symmetrise_taxes(solve_bayesian_taxes(worth, beliefs, scale), swaps)
+            swaps = find_identical_agents(sets, values, beliefs)
+            taxes = symmetrise_taxes(solve_bayesian_taxes(values, beliefs, scale), swaps)
         else:
-            taxes = solve_dominant_taxes(worth)  # unique, and therefore symmetric
-        gain, k, true, said = find_best_misreport(worth, taxes, beliefs)
-        lie = f"agent {agents[k]} of type {sets[k][true]:g} would report {sets[k][said]:g}"
-        return _SharingTable(shares.reshape(taxes.shape), taxes, scale, relative_error(gain, scale), lie)
+            taxes = solve_dominant_taxes(values)  # unique, and therefore symmetric
+        gain, k, true, reported = find_best_misreport(values, taxes, beliefs)
+        misreport = f"agent {agents[k]} of type {sets[k][true]:g} would report {sets[k][reported]:g}"
+        return _SharingTable(
+            shares.reshape(taxes.shape), taxes, scale, relative_error(gain, scale), misreport
+        )
 
     def protocol(self, agent: str, private: float, routes: Routes) -> Generator[Say, Heard, Allocation]:
         """Run one agent. It reports whichever of its possible types is nearest to ``private``, then looks up
@@ -264,15 +269,15 @@ class FairSharing(SealedMechanism[float]):
         table = self._tabulate_shares_and_taxes(agents)
         if table.gain > _TOLERANCE:
             raise ComponentTooSmall(
-                f"{len(agents)} left in its component: no taxes are truthful ({table.lie})"
+                f"{len(agents)} left in its component: no taxes are truthful ({table.misreport})"
             )
         theta = self._nearest_type(agent, private)
         reports = yield from self._exchange("types", theta, routes, shapes.REAL)
         for i, report in reports.items():
             if report not in self.types[i]:
                 raise AgentError(f"agent {i} reported {report}; expected one of {self.types[i]}")
-        at: Any = (slice(None), *(self.types[i].index(reports[i]) for i in agents))
-        shares, taxes = table.shares[at], table.taxes[at]
+        index: Any = (slice(None), *(self.types[i].index(reports[i]) for i in agents))
+        shares, taxes = table.shares[index], table.taxes[index]
         scaled = np.concatenate([shares / (shares.max() or 1.0), taxes / (table.scale or 1.0)])
         digest = json.dumps([round(x * 1e6) for x in scaled.tolist()])
         require_matching_digests(
@@ -285,27 +290,32 @@ class FairSharing(SealedMechanism[float]):
 
     def judge(self, run: FinishedRun) -> dict[str, object]:
         """Return the welfare and the violation of each guarantee."""
-        own = cast("FairSharing", instantiate_mechanism(run.game.rules))
-        tables = [own._tabulate_shares_and_taxes(sorted(part.agents)) for part in run.finished_components]
+        mechanism = cast("FairSharing", instantiate_mechanism(run.game.rules))
+        tables = [
+            mechanism._tabulate_shares_and_taxes(sorted(component.agents))
+            for component in run.finished_components
+        ]
         scales = [table.scale for table in tables]
         shares = {i: result["allocation"][0] for i, result in run.results.items()}
         taxes = {i: result["payment"] for i, result in run.results.items()}
-        values = {i: own.value(x, run.game.private[i]["value"]) for i, x in shares.items()}
+        values = {i: mechanism.value(x, run.game.private[i]["value"]) for i, x in shares.items()}
         total = math.fsum(shares.values())
         excess = max(
-            0.0, total - (own.capacity or math.inf), *(own._minimum(i) - x for i, x in shares.items())
+            0.0,
+            total - (mechanism.capacity or math.inf),
+            *(mechanism._minimum(i) - x for i, x in shares.items()),
         )
         violations = {
             DEVIATION: max((table.gain for table in tables), default=math.inf),
-            FEASIBILITY: relative_error(excess, own.capacity or total),
+            FEASIBILITY: relative_error(excess, mechanism.capacity or total),
         }
-        if own.incentives == "bayesian":
+        if mechanism.incentives == "bayesian":
             violations[TAXES] = relative_error(math.fsum(taxes.values()), *scales)
         else:
             violations[RATIONALITY] = relative_error(
                 max(0.0, *(taxes[i] - values[i] for i in taxes)), *scales
             )
-        return {"welfare": math.fsum(values.values()) - own.cost * total**2, "violations": violations}
+        return {"welfare": math.fsum(values.values()) - mechanism.cost * total**2, "violations": violations}
 
     def checks(self, found: Result) -> Iterator[Check]:
         """Check incentives, feasibility, and either budget balance or individual rationality."""

@@ -53,21 +53,25 @@ def neighbouring_loads(buses: Mapping[str, int], lines: Iterable[tuple[int, int]
     Raises:
         ValueError: if not all loads are connected.
     """
-    at: dict[int, list[str]] = {}
+    loads_by_bus: dict[int, list[str]] = {}
     for load in sorted(buses):
-        at.setdefault(buses[load], []).append(load)
+        loads_by_bus.setdefault(buses[load], []).append(load)
     grid: nx.Graph = nx.Graph(lines)
-    grid.add_nodes_from(at)
-    near = nx.node_connected_component(grid, next(iter(at)))
-    if apart := sorted(load for bus, loads in at.items() if bus not in near for load in loads):
-        raise ValueError(f"{apart[0]} is not connected with {min(buses)}; expected one grid for all loads")
-    nearest = {bus: path[0] for bus, path in nx.multi_source_dijkstra_path(grid, set(at)).items()}
-    found = {pair for loads in at.values() for pair in itertools.pairwise(loads)}
+    grid.add_nodes_from(loads_by_bus)
+    connected = nx.node_connected_component(grid, next(iter(loads_by_bus)))
+    if disconnected := sorted(
+        load for bus, loads in loads_by_bus.items() if bus not in connected for load in loads
+    ):
+        raise ValueError(
+            f"{disconnected[0]} is not connected with {min(buses)}; expected one grid for all loads"
+        )
+    nearest = {bus: path[0] for bus, path in nx.multi_source_dijkstra_path(grid, set(loads_by_bus)).items()}
+    pairs = {pair for loads in loads_by_bus.values() for pair in itertools.pairwise(loads)}
     for a, b in grid.edges:
-        if a in near and nearest[a] != nearest[b]:
-            first, second = sorted((at[nearest[a]][0], at[nearest[b]][0]))
-            found.add((first, second))
-    return sorted(found)
+        if a in connected and nearest[a] != nearest[b]:
+            first, second = sorted((loads_by_bus[nearest[a]][0], loads_by_bus[nearest[b]][0]))
+            pairs.add((first, second))
+    return sorted(pairs)
 
 
 def split_into_two_clusters(values: Iterable[float]) -> tuple[float, float, float]:
@@ -79,8 +83,8 @@ def split_into_two_clusters(values: Iterable[float]) -> tuple[float, float, floa
 
     def squared_error(k: int) -> float:
         return math.fsum(
-            math.fsum((x - math.fsum(part) / len(part)) ** 2 for x in part)
-            for part in (ordered[:k], ordered[k:])
+            math.fsum((x - math.fsum(cluster) / len(cluster)) ** 2 for x in cluster)
+            for cluster in (ordered[:k], ordered[k:])
         )
 
     split = min(range(1, len(ordered)), key=squared_error)
@@ -94,15 +98,15 @@ def choose_supply_cost(setting: SharingProblem, counts: tuple[int, ...], part: f
     With this coefficient, the optimal supply is the fraction ``part`` of what the loads would consume at
     price 0.
     """
-    wanted = math.fsum(2.0 * n * theta for n, theta in zip(counts, setting.types, strict=True))
-    low, high = 0.0, setting.types[-1] / (2.0 * part * wanted)
+    total_demand = math.fsum(2.0 * n * theta for n, theta in zip(counts, setting.types, strict=True))
+    low, high = 0.0, setting.types[-1] / (2.0 * part * total_demand)
     for _ in range(60):
         middle = 0.5 * (low + high)
         shares = fair_shares_by_type(
             SharingProblem("grid", setting.types, 0.0, middle, setting.minimum), counts
         )
         taken = math.fsum(n * x for n, x in zip(counts, shares, strict=True))
-        low, high = (middle, high) if taken > part * wanted else (low, middle)
+        low, high = (middle, high) if taken > part * total_demand else (low, middle)
     return low
 
 
@@ -116,13 +120,15 @@ def build_scenario_toml(feeder: SimBenchFeeder, part: float, eps: float) -> str:
     low, high, least_high = split_into_two_clusters(feeder.demand.values())
     types = (round(0.5 * low, 4), round(0.5 * high, 4))
     if not 0.0 < types[0] < types[1] or min(feeder.demand.values()) < 0.0:
-        got = f"loads take {min(feeder.demand.values()):g} to {max(feeder.demand.values()):g} kW"
-        raise ValueError(f"{got} on {feeder.time}; expected two positive levels of demand: try another --at")
+        description = f"loads take {min(feeder.demand.values()):g} to {max(feeder.demand.values()):g} kW"
+        raise ValueError(
+            f"{description} on {feeder.time}; expected two positive levels of demand: try another --at"
+        )
     kinds = {load: int(kw >= least_high) for load, kw in feeder.demand.items()}
     counts = (len(kinds) - sum(kinds.values()), sum(kinds.values()))
     minimum = round(min(feeder.demand.values()), 4)
     cost = choose_supply_cost(SharingProblem("grid", types, minimum=minimum), counts, part)
-    likely = min(max(round(feeder.often(least_high), 3), 0.001), 0.999)
+    high_probability = min(max(round(feeder.often(least_high), 3), 0.001), 0.999)
     edges = neighbouring_loads(feeder.buses, feeder.lines)
     rows = "\n".join(f'    ["{a}", "{b}"],' for a, b in edges)
     values = "\n".join(f"{load} = {types[kind]}" for load, kind in sorted(kinds.items()))
@@ -148,7 +154,7 @@ eps = {eps / types[1] ** 2:.4g}
 kind = "types"
 valuation = "grid"
 types = [{types[0]}, {types[1]}]   # kW: half of what is wanted if power is free
-prior = [{1.0 - likely:.3f}, {likely:.3f}]  # at this time of the day, over the year
+prior = [{1.0 - high_probability:.3f}, {high_probability:.3f}]  # at this time of the day, over the year
 cost = {cost:.5g}
 minimum = {minimum}
 
@@ -198,26 +204,28 @@ def read_simbench_grid(code: str, time: str | None) -> SimBenchFeeder:
     profiles = net.profiles["load"]
     names = _load_names_to_agent_ids(list(net.load.name))
     kilowatts = {
-        name: profiles[f"{profile}_pload"].to_numpy() * mega * 1000.0
-        for name, profile, mega in zip(names, net.load.profile, net.load.p_mw, strict=True)
+        name: profiles[f"{profile}_pload"].to_numpy() * megawatts * 1000.0
+        for name, profile, megawatts in zip(names, net.load.profile, net.load.p_mw, strict=True)
     }
     times = [*profiles.time]
     if time is None:
         time = times[int(sum(kilowatts.values()).argmax())]
     if time not in times:
         raise SystemExit(f"--at {time}: no such quarter of an hour; expected one like {times[0]}")
-    at = times.index(time)
-    clock = [k for k, one in enumerate(times) if one.partition(" ")[2] == time.partition(" ")[2]]
+    index = times.index(time)
+    clock = [k for k, timestamp in enumerate(times) if timestamp.partition(" ")[2] == time.partition(" ")[2]]
 
     def often(kw: float) -> float:
-        return float(sum((own[clock] >= kw).mean() for own in kilowatts.values()) / len(kilowatts))
+        return float(
+            sum((load_profile[clock] >= kw).mean() for load_profile in kilowatts.values()) / len(kilowatts)
+        )
 
     return SimBenchFeeder(
         code,
         time,
         dict(zip(names, net.load.bus.tolist(), strict=True)),
         _connected_bus_pairs(net),
-        {name: float(own[at]) for name, own in kilowatts.items()},
+        {name: float(load_profile[index]) for name, load_profile in kilowatts.items()},
         often,
     )
 
@@ -233,16 +241,16 @@ def main() -> None:
     parser.add_argument(
         "--eps", type=float, default=0.5, help="fairness, in units of 1 / highest valuation (default 0.5)"
     )
-    given = parser.parse_args()
-    if not 0.0 < given.part <= 1.0:
-        parser.error(f"--part {given.part:g}: expected a number in (0, 1]")
-    if not 0.0 <= given.eps < math.inf:
-        parser.error(f"--eps {given.eps:g}: expected a finite number >= 0")
-    feeder = read_simbench_grid(given.grid, given.at)
+    arguments = parser.parse_args()
+    if not 0.0 < arguments.part <= 1.0:
+        parser.error(f"--part {arguments.part:g}: expected a number in (0, 1]")
+    if not 0.0 <= arguments.eps < math.inf:
+        parser.error(f"--eps {arguments.eps:g}: expected a finite number >= 0")
+    feeder = read_simbench_grid(arguments.grid, arguments.at)
     try:
-        sys.stdout.write(build_scenario_toml(feeder, given.part, given.eps))
+        sys.stdout.write(build_scenario_toml(feeder, arguments.part, arguments.eps))
     except ValueError as error:
-        parser.error(f"{given.grid}: {error}")
+        parser.error(f"{arguments.grid}: {error}")
 
 
 if __name__ == "__main__":

@@ -74,7 +74,7 @@ class FairSharingMechanism(Mechanism):
     def quantities(self, found: Result) -> Iterator[Quantity]:
         """Yield the quantities to plot: how many reported types each agent knows, and its share and tax."""
         yield _known_types_quantity(
-            {i: [float(part.size)] for part in found.components for i in part.reported}
+            {i: [float(component.size)] for component in found.components for i in component.reported}
         )
         yield Quantity(
             "allocation",
@@ -155,8 +155,8 @@ class BayesianFairSharing(FairSharingMechanism):
         valuation.
         """
         environment, taxes = spec.environment, spec.mechanism.taxes
-        able = environment.weather is None and (len(environment.types) == 2 or taxes == "unique")
-        if taxes != "balanced" and not able:
+        is_supported = environment.weather is None and (len(environment.types) == 2 or taxes == "unique")
+        if taxes != "balanced" and not is_supported:
             expected = (
                 '"balanced". The other taxes need independent types (no environment.weather), and all '
                 'except "unique" need exactly two types'
@@ -172,12 +172,12 @@ class BayesianFairSharing(FairSharingMechanism):
         """
         numbers = unique_taxes.table_size(len(spec.environment.types), len(graph))
         if spec.mechanism.taxes == "unique" and numbers > unique_taxes.MAX_TABLE_ENTRIES:
-            got = f'got "unique" for {len(graph)} agents of {len(spec.environment.types)} types'
+            description = f'got "unique" for {len(graph)} agents of {len(spec.environment.types)} types'
             expected = (
                 f"fewer agents: the table would have {numbers:,} taxes, "
                 f"and the limit is {unique_taxes.MAX_TABLE_ENTRIES:,}"
             )
-            raise Invalid(Problem("mechanism.taxes", got, expected))
+            raise Invalid(Problem("mechanism.taxes", description, expected))
 
     precheck_game = lazy_method("vicinal.mechanisms.fair._evaluation.precheck:require_bayesian_taxes")
 
@@ -213,8 +213,8 @@ class PeakLoadPricing(FairSharingMechanism):
         """
         if spec.environment.valuation != "grid":
             expected = f'"grid", because mechanism.name = "{self.name}"'
-            got = f'got "{spec.environment.valuation}"'
-            raise Invalid(Problem("environment.valuation", got, expected))
+            description = f'got "{spec.environment.valuation}"'
+            raise Invalid(Problem("environment.valuation", description, expected))
 
     def quantities(self, found: Result) -> Iterator[Quantity]:
         """Yield only shares and taxes for plotting, because agents report no types in this mechanism."""

@@ -71,7 +71,7 @@ class UnicastMechanism(Mechanism):
         from vicinal.mechanisms.network._evaluation.precheck import find_precheck_problem
 
         problem = find_precheck_problem(game)
-        good = (
+        summary = (
             f"none of the {len(game.private)} agents was found to gain by deviating or to lose "
             "by participating"
         )
@@ -83,7 +83,7 @@ class UnicastMechanism(Mechanism):
                 "and the allocation is not optimal"
             )
         return Precheck(
-            facts={"": good},
+            facts={"": summary},
             refuse=None if problem is None else str(problem),
             remark=remark,
         )
@@ -108,9 +108,9 @@ class UnicastMechanism(Mechanism):
 
         return {"play_rounds": count_price_rounds(found, int(found["diameter"])), **found}
 
-    def _count_closing_rounds(self, found: Mapping[str, Any]) -> int:
+    def _count_closing_rounds(self, numbers: Mapping[str, Any]) -> int:
         """Return the rounds of the settlement, which is one exchange of quotes."""
-        return int(found["depth"])
+        return int(numbers["depth"])
 
     def trim_record_to_outcome(self, record: Record, found: Mapping[str, Any]) -> Record:
         """Return the run's record, cut off after the iteration that produced the final allocation."""
@@ -142,7 +142,7 @@ class UnicastMechanism(Mechanism):
         taxes = {i: [tax] for i, tax in found.taxes.items()}
         yield Quantity("tax", "taxes", "Taxes", "money; negative: received", taxes, money=True)
         yield Quantity("residual", "residuals", "Residuals", "fraction of capacity", log=True)
-        used = {name: [part] for name, part in found.used.items()}
+        used = {name: [fraction] for name, fraction in found.used.items()}
         yield Quantity(
             "load",
             "loads",
@@ -160,7 +160,7 @@ class UnicastMechanism(Mechanism):
             "fraction of welfare",
             distance="proved gap,\nfraction of welfare",
             log=True,
-            read=lambda record, game, part: plot_series.relative_gap_series(record, scale),
+            read=lambda record, game, fraction: plot_series.relative_gap_series(record, scale),
         )
 
     def target(self, game: Game) -> Quantity:

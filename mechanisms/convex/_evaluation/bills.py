@@ -120,19 +120,21 @@ def _find_missing_energy(private: ClearingInput, result: ClearingResultData) -> 
     needs = [device["energy"] for device in list_devices(private["device"]) if "min_power" in device]
     pairs = zip(needs, result.get("energies", ()), strict=False)
     return math.fsum(
-        need - got for need, got in pairs if not math.isclose(need, got, rel_tol=_NEGLIGIBLE_SHORTFALL)
+        need - received
+        for need, received in pairs
+        if not math.isclose(need, received, rel_tol=_NEGLIGIBLE_SHORTFALL)
     )
 
 
 def _tabulate_devices(agent: str, private: ClearingInput, z: Array) -> Iterator[tuple[str, Array]]:
     """Yield the columns of an agent's devices: their uses in a household, and each period's final state."""
     household, batteries = private["device"]["device"] == "household", iter(locate_batteries(private))
-    parts = split_variables(private, z)
-    for (name, kind), (part, own) in zip(name_devices(private).items(), parts, strict=True):
+    programs = split_variables(private, z)
+    for (name, kind), (program, variables) in zip(name_devices(private).items(), programs, strict=True):
         label = f"{agent}.{name}" if household else agent
         if household:
-            yield f"use.{label}", part.use(own)
+            yield f"use.{label}", program.use(variables)
         if kind == "battery":
             yield f"stored.{label}", next(batteries).stored_energy(z)
         elif kind == "heat-pump":
-            yield f"temperature.{label}", own[private["periods"] :]
+            yield f"temperature.{label}", variables[private["periods"] :]

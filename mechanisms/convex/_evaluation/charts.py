@@ -24,15 +24,15 @@ _MAX_BOUND_TO_PEAK = (
 )
 
 
-def list_charts(game: Game, found: Result) -> list[PeriodChart]:
+def list_charts(game: Game, result: Result) -> list[PeriodChart]:
     """Return overview charts of the most important shared constraints, then separate charts for every
     constraint.
 
     The overview shows overloaded limits first, then those with the highest prices.
     """
     rules = typed_rules(game.rules)
-    prices, conflict = found.numbers.get("limit_prices", {}), found.numbers.get("conflict", {})
-    uses = _assign_colours({name: _chart_power_use(game, found, name) for name in sorted(rules["limits"])})
+    prices, conflict = result.numbers.get("limit_prices", {}), result.numbers.get("conflict", {})
+    uses = _assign_colours({name: _chart_power_use(game, result, name) for name in sorted(rules["limits"])})
     names = sorted(
         uses, key=lambda name: (name not in conflict, -largest_entry(np.abs(prices.get(name, 0.0))))
     )
@@ -45,7 +45,7 @@ def list_charts(game: Game, found: Result) -> list[PeriodChart]:
         return [*charts, *uses.values()]
     tariff = broadcast_to_vector(next(iter(typed_inputs(game.private).values()))["tariff"], rules["periods"])
 
-    unit = get_units(found).price or "money per energy"
+    unit = get_units(result).price or "money per energy"
 
     def chart_prices(title: str, limits: list[str], subject: str = "") -> PeriodChart:
         lines = {name: prices[name] for name in limits} | (
@@ -61,19 +61,19 @@ def _assign_colours(charts: dict[str, PeriodChart]) -> dict[str, PeriodChart]:
     """Colour the layers of stacked charts so that a label has the same colour in every chart, unless
     another layer of the same chart already has that colour.
     """
-    known: dict[str, int] = {}
+    colour_by_label: dict[str, int] = {}
     coloured = dict(charts)
     for name, chart in sorted(charts.items(), key=lambda item: -len(item[1].stacked)):
         colours: dict[str, int] = {}
-        for label in sorted(chart.stacked, key=lambda label: label not in known):
+        for label in sorted(chart.stacked, key=lambda label: label not in colour_by_label):
             free = [k for k in range(_MAX_SERIES + 1) if k not in colours.values()]
-            colours[label] = known[label] if known.get(label) in free else free[0]
-            known.setdefault(label, colours[label])
+            colours[label] = colour_by_label[label] if colour_by_label.get(label) in free else free[0]
+            colour_by_label.setdefault(label, colours[label])
         coloured[name] = replace(chart, colours=colours)
     return coloured
 
 
-def _label_layers(game: Game, found: Result, members: list[str]) -> dict[str, str]:
+def _label_layers(game: Game, result: Result, members: list[str]) -> dict[str, str]:
     """Return the label of each agent's layer in a stacked chart. If there are too many agents for a layer
     each, group them by kind of device. If all devices are of one kind, give the largest users a layer each
     and merge the rest.
@@ -83,32 +83,32 @@ def _label_layers(game: Game, found: Result, members: list[str]) -> dict[str, st
     kinds = {i: typed_inputs(game.private)[i]["device"]["device"] for i in members}
     if len(set(kinds.values())) > 1 or "household" in kinds.values():
         return kinds
-    ranked = sorted(members, key=lambda i: -sum(map(abs, found.allocation[i])))
+    ranked = sorted(members, key=lambda i: -sum(map(abs, result.allocation[i])))
     rest = ranked[_MAX_SERIES - 1 :]
     return {i: i for i in ranked[: _MAX_SERIES - 1]} | dict.fromkeys(rest, f"{len(rest)} others")
 
 
-def _chart_power_use(game: Game, found: Result, limit: str) -> PeriodChart:
+def _chart_power_use(game: Game, result: Result, limit: str) -> PeriodChart:
     """Return a stacked chart of the agents' power use under one shared limit, with lines for the total and
     for the limit's bounds.
     """
     rules, private = typed_rules(game.rules), typed_inputs(game.private)
-    members = [i for i in found.allocation if limit in private[i]["coefficients"]]
+    members = [i for i in result.allocation if limit in private[i]["coefficients"]]
     layers: dict[str, Array] = {}
-    for agent, label in _label_layers(game, found, members).items():
-        parts = [(label, np.array(found.allocation[agent]))]
-        if len(members) > _MAX_SERIES and label == "household" and "by_period" in found.numbers:
+    for agent, label in _label_layers(game, result, members).items():
+        uses = [(label, np.array(result.allocation[agent]))]
+        if len(members) > _MAX_SERIES and label == "household" and "by_period" in result.numbers:
             names = name_devices(private[agent])
-            parts = [
-                (kind, np.array([row[f"use.{agent}.{name}"] for row in found.by_period]))
+            uses = [
+                (kind, np.array([row[f"use.{agent}.{name}"] for row in result.by_period]))
                 for name, kind in names.items()
             ]
-        for name, use in parts:
+        for name, use in uses:
             layers[name] = layers.get(name, 0.0) + private[agent]["coefficients"][limit] * use
-    height, lines = largest_entry(np.abs(list(layers.values())).sum(0)), {"total": found.loads[limit]}
+    height, lines = largest_entry(np.abs(list(layers.values())).sum(0)), {"total": result.loads[limit]}
     for side, bound in rules["limits"][limit].items():
         if largest_entry(np.abs(bound)) <= _MAX_BOUND_TO_PEAK * height:
             lines[side] = broadcast_to_vector(bound, rules["periods"]).tolist()
     stacked = {label: layer.tolist() for label, layer in layers.items()}
-    unit = get_units(found).amount or "power"
+    unit = get_units(result).amount or "power"
     return PeriodChart("loads", f"Use under {limit}", unit, stacked, lines, limit, times=label_periods(game))

@@ -21,69 +21,80 @@ _FIRST_QUADRATIC = 0.1
 _MAX_SINGLE_PERIODS = 8
 
 
-def vary_device(own: ClearingInput, entry: Any, factor: float) -> Iterator[object]:
+def vary_device(private: ClearingInput, entry: Any, factor: float) -> Iterator[object]:
     """Yield the entries that differ from a device's, or a household's, in one number, unless the owner could
     never use the resulting schedule. A vehicle also tries the keys that its entry leaves at their defaults.
     """
     in_household = isinstance(entry, list) and len(entry) > 1
     devices = entry if isinstance(entry, list) else [entry]
     for k, device in enumerate(devices):
-        for new in _vary_one_device(own, device, factor):
+        for new in _vary_one_device(private, device, factor):
             if _is_worth_a_run(device, new, in_household=in_household):
                 yield [*devices[:k], new, *devices[k + 1 :]] if isinstance(entry, list) else new
 
 
-def _is_worth_a_run(true: Any, false: Any, *, in_household: bool) -> bool:
-    if true["device"] == "load":
+def _is_worth_a_run(true_device: Any, reported_device: Any, *, in_household: bool) -> bool:
+    if true_device["device"] == "load":
         return False
-    if true["device"] == "vehicle":
-        before, after = (car["energy"] / car.get("efficiency", 1.0) for car in (true, false))
+    if true_device["device"] == "vehicle":
+        before, after = (
+            vehicle["energy"] / vehicle.get("efficiency", 1.0) for vehicle in (true_device, reported_device)
+        )
         # Only a vehicle without other devices may leave a part of its schedule unused.
         return bool(after == before or (after > before and not in_household))
     return not any(
-        isinstance(new, list) and len(new) > _MAX_SINGLE_PERIODS and np.not_equal(new, true[key]).sum() == 1
-        for key, new in list_changes(true, false).items()
-        if key in true
+        isinstance(new, list)
+        and len(new) > _MAX_SINGLE_PERIODS
+        and np.not_equal(new, true_device[key]).sum() == 1
+        for key, new in list_changes(true_device, reported_device).items()
+        if key in true_device
     )
 
 
-def _vary_one_device(own: ClearingInput, entry: Any, factor: float) -> Iterator[object]:
+def _vary_one_device(private: ClearingInput, entry: Any, factor: float) -> Iterator[object]:
     if entry["device"] == "vehicle":
-        if not entry.get("quadratic") and entry["power"] and (tariff := float(np.abs(own["tariff"]).max())):
+        if (
+            not entry.get("quadratic")
+            and entry["power"]
+            and (tariff := float(np.abs(private["tariff"]).max()))
+        ):
             yield entry | {"quadratic": (factor - 1) * _FIRST_QUADRATIC * tariff / entry["power"]}
         if "arrive" not in entry:
             yield entry | {"arrive": round(factor)}
         if "depart" not in entry:
-            yield entry | {"depart": own["periods"] - round(factor)}
+            yield entry | {"depart": private["periods"] - round(factor)}
     yield from vary_numbers(entry, factor, ("arrive", "depart"))
 
 
-def value_of_vehicle_allowance(own: ClearingInput, allowance: Sequence[float]) -> float:
+def value_of_vehicle_allowance(private: ClearingInput, allowance: Sequence[float]) -> float:
     """Return minus the least cost at which a vehicle is charged if it may draw at most ``allowance`` in each
     period, or minus infinity if that is not enough.
     """
-    car: Any = own["device"]
-    periods, hours = np.arange(own["periods"]), own["hours"]
-    parked = (periods >= car.get("arrive", 0)) & (periods < car.get("depart", len(periods)))
-    most, tariff = (
-        np.clip(allowance, 0, car["power"]) * parked,
-        broadcast_to_vector(own["tariff"], len(periods)),
+    vehicle: Any = private["device"]
+    periods, hours = np.arange(private["periods"]), private["hours"]
+    parked = (periods >= vehicle.get("arrive", 0)) & (periods < vehicle.get("depart", len(periods)))
+    max_use, tariff = (
+        np.clip(allowance, 0, vehicle["power"]) * parked,
+        broadcast_to_vector(private["tariff"], len(periods)),
     )
-    need, quadratic = car["energy"] / (car.get("efficiency", 1.0) * hours), car.get("quadratic", 0.0)
-    if most.sum() < need * (1 - 1e-8):  # the price search meets a need only to its own accuracy
+    need, quadratic = (
+        vehicle["energy"] / (vehicle.get("efficiency", 1.0) * hours),
+        vehicle.get("quadratic", 0.0),
+    )
+    if max_use.sum() < need * (1 - 1e-8):  # the price search meets a need only to its own accuracy
         return -np.inf
-    use = _fill_cheapest(tariff, quadratic, most, need)
+    use = _fill_cheapest(tariff, quadratic, max_use, need)
     return -hours * float(tariff @ use + quadratic * use @ use)
 
 
-def _fill_cheapest(tariff: Array, quadratic: float, most: Array, need: float) -> Array:
-    """Return the use from 0 to ``most`` that sums to ``need`` at the least cost."""
-    use = np.zeros(len(most))
+def _fill_cheapest(tariff: Array, quadratic: float, max_use: Array, need: float) -> Array:
+    """Return the use from 0 to ``max_use`` that sums to ``need`` at the least cost."""
+    use = np.zeros(len(max_use))
     if not quadratic:
         order = np.argsort(tariff, kind="stable")
-        use[order] = np.clip(need - most[order].cumsum() + most[order], 0, most[order])
+        use[order] = np.clip(need - max_use[order].cumsum() + max_use[order], 0, max_use[order])
         return use
     # The total use is a piecewise linear function of the marginal cost, which is equal in all periods.
-    kinks = np.sort(np.concatenate([tariff, tariff + 2 * quadratic * most]))
-    totals = np.clip((kinks[:, None] - tariff) / (2 * quadratic), 0, most).sum(1)
-    return np.asarray(np.clip((np.interp(need, totals, kinks) - tariff) / (2 * quadratic), 0, most))
+    kinks = np.sort(np.concatenate([tariff, tariff + 2 * quadratic * max_use]))
+    totals = np.clip((kinks[:, None] - tariff) / (2 * quadratic), 0, max_use).sum(1)
+    return np.asarray(np.clip((np.interp(need, totals, kinks) - tariff) / (2 * quadratic), 0, max_use))

@@ -111,7 +111,7 @@ def evaluate_run(run: FinishedRun) -> dict[str, object]:
         numbers["export_premium"] = premium
     benchmark = _solve_benchmark(run, outcome)
     extra_costs = {"repair_cost": benchmark.repair_cost}
-    if any("min_power_vehicles" in own for own in private.values()):
+    if any("min_power_vehicles" in private_input for private_input in private.values()):
         extra_costs["rounding_cost"] = benchmark.rounding_cost
         numbers["min_power_gaps"] = {
             i: measure_power_gap(private[i], np.array(result["variables"])) for i, result in results.items()
@@ -190,8 +190,12 @@ def _measure_regret(
 
 
 def _find_least_cost(planner: ConvexPlanner, turnover: float) -> float | None:
-    best = planner.solve_optimal_schedules(turnover)
-    return None if best is None else math.fsum(planner.tasks[i].program.cost(z) for i, z in best.items())
+    schedules = planner.solve_optimal_schedules(turnover)
+    return (
+        None
+        if schedules is None
+        else math.fsum(planner.tasks[i].program.cost(z) for i, z in schedules.items())
+    )
 
 
 def _explain_overload(outcome: _ReportedOutcome, tolerance: float, times: list[str]) -> dict[str, object]:
@@ -200,24 +204,28 @@ def _explain_overload(outcome: _ReportedOutcome, tolerance: float, times: list[s
     The agents' schedules bound that excess from above, and their multipliers bound it from below.
     """
     planner, multipliers = outcome.planner, np.clip(outcome.price, -1.0, 1.0)
-    above = float(outcome.excess.sum())
-    below = sum(planner.best_response_expense(i, multipliers, claimed=0.0, true=0.0) for i in planner.tasks)
+    upper_bound = float(outcome.excess.sum())
+    lower_bound = sum(
+        planner.best_response_expense(i, multipliers, claimed=0.0, true=0.0) for i in planner.tasks
+    )
     error = max(
-        relative_error(above - below, above, outcome.traded, largest_entry(planner.units.size)),
+        relative_error(
+            upper_bound - lower_bound, upper_bound, outcome.traded, largest_entry(planner.units.size)
+        ),
         outcome.violation,
     )
-    error = error if below > 0 else 1.0
+    error = error if lower_bound > 0 else 1.0
     rows = outcome.by_limit(np.abs(multipliers) > _CONFLICT_MULTIPLIER)
     conflict = {name: np.flatnonzero(row).tolist() for name, row in rows.items() if any(row)}
-    places = "; ".join(
+    locations = "; ".join(
         f"{name} at {', '.join(times[t] for t in periods)}"
         if times
         else f"{name} in {'periods' if len(periods) > 1 else 'period'} {', '.join(map(str, periods))}"
         for name, periods in conflict.items()
     )
-    reason = f"the least overload is {above * planner.hours:.6g} units of energy, at {places}"
+    reason = f"the least overload is {upper_bound * planner.hours:.6g} units of energy, at {locations}"
     return {
-        "overload": above * planner.hours,
+        "overload": upper_bound * planner.hours,
         "overload_error": error,
         "conflict": conflict,
         "infeasible": reason if error <= tolerance else None,
@@ -267,13 +275,13 @@ def list_checks(found: Result) -> Iterator[Check]:
         )
         error = relative_error(found.cost + premium - repair - rounding - found.optimal_cost, found.turnover)
         among = " with these charging periods" if is_rounded else ""
-        at = "at the planned prices" if premium > found.tolerance * found.turnover else "in total"
+        scope = "at the planned prices" if premium > found.tolerance * found.turnover else "in total"
         yield measured(
             EFFICIENCY,
             error,
             found.tolerance,
             "distance from the least cost, relative to the turnover",
-            statement=f"no schedule{among} costs less {at}",
+            statement=f"no schedule{among} costs less {scope}",
         )
     if found.regret is None:
         yield measured(DEVIATION, math.inf, found.tolerance, "regret", "the solver found no best response")
@@ -316,10 +324,10 @@ def list_checks(found: Result) -> Iterator[Check]:
     yield from _list_battery_checks(found)
 
 
-def _list_vehicle_checks(found: Result) -> Iterator[Check]:
-    if not (gaps := found.numbers.get("min_power_gaps")):
+def _list_vehicle_checks(result: Result) -> Iterator[Check]:
+    if not (gaps := result.numbers.get("min_power_gaps")):
         return
-    worst, names = max(gaps, key=gaps.__getitem__), found.get_presentation().get("labels", {})
+    worst, names = max(gaps, key=gaps.__getitem__), result.get_presentation().get("labels", {})
     flaw = f"{names.get(worst, worst)} charges below min_power, and no rounding kept the limits; widen them"
     yield measured(
         "min-power",
@@ -329,15 +337,21 @@ def _list_vehicle_checks(found: Result) -> Iterator[Check]:
         flaw if gaps[worst] > POWER_TOLERANCE else None,
         statement="every charger can follow its schedule",
     )
-    extra = found.rounding_cost if found.rounding_cost > found.tolerance * found.turnover else 0.0
+    extra = result.rounding_cost if result.rounding_cost > result.tolerance * result.turnover else 0.0
     yield shown("rounding-cost", extra, "extra cost of never charging below min_power")
-    if short := {i: x for i, bill in found.numbers.get("bills", {}).items() if (x := bill.get("missing"))}:
-        whose = format_name_list([names.get(i, i) for i in short])
-        yield shown("missing-energy", math.fsum(short.values()), f"min_power left no room for it: {whose}")
+    if missing_energy := {
+        i: x for i, bill in result.numbers.get("bills", {}).items() if (x := bill.get("missing"))
+    }:
+        agent_names = format_name_list([names.get(i, i) for i in missing_energy])
+        yield shown(
+            "missing-energy",
+            math.fsum(missing_energy.values()),
+            f"min_power left no room for it: {agent_names}",
+        )
 
 
-def _list_battery_checks(found: Result) -> Iterator[Check]:
-    if overruns := found.numbers.get("battery_overruns"):
+def _list_battery_checks(result: Result) -> Iterator[Check]:
+    if overruns := result.numbers.get("battery_overruns"):
         worst = max(overruns, key=overruns.__getitem__)
         flaw = f"the battery of {worst} cannot follow its schedule; raise a limit, or let a generator curtail"
         yield measured(
@@ -348,15 +362,15 @@ def _list_battery_checks(found: Result) -> Iterator[Check]:
             flaw if overruns[worst] > STORAGE_TOLERANCE else None,
             statement="every battery can follow its schedule",
         )
-        if found.repair_cost > found.tolerance * found.turnover:
+        if result.repair_cost > result.tolerance * result.turnover:
             yield shown(
-                "repair-cost", found.repair_cost, "extra cost of never charging and discharging at once"
+                "repair-cost", result.repair_cost, "extra cost of never charging and discharging at once"
             )
-    elif found.simultaneous_charging:  # a result of an earlier version
-        names = ", ".join(found.simultaneous_charging)
+    elif result.simultaneous_charging:  # a result of an earlier version
+        names = ", ".join(result.simultaneous_charging)
         yield shown(
             "batteries",
-            len(found.simultaneous_charging),
+            len(result.simultaneous_charging),
             f"charge and discharge at once to waste energy: {names}",
         )
 

@@ -45,34 +45,34 @@ class ConvexPlanner:
         rules, private = typed_rules(game.rules), typed_inputs(game.private)
         self.limits = SharedLimits.from_rules(rules)
         self.hours = next(iter(private.values()))["hours"]
-        given = {i: PriceSearchTask.from_input(rules, private[i]) for i in sorted(private)}
+        tasks = {i: PriceSearchTask.from_input(rules, private[i]) for i in sorted(private)}
         for agent, result in (results or {}).items():
             if energies := result.get("energies"):
                 fixed = fix_charging_periods(private[agent], energies, result["running"])
-                given[agent] = PriceSearchTask.from_input(rules, fixed)
+                tasks[agent] = PriceSearchTask.from_input(rules, fixed)
             if charging := result.get("charging"):
-                program = forbid_overfilling(given[agent].program, locate_batteries(private[agent]), charging)
-                given[agent] = replace(given[agent], program=program)
-        self._endowments = {i: own.get("endowments", {}) for i, own in private.items()}
-        self.members = np.maximum(np.sum([task.coefficients != 0 for task in given.values()], axis=0), 1)
-        self._normalise(given, {})
+                program = forbid_overfilling(tasks[agent].program, locate_batteries(private[agent]), charging)
+                tasks[agent] = replace(tasks[agent], program=program)
+        self._endowments = {i: private_input.get("endowments", {}) for i, private_input in private.items()}
+        self.members = np.maximum(np.sum([task.coefficients != 0 for task in tasks.values()], axis=0), 1)
+        self._normalise(tasks, {})
         if results is None:
             return
         peaks = (
-            largest_entry(np.abs(np.outer(given[i].coefficients, results[i]["allocation"]))) for i in given
+            largest_entry(np.abs(np.outer(tasks[i].coefficients, results[i]["allocation"]))) for i in tasks
         )
         used = max(sum(peaks), self.units.resolution)
         if used < RESCALE_THRESHOLD * largest_entry(self.units.size):
             caps = {
                 i: bound_variable_scales(self.tasks[i], self.unit[i], np.array(results[i]["variables"]), used)
-                for i in given
+                for i in tasks
             }
-            self._normalise(given, caps)
+            self._normalise(tasks, caps)
 
-    def _normalise(self, given: Mapping[str, PriceSearchTask], caps: Mapping[str, Array]) -> None:
+    def _normalise(self, tasks: Mapping[str, PriceSearchTask], caps: Mapping[str, Array]) -> None:
         self.tasks: dict[str, PriceSearchTask] = {}
         self.unit: dict[str, Array] = {}
-        for agent, task in given.items():
+        for agent, task in tasks.items():
             program, self.unit[agent] = task.program.normalise(caps.get(agent, np.inf))
             self.tasks[agent] = replace(task, program=program)
         sums, maxima = zip(*map(measure_local_scales, self.tasks.values()), strict=True)
@@ -108,13 +108,13 @@ class ConvexPlanner:
 
         The agent optimises its cost times ``claimed``, and bears its cost times ``true``.
         """
-        program, own = self.tasks[agent].program, self.tasks[agent].coefficients @ price
-        best = solve_best_response(program.scale_cost(claimed), own)
+        program, agent_price = self.tasks[agent].program, self.tasks[agent].coefficients @ price
+        best = solve_best_response(program.scale_cost(claimed), agent_price)
         if not best.solved:
             return math.nan
         return (
             true * program.cost(best.z)
-            + float(own @ program.use(best.z))
+            + float(agent_price @ program.use(best.z))
             - self.equal_share(agent, self.limits.monetary_value(price))
         )
 
@@ -149,8 +149,8 @@ class ConvexPlanner:
             np.concatenate([shrink * bounds, *(side for p in programs for side in (p.b, p.h))]),
             cones + [cone for p in programs for cone in list_cones(p)],
         )(np.concatenate([p.q for p in programs]) / money)
-        parts = np.split(minimum.z, np.cumsum([len(p.q) for p in programs])[:-1])
-        return dict(zip(self.tasks, parts, strict=True)) if minimum.solved else None
+        schedules = np.split(minimum.z, np.cumsum([len(p.q) for p in programs])[:-1])
+        return dict(zip(self.tasks, schedules, strict=True)) if minimum.solved else None
 
 
 def least_cost_of_use(program: ConvexProgram, use: Array) -> float:

@@ -52,7 +52,11 @@ class ClearingWithVcg(VcgMechanism):
         if np.greater(common.get("export_price", -np.inf), common["tariff"]).any():
             return "environment.export_price: VCG payments need exact optima; expected at most the tariff"
         limits = [
-            {i: own["coefficients"][name] for i, own in private.items() if name in own["coefficients"]}
+            {
+                i: private_input["coefficients"][name]
+                for i, private_input in private.items()
+                if name in private_input["coefficients"]
+            }
             for name in rules["limits"]
         ]
         if common["rule"] == "newton":
@@ -84,8 +88,12 @@ class ClearingWithVcg(VcgMechanism):
             program = _build_overload_program(rules["periods"], unit, cap)
             planner.tasks[f"(overload {k})"] = PriceSearchTask(program, row, planner.limits, 0.0)
             planner.unit[f"(overload {k})"] = np.ones(len(program.q))
-        best = planner.solve_optimal_schedules()
-        return None if best is None else -math.fsum(planner.tasks[i].program.cost(z) for i, z in best.items())
+        schedules = planner.solve_optimal_schedules()
+        return (
+            None
+            if schedules is None
+            else -math.fsum(planner.tasks[i].program.cost(z) for i, z in schedules.items())
+        )
 
     def measure_stakes(self, run: FinishedRun, numbers: Mapping[str, Any]) -> Stakes:
         paid = math.fsum(abs(result["tax"]) for result in run.results.values())

@@ -44,20 +44,22 @@ def run_admm(task: PriceSearchTask) -> Generator[TreeAggregation | PriceSearchSt
     program = task.program
     limits = task.limits
     weights = task.coefficients[:, None]
-    units, (squares, (scales, agents)) = yield from agree_on_scales(
+    scales, (squares, (use_scale_sum, agents)) = yield from agree_on_scales(
         task, weights * weights, np.array([program.use_scale, 1.0])
     )
     # If the limits are soft (they may be exceeded), the search minimises the excess load instead of the cost.
     # The objective is then measured in units of load instead of money.
     if task.soft:
-        units = replace(
-            units, money=largest_entry(units.size) / agents, least_turnover=float(units.size.min()) / agents
+        scales = replace(
+            scales,
+            money=largest_entry(scales.size) / agents,
+            least_turnover=float(scales.size.min()) / agents,
         )
-    method, next_proof = _AdmmState(task, units, squares, scales / agents or 1.0), 0
+    method, next_proof = _AdmmState(task, scales, squares, use_scale_sum / agents or 1.0), 0
     for step in range(1, _MAX_STEPS + 1):
         state = yield from method.solve_proximal_step(step)
         excess = limits.excess(state.load)
-        violation = 0.0 if task.soft else largest_entry(np.abs(excess) / units.size)
+        violation = 0.0 if task.soft else largest_entry(np.abs(excess) / scales.size)
         feasible = violation <= task.tolerance
         slack = float(
             np.abs(
@@ -70,23 +72,23 @@ def run_admm(task: PriceSearchTask) -> Generator[TreeAggregation | PriceSearchSt
         if task.soft:
             allowed = float(np.clip(task.tolerance * np.abs(excess).sum(), 1e-3 * allowed, allowed))
         if feasible and slack <= allowed and step >= next_proof and method.violation <= task.tolerance:
-            own, total, gains = yield from _sum_regrets(program, state.z, task.coefficients @ state.price)
+            regret, total, gains = yield from _sum_regrets(program, state.z, task.coefficients @ state.price)
             next_proof = step + _PROOF_WAIT
             # Also test the sum of the positive regrets. Rounding can make one agent's regret negative, which
             # would cancel another agent's regret in the plain total.
             if total is not None and (gap := max(abs(total), gains) + slack) <= allowed:
-                state = replace(state, status="optimal", gap=gap, verified=own <= allowed)
+                state = replace(state, status="optimal", gap=gap, verified=regret <= allowed)
         # Record the duality gap as the error of the search. The gap is known only in the last iteration, so
         # earlier iterations record ADMM's residual instead.
         error = (
             state.gap / state.turnover
             if state.status == "optimal"
-            else method.residual_norm**0.5 / largest_entry(units.size)
+            else method.residual_norm**0.5 / largest_entry(scales.size)
         )
         task.observe(program.use(state.z), max(error, violation))
         yield state
         if step % _PROBE_WAIT == 0:
-            if task.may_rescale and state.used < RESCALE_THRESHOLD * largest_entry(units.size):
+            if task.may_rescale and state.used < RESCALE_THRESHOLD * largest_entry(scales.size):
                 return
             if task.suspicious and not feasible:
                 # Test whether the shared limits can be met at all. Every agent ignores its cost and reduces a
@@ -99,7 +101,7 @@ def run_admm(task: PriceSearchTask) -> Generator[TreeAggregation | PriceSearchSt
                 )
                 if relief is not None and (
                     direction * excess
-                ).sum() - relief > task.tolerance * largest_entry(units.size):
+                ).sum() - relief > task.tolerance * largest_entry(scales.size):
                     return
         method.advance(step, state.load)
 
@@ -113,13 +115,15 @@ def _sum_regrets(
     The total is None if any agent's solver failed.
     """
     best = solve_best_response(program, price)
-    own = (
+    regret = (
         program.cost(z) - program.cost(best.z) + float(price @ program.U @ (z - best.z))
         if best.solved
         else 0.0
     )
-    (totals,), (failed,) = yield TreeAggregation([np.array([own, max(own, 0.0)])], [float(not best.solved)])
-    return own, None if failed else float(totals[0]), float(totals[1])
+    (totals,), (failed,) = yield TreeAggregation(
+        [np.array([regret, max(regret, 0.0)])], [float(not best.solved)]
+    )
+    return regret, None if failed else float(totals[0]), float(totals[1])
 
 
 def _anderson_weights(sums: list[Array]) -> list[Array]:
@@ -140,9 +144,9 @@ class _AdmmState:
     weights for each limit.
     """
 
-    def __init__(self, task: PriceSearchTask, units: CommonScales, squares: Array, mean_use: float) -> None:
+    def __init__(self, task: PriceSearchTask, scales: CommonScales, squares: Array, mean_use: float) -> None:
         self.task = task
-        self.units = units
+        self.units = scales
         self.squares = squares
         self.weights = task.coefficients[:, None]
         self.member = self.weights != 0
@@ -151,7 +155,7 @@ class _AdmmState:
         # The unaccelerated iterate is kept in case the accelerated one increases the residual.
         self.fallback: tuple[Array, Array, float] | None = None
         self.next_tuning = float(_PENALTY_WAIT)
-        self.first_penalty = units.money / (mean_use * mean_use)
+        self.first_penalty = scales.money / (mean_use * mean_use)
         self._set_penalty(self.first_penalty)
 
     def _set_penalty(self, penalty: float) -> None:
@@ -167,8 +171,8 @@ class _AdmmState:
 
         When the search minimises the excess over the limits, prices are first clipped to [-1, 1].
         """
-        most = 1 / self.penalty if self.task.soft else np.inf
-        return np.asarray(np.clip(self.task.limits.excess(self.total) / self.squares, -most, most))
+        max_dual = 1 / self.penalty if self.task.soft else np.inf
+        return np.asarray(np.clip(self.task.limits.excess(self.total) / self.squares, -max_dual, max_dual))
 
     def solve_proximal_step(
         self, step: int
@@ -208,7 +212,7 @@ class _AdmmState:
             sums,
             [measure_violation(program, minimum.z)],
             _anderson_weights,
-            [part.shape for part in sums[:3]],
+            [term.shape for term in sums[:3]],
             threshold=self.task.tolerance,
         )
         self.residual_norm, self.use_norm, turnover, used = totals.tolist()

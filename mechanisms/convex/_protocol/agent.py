@@ -139,8 +139,8 @@ def set_up_task_and_tree(
 
 def search_and_build_result(config: AgentConfig, tree: ConvergecastResult, task: PriceSearchTask) -> Protocol:
     """Search for prices on the spanning tree, and return the agent's result."""
-    found = yield from _search_over_tree(tree, task, typed_input(config.private)["rule"])
-    return (yield from compute_payments_and_result(config, tree, task, *found))
+    search_result = yield from _search_over_tree(tree, task, typed_input(config.private)["rule"])
+    return (yield from compute_payments_and_result(config, tree, task, *search_result))
 
 
 def compute_payments_and_result(
@@ -157,8 +157,8 @@ def compute_payments_and_result(
         use = task.program.use(solution.z)
     tax, stalled = 0.0, None
     if solution.status == "optimal" and tree.agents > 1:
-        tax, settling = yield from _compute_tax(config.agent, tree, task, solution, use)
-        rounds += settling
+        tax, settlement_rounds = yield from _compute_tax(config.agent, tree, task, solution, use)
+        rounds += settlement_rounds
     if solution.status == "stalled":
         stalled = (
             f"no solution after {solution.steps} steps; raise stopping.tolerance or stopping.max_rounds, "
@@ -195,35 +195,35 @@ def compute_payments_and_result(
 def _search_and_refine(rule: str, task: PriceSearchTask) -> Search:
     """Find the optimum, make it one that chargers and batteries can follow, and choose among its prices."""
     search = partial(find_schedule_and_prices, import_object(SEARCH_PATHS[rule]))
-    found = yield from search(task)
-    if found.status != "optimal" or (private := task.private) is None:
-        return found
+    solution = yield from search(task)
+    if solution.status != "optimal" or (private := task.private) is None:
+        return solution
     unrounded = task
     if "min_power_vehicles" in private:
-        task, found = yield from round_vehicle_schedules(search, task, found)
+        task, solution = yield from round_vehicle_schedules(search, task, solution)
     if private.get("lossy_batteries"):
-        found = yield from repair_battery_schedules(search, task, locate_batteries(private), found)
+        solution = yield from repair_battery_schedules(search, task, locate_batteries(private), solution)
     if task is unrounded or not is_priced_before_rounding(task.limits):
-        return (yield from _choose_prices(task, found))
-    free = lift_charging_periods(task, found)
+        return (yield from _choose_prices(task, solution))
+    free = lift_charging_periods(task, solution)
     priced = yield from search(free)
     if priced.status == "optimal":
         priced = yield from _choose_prices(free, priced)
     return replace(
-        found,
+        solution,
         status=priced.status,
         price=priced.price,
         price_choice=priced.price_choice,
-        verified=found.verified and priced.verified,
-        steps=found.steps + priced.steps,
+        verified=solution.verified and priced.verified,
+        steps=solution.steps + priced.steps,
     )
 
 
-def _choose_prices(task: PriceSearchTask, found: PriceSearchState) -> Search:
+def _choose_prices(task: PriceSearchTask, solution: PriceSearchState) -> Search:
     try:
-        return (yield from choose_smallest_prices(task, found))
+        return (yield from choose_smallest_prices(task, solution))
     except FloatingPointError:
-        return replace(found, price_choice=UNDECIDED)
+        return replace(solution, price_choice=UNDECIDED)
 
 
 def _find_blas() -> list[Any]:
@@ -282,14 +282,14 @@ class PausablePriceSearch:
         """
         try:
             failed = isinstance(reply, FloatingPointError)
-            wave = self._steps.throw(reply) if failed else self._steps.send(reply)
+            aggregation = self._steps.throw(reply) if failed else self._steps.send(reply)
         except StopIteration as stop:
             self._solution: PriceSearchState = stop.value
             return None
         self._rounds += 2 * self._tree.depth
-        if self._tree.parent is None and wave.finish is not None:
-            return replace(wave, finish=single_threaded_blas()(wave.finish))
-        return wave
+        if self._tree.parent is None and aggregation.finish is not None:
+            return replace(aggregation, finish=single_threaded_blas()(aggregation.finish))
+        return aggregation
 
     def take_measurements(self) -> dict[str, float]:
         """Return the measurements made since the last call."""
@@ -311,11 +311,11 @@ def _search_over_tree(
     reply: AggregationReply | FloatingPointError | None = None
     while True:
         with single_threaded_blas():
-            wave = search.advance(reply)
-        if wave is None:
+            aggregation = search.advance(reply)
+        if aggregation is None:
             return search.result()
         try:
-            reply = yield from aggregate_over_tree(tree, wave, search.take_measurements() or None)
+            reply = yield from aggregate_over_tree(tree, aggregation, search.take_measurements() or None)
         except FloatingPointError as error:
             reply = error
 
@@ -342,7 +342,7 @@ def _compute_tax(
     price = np.maximum(sign * solution.price.ravel()[row], np.where(exact[row], -np.inf, 0.0))
     if task.masked:
         return float((price * bought).sum()) + 0.0, 0
-    place = yield from exchange_layouts(agent, tree)
+    layout = yield from exchange_layouts(agent, tree)
     delta = np.repeat(solution.size, len(use))[row] ** 2 / solution.turnover
     demand = bought + delta * price / tree.agents
     # A message holds up to two numbers per neighbour and good. If an agent has many neighbours, the goods are
@@ -363,7 +363,7 @@ def _compute_tax(
             by_good=True,
             norm=(weight, dict.fromkeys(tree.behind, weight)),
         )
-        contract = AnchoredContract(place, terms, terms, np.zeros(len(weight)))
+        contract = AnchoredContract(layout, terms, terms, np.zeros(len(weight)))
         targets = contract.opening()
         for _ in range(tree.diameter + 2):
             message = np.vstack([demand[goods], targets[1:]])

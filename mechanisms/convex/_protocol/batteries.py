@@ -68,8 +68,8 @@ class Battery:
 
     def list_simultaneous_periods(self, z: Array) -> list[int]:
         """Return the periods in which the schedule wastes energy by charging and discharging at once."""
-        both = self._flows(z).min(0) > _SIMULTANEOUS_FRACTION * self.power
-        return np.flatnonzero(both).tolist() if self.efficiency < 1.0 and self.power else []
+        simultaneous = self._flows(z).min(0) > _SIMULTANEOUS_FRACTION * self.power
+        return np.flatnonzero(simultaneous).tolist() if self.efficiency < 1.0 and self.power else []
 
     def remove_waste(self, z: Array) -> Array:
         """Return the schedule with the same net power that only charges or discharges in each period."""
@@ -89,7 +89,7 @@ def locate_batteries(private: ClearingInput) -> list[Battery]:
     devices = list_devices(private["device"])
     if all(device["device"] != "battery" for device in devices):
         return []
-    offsets = np.cumsum([0, *(len(part.q) for part in build_part_programs(private))]).tolist()
+    offsets = np.cumsum([0, *(len(program.q) for program in build_part_programs(private))]).tolist()
     return [
         Battery(
             offset,
@@ -135,7 +135,7 @@ def repair_battery_schedules(
     which fails the run's check of the batteries.
     """
     overrun = max((battery.measure_overrun(relaxed.z) for battery in batteries), default=0.0)
-    (least,), (overrun,) = yield TreeAggregation(
+    (relaxed_cost,), (overrun,) = yield TreeAggregation(
         [np.array([task.program.cost(relaxed.z)])], [overrun], threshold=STORAGE_TOLERANCE
     )
     best = relaxed
@@ -143,21 +143,21 @@ def repair_battery_schedules(
     steps = relaxed.steps
     for _ in range(_MAX_REPAIRS if overrun > STORAGE_TOLERANCE else 0):
         charging = tuple(tuple((battery.net_power(best.z) > 0).tolist()) for battery in batteries)
-        found = yield from search(
+        solution = yield from search(
             replace(task, program=forbid_overfilling(task.program, batteries, charging))
         )
-        steps += found.steps
-        if found.status != "optimal":
+        steps += solution.steps
+        if solution.status != "optimal":
             break
-        (cost,), _maxima = yield TreeAggregation([np.array([task.program.cost(found.z)])])
-        allowed = task.tolerance * found.turnover
+        (cost,), _maxima = yield TreeAggregation([np.array([task.program.cost(solution.z)])])
+        allowed = task.tolerance * solution.turnover
         if cost[0] > best_cost - allowed:
             break
         best, best_cost = (
-            replace(found, charging=charging, running=best.running, energies=best.energies),
+            replace(solution, charging=charging, running=best.running, energies=best.energies),
             cost[0],
         )
-        if best_cost <= least[0] + allowed:
+        if best_cost <= relaxed_cost[0] + allowed:
             break
     z = best.z
     for battery in batteries:

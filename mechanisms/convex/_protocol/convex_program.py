@@ -14,10 +14,10 @@ Array = NDArray[Any]
 
 def largest_entry(*values: Array | float) -> float:
     """Return the largest entry of all arguments, or 0 if no entry is positive."""
-    most = 0.0
+    largest = 0.0
     for value in values:
-        most = np.maximum.reduce(value, None, initial=most)
-    return float(most)
+        largest = np.maximum.reduce(value, None, initial=largest)
+    return float(largest)
 
 
 def broadcast_to_vector(value: ArrayLike, length: int) -> Array:

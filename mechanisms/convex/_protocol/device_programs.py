@@ -38,13 +38,13 @@ def build_part_programs(private: ClearingInput) -> list[ConvexProgram]:
 
 def split_variables(private: ClearingInput, z: Array) -> list[tuple[ConvexProgram, Array]]:
     """Return the program of each of an agent's devices, with its part of the agent's variables ``z``."""
-    parts = build_part_programs(private)
-    return list(zip(parts, np.split(z, np.cumsum([len(part.q) for part in parts])), strict=False))
+    programs = build_part_programs(private)
+    return list(zip(programs, np.split(z, np.cumsum([len(program.q) for program in programs])), strict=False))
 
 
 def split_use(private: ClearingInput, z: Array) -> list[Array]:
     """Return the use of each of an agent's devices."""
-    return [part.use(own) for part, own in split_variables(private, z)]
+    return [program.use(variables) for program, variables in split_variables(private, z)]
 
 
 def compute_export_premium(private: ClearingInput, use: Array) -> float:
@@ -62,42 +62,42 @@ def build_device_program(private: ClearingInput) -> ConvexProgram:
     """
     periods = private["periods"]
     hours = private["hours"]
-    parts = build_part_programs(private)
-    program = _join_programs(parts) if parts[1:] else parts[0]
+    programs = build_part_programs(private)
+    program = _join_programs(programs) if programs[1:] else programs[0]
     tariff = hours * broadcast_to_vector(private["tariff"], periods)
     program = replace(program, q=program.q + tariff @ program.U, r=float(program.r + tariff @ program.u))
     if "export_price" not in private:
         return program
     supplying = [
-        part.U.any(1)
-        for part, device in zip(parts, list_devices(private["device"]), strict=True)
+        device_program.U.any(1)
+        for device_program, device in zip(programs, list_devices(private["device"]), strict=True)
         if device["device"] not in ("vehicle", "heat-pump")
     ]
     spread = tariff - hours * broadcast_to_vector(private["export_price"], periods)
     return _charge_for_exports(program, spread * np.any([program.u < 0, *supplying], axis=0))
 
 
-def _join_programs(parts: Sequence[ConvexProgram]) -> ConvexProgram:
+def _join_programs(programs: Sequence[ConvexProgram]) -> ConvexProgram:
     """Return the program that runs independent programs side by side, and whose use is their sum."""
-    ends = np.cumsum([len(part.q) for part in parts])
+    ends = np.cumsum([len(program.q) for program in programs])
 
     def widen(k: int, rows: Array) -> Array:
-        return np.pad(rows, ((0, 0), (ends[k] - len(parts[k].q), ends[-1] - ends[k])))
+        return np.pad(rows, ((0, 0), (ends[k] - len(programs[k].q), ends[-1] - ends[k])))
 
     # All linear inequalities must precede all cones.
-    blocks = [(k, slice(part.linear_row_count)) for k, part in enumerate(parts)]
-    blocks += [(k, slice(part.linear_row_count, None)) for k, part in enumerate(parts)]
+    blocks = [(k, slice(program.linear_row_count)) for k, program in enumerate(programs)]
+    blocks += [(k, slice(program.linear_row_count, None)) for k, program in enumerate(programs)]
     return ConvexProgram(
-        np.vstack([widen(k, part.P) for k, part in enumerate(parts)]),
-        np.concatenate([part.q for part in parts]),
-        sum(part.r for part in parts),
-        np.vstack([widen(k, part.A) for k, part in enumerate(parts)]),
-        np.concatenate([part.b for part in parts]),
-        np.vstack([widen(k, parts[k].G[rows]) for k, rows in blocks]),
-        np.concatenate([parts[k].h[rows] for k, rows in blocks]),
-        np.hstack([part.U for part in parts]),
-        np.sum([part.u for part in parts], axis=0),
-        tuple(cone for part in parts for cone in part.cones),
+        np.vstack([widen(k, program.P) for k, program in enumerate(programs)]),
+        np.concatenate([program.q for program in programs]),
+        sum(program.r for program in programs),
+        np.vstack([widen(k, program.A) for k, program in enumerate(programs)]),
+        np.concatenate([program.b for program in programs]),
+        np.vstack([widen(k, programs[k].G[rows]) for k, rows in blocks]),
+        np.concatenate([programs[k].h[rows] for k, rows in blocks]),
+        np.hstack([program.U for program in programs]),
+        np.sum([program.u for program in programs], axis=0),
+        tuple(cone for program in programs for cone in program.cones),
     )
 
 
@@ -212,16 +212,16 @@ def bound_temperatures(
     """Return the lower and upper bounds of a room's temperature, shape (2, periods): those asked for, and
     those that can be kept. The latter are wider where a pump that is off or at full power falls short.
     """
-    asked = np.array([broadcast_to_vector(low, periods), broadcast_to_vector(high, periods)])
+    requested = np.array([broadcast_to_vector(low, periods), broadcast_to_vector(high, periods)])
     if end is not None:
-        asked[0, -1] = max(asked[0, -1], end)
-    retained, kept = np.exp(-hours / (resistance * capacitance)), asked.copy()
+        requested[0, -1] = max(requested[0, -1], end)
+    retained, attainable = np.exp(-hours / (resistance * capacitance)), requested.copy()
     reach, heating = np.array([start, start]), np.array([0.0, resistance * cop * power])
     for t, air in enumerate(broadcast_to_vector(outside, periods)):
         reach = retained * reach + (1 - retained) * (air + heating)
-        kept[:, t] = min(asked[0, t], reach[1]), max(asked[1, t], reach[0])
-        reach = reach.clip(*kept[:, t])
-    return asked, kept
+        attainable[:, t] = min(requested[0, t], reach[1]), max(requested[1, t], reach[0])
+        reach = reach.clip(*attainable[:, t])
+    return requested, attainable
 
 
 def _heat_pump_program(

@@ -3,7 +3,7 @@
 The choice between 0 and at least ``min_power`` is not convex. The agents therefore plan without it, and round
 that plan period by period to learn when each vehicle charges. A further search with these periods fixed is
 convex again, and gives the final schedules. The prices remain those of a plan without the minimum, so that a
-household that rounding moves to a dearer period is compensated through its congestion payment.
+household that rounding moves to a more expensive period is compensated through its congestion payment.
 """
 
 from __future__ import annotations
@@ -76,19 +76,19 @@ class _Vehicle:
         """Return the least and the wanted further power in period ``t``. ``later`` marks the periods that
         this pass has yet to visit, and ``priced`` says whether the room in ``t`` should be used up.
         """
-        on, plan = self.granted > 0, self.plan[later]
-        least, wanted = self.least * (not on[t]), self.unmet
+        running, plan = self.granted > 0, self.plan[later]
+        least, wanted = self.least * (not running[t]), self.unmet
         if stage == _FAVOURED:
             wanted = (
                 wanted - plan[plan >= self.least].sum() if priced else self.plan[t] * (t in self.favoured)
             )
-        elif stage == _PLANNED and not on[t]:
+        elif stage == _PLANNED and not running[t]:
             wanted = least
-        if not on[t] and on.sum() == self.most_periods - 1 and stage != _ANY:
+        if not running[t] and running.sum() == self.most_periods - 1 and stage != _ANY:
             least = min(max(least, self.unmet), self.power)  # the last period must complete the charge
-        if not on[t] and on.sum() >= self.most_periods:
+        if not running[t] and running.sum() >= self.most_periods:
             # One more period would overcharge the vehicle, so this one can only replace its weakest.
-            weakest = self.granted[on].min(initial=np.inf)
+            weakest = self.granted[running].min(initial=np.inf)
             least, wanted = weakest + self.noise, weakest + self.unmet
             if stage != _ANY or least > self.power:
                 return np.zeros(2)
@@ -104,16 +104,16 @@ class _Vehicle:
         """Return the energy to plan for the granted periods: all that they can take, or if ``settling`` just
         below what was granted, so that errors of the rounding cannot make the plan infeasible.
         """
-        on = self.granted[self.granted > 0]
-        most = len(on) * self.power
+        running = self.granted[self.granted > 0]
+        max_energy = len(running) * self.power
         if settling and self.unmet > -self.noise:
-            most = np.maximum(on - POWER_TOLERANCE * self.power, self.least).sum()
-        return float(min(self.need, most) * self.gain)
+            max_energy = np.maximum(running - POWER_TOLERANCE * self.power, self.least).sum()
+        return float(min(self.need, max_energy) * self.gain)
 
     def grant(self, t: int, power: float) -> None:
         self.granted[t] += power
-        if (on := np.flatnonzero(self.granted)).size > self.most_periods:
-            self.granted[min(on[on != t], key=self.granted.__getitem__)] = 0.0
+        if (running := np.flatnonzero(self.granted)).size > self.most_periods:
+            self.granted[min(running[running != t], key=self.granted.__getitem__)] = 0.0
 
 
 def measure_power_gap(private: ClearingInput, z: Array) -> float:
@@ -164,13 +164,13 @@ def round_vehicle_schedules(
     # Count on other devices to make room, then only within the granted periods, and at last not at all.
     for borrowing, settling in ((True, False), (False, False), (False, True)):
         vehicles = yield from _grant_periods(task, private, relaxed, borrowing)
-        running = tuple(tuple((car.granted > 0).tolist()) for car in vehicles)
-        energies = tuple(car.choose_energy(settling) for car in vehicles)
+        running = tuple(tuple((vehicle.granted > 0).tolist()) for vehicle in vehicles)
+        energies = tuple(vehicle.choose_energy(settling) for vehicle in vehicles)
         rounded = _constrain(task, fix_charging_periods(private, energies, running))
-        found = yield from search(rounded)
-        steps += found.steps
-        if found.status == "optimal":
-            return rounded, replace(found, steps=steps, running=running, energies=energies)
+        solution = yield from search(rounded)
+        steps += solution.steps
+        if solution.status == "optimal":
+            return rounded, replace(solution, steps=steps, running=running, energies=energies)
     return task, replace(relaxed, steps=steps)
 
 
@@ -208,15 +208,18 @@ def _grant_periods(
     limits = task.limits
     periods = private["periods"]
     hours = private["hours"]
-    parts = list(zip(list_devices(private["device"]), split_use(private, relaxed.z), strict=True))
-    vehicles = [_Vehicle(device, use, hours) for device, use in parts if "min_power" in device]
+    device_uses = list(zip(list_devices(private["device"]), split_use(private, relaxed.z), strict=True))
+    vehicles = [_Vehicle(device, use, hours) for device, use in device_uses if "min_power" in device]
     step = 10.0 ** (np.floor(np.log10(relaxed.size)) - _DIGITS)
     weights = task.coefficients.clip(0) * np.isfinite(limits.upper[:, 0]) / step[:, 0]
-    own = sum((use for device, use in parts if "min_power" in device), np.zeros(periods))
+    vehicle_use = sum((use for device, use in device_uses if "min_power" in device), np.zeros(periods))
     room = np.where(np.isfinite(limits.upper), limits.upper - relaxed.load, 0.0) / step
-    room = np.round(room + (yield from sum_over_members(np.outer(weights, own)))).clip(0)
-    idle = sum((use + device["high"] for device, use in parts if device["device"] == "generator"), 0 * own)
-    flexible = sum((use.clip(0) for device, use in parts if device["device"] != "load"), -own)
+    room = np.round(room + (yield from sum_over_members(np.outer(weights, vehicle_use)))).clip(0)
+    idle = sum(
+        (use + device["high"] for device, use in device_uses if device["device"] == "generator"),
+        0 * vehicle_use,
+    )
+    flexible = sum((use.clip(0) for device, use in device_uses if device["device"] != "load"), -vehicle_use)
     reserve = np.round((yield from sum_over_members(np.outer(weights, idle))))
     borrowed = np.round((yield from sum_over_members(np.outer(weights, flexible))))
     # The price of an upper bound is a rent, which says nothing about the cost of using the period.
@@ -229,26 +232,28 @@ def _grant_periods(
     passes = [(_FAVOURED, 0 * reserve), (_PLANNED, reserve), (_ANY, 0 * reserve)]
     for stage, added in passes + [(_ANY, borrowed)] * borrowing:
         room += added
-        asking = yield from sum_over_members(sum((car.list_candidates(stage) for car in vehicles), 0 * own))
+        asking = yield from sum_over_members(
+            sum((vehicle.list_candidates(stage) for vehicle in vehicles), 0 * vehicle_use)
+        )
         for position in np.flatnonzero(asking[order]):
             t, later = order[position], order[position + 1 :]
-            asks = np.reshape([car.ask(stage, t, later, priced[t]) for car in vehicles], (-1, 2))
+            asks = np.reshape([vehicle.ask(stage, t, later, priced[t]) for vehicle in vehicles], (-1, 2))
             powers = asks[:, 1]
             used = yield from sum_over_members(np.round(np.outer(powers, weights)).sum(0))
             if (scarce := used > room[:, t]).any():
                 claims = []
-                for k, (car, ask) in enumerate(zip(vehicles, asks, strict=True)):
+                for k, (vehicle, ask) in enumerate(zip(vehicles, asks, strict=True)):
                     least, wanted = np.round(np.outer(ask, weights[scarce]))
                     lot = (zlib.crc32(f"{t}/{task.agent}/{k}".encode()) >> 8) % LOTS
-                    claims.append(PowerClaim(least, least, wanted, car.rank(stage, later), lot))
+                    claims.append(PowerClaim(least, least, wanted, vehicle.rank(stage, later), lot))
                 shares = yield from _divide_for_claims(claims, room[scarce, t])
                 if (bound := weights[scarce] > 0).any():
                     allowed = (shares[:, bound] / weights[scarce][bound]).min(1)
                     powers = np.clip(allowed, asks[:, 0], powers) * (allowed > 0)
                 used = yield from sum_over_members(np.round(np.outer(powers, weights)).sum(0))
             room[:, t] = (room[:, t] - used).clip(0)
-            for car, power in zip(vehicles, powers, strict=True):
-                car.grant(t, power)
+            for vehicle, power in zip(vehicles, powers, strict=True):
+                vehicle.grant(t, power)
     return vehicles
 
 
@@ -256,7 +261,7 @@ def _divide_for_claims(
     claims: list[PowerClaim], pool: Array
 ) -> Generator[TreeAggregation, AggregationReply, Array]:
     """Return the share of each of an agent's claims, which take part as members of their own."""
-    idle = PowerClaim(0 * pool, 0 * pool, 0 * pool)  # an agent without a vehicle must join the waves too
+    idle = PowerClaim(0 * pool, 0 * pool, 0 * pool)  # an agent without a vehicle must join the sums too
     members = [divide_scarce_pool(claim, pool) for claim in (idle, *claims)]
     shares: list[Array] = []
     reply: Any = None

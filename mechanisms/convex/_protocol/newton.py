@@ -51,7 +51,8 @@ def run_interior_point(task: PriceSearchTask) -> Generator[TreeAggregation | Pri
     after each iteration.
     """
     member = (task.coefficients != 0) * 1.0
-    # SciPy brings its own BLAS. Load it before a wave, so that its threads are limited before its first use.
+    # SciPy brings its own BLAS. Load it before the first aggregation, so that its threads are limited before
+    # its first use.
     factorise = load_sparse_solver(task.program)
     units, (overlap, count) = yield from agree_on_scales(
         task, np.outer(member, member), np.array([float(len(task.program.h))])
@@ -161,7 +162,7 @@ class _InteriorPoint:
             self.pair_factors * entries,
         ]
         (load, totals, self.move), (violation,) = yield TreeAggregation(
-            bid, [own.violation], self._solve_price_changes, [part.shape for part in bid[:3]]
+            bid, [own.violation], self._solve_price_changes, [term.shape for term in bid[:3]]
         )
         rows.linearise(load)
         products, residual_gap, turnover, used = totals.tolist()
@@ -240,9 +241,9 @@ class _InteriorPoint:
         for weight in (1.0, length):
             move = self.move + weight * moves[:, 0] + centre * moves[:, 1]
             solution = self.prediction + corrections @ [weight, centre] + self._response_to_price_change(move)
-            mine = own.direction(solution, own_target - weight * private.s * private.m)
-            common = rows.direction(move, shared_target - weight * shared.s * shared.m)
-            candidates.append((mine, common))
+            private_direction = own.direction(solution, own_target - weight * private.s * private.m)
+            shared_direction = rows.direction(move, shared_target - weight * shared.s * shared.m)
+            candidates.append((private_direction, shared_direction))
         _, inverses = yield TreeAggregation(
             maxima=[max(own.inverse_max_step(a), rows.inverse_max_step(b)) for a, b in candidates]
         )

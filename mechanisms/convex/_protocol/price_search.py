@@ -50,8 +50,8 @@ class SharedLimits:
         lower, upper = (
             np.array(
                 [
-                    broadcast_to_vector(one.get("equal", one.get(side, absent)), rules["periods"])
-                    for one in tables
+                    broadcast_to_vector(table.get("equal", table.get(side, absent)), rules["periods"])
+                    for table in tables
                 ]
             )
             for side, absent in (("lower", -np.inf), ("upper", np.inf))
@@ -234,8 +234,8 @@ def bound_variable_scales(scaled: PriceSearchTask, unit: Array, z: Array, used: 
 
     The bounds shrink the magnitude of the agent's use to ``used``, the actual total load.
     """
-    own = largest_entry(np.abs(scaled.coefficients)) * largest_entry(np.abs(scaled.program.U).sum(1))
-    return np.asarray(np.maximum(np.abs(z), unit * used / max(own, used)))
+    use_scale = largest_entry(np.abs(scaled.coefficients)) * largest_entry(np.abs(scaled.program.U).sum(1))
+    return np.asarray(np.maximum(np.abs(z), unit * used / max(use_scale, used)))
 
 
 def find_schedule_and_prices(rule: SearchAlgorithm, task: PriceSearchTask) -> Search:
@@ -245,16 +245,16 @@ def find_schedule_and_prices(rule: SearchAlgorithm, task: PriceSearchTask) -> Se
     first = yield from search_with_rescaling(rule, replace(task, suspicious=True))
     if first.status == "optimal" or (task.max_steps is not None and first.steps >= task.max_steps):
         return first
-    least = yield from search_with_rescaling(
+    soft_state = yield from search_with_rescaling(
         rule, replace(task, program=task.program.scale_cost(0.0), soft=True)
     )
-    excess, steps = np.abs(task.limits.excess(least.load)), first.steps + least.steps
+    excess, steps = np.abs(task.limits.excess(soft_state.load)), first.steps + soft_state.steps
     if (
-        least.status == "optimal"
-        and excess.sum() > 2 * least.gap
-        and largest_entry(excess / least.size) > FEASIBILITY_TOLERANCE
+        soft_state.status == "optimal"
+        and excess.sum() > 2 * soft_state.gap
+        and largest_entry(excess / soft_state.size) > FEASIBILITY_TOLERANCE
     ):
-        return replace(least, status="infeasible", steps=steps)
+        return replace(soft_state, status="infeasible", steps=steps)
     last = yield from search_with_rescaling(rule, task)
     return replace(last, steps=steps + last.steps)
 
@@ -269,13 +269,13 @@ def search_with_rescaling(rule: SearchAlgorithm, task: PriceSearchTask) -> Searc
     for remaining in (2, 1, 0):
         program, unit = task.program.normalise(cap)
         scaled = replace(task, program=program, may_rescale=remaining > 0)
-        found = yield from _run_search_once(rule, scaled)
-        steps += found.steps
-        found = replace(found, z=found.z * unit, steps=steps, scaled=(program, unit))
-        if not 0 < found.used < RESCALE_THRESHOLD * largest_entry(found.size):
+        state = yield from _run_search_once(rule, scaled)
+        steps += state.steps
+        state = replace(state, z=state.z * unit, steps=steps, scaled=(program, unit))
+        if not 0 < state.used < RESCALE_THRESHOLD * largest_entry(state.size):
             break
-        cap = bound_variable_scales(scaled, unit, found.z, found.used)
-    return found
+        cap = bound_variable_scales(scaled, unit, state.z, state.used)
+    return state
 
 
 def _run_search_once(rule: SearchAlgorithm, task: PriceSearchTask) -> Search:

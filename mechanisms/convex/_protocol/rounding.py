@@ -1,13 +1,13 @@
 """Turn one period of a convex plan into shares that are 0 or at least each charger's minimum power.
 
 All amounts are whole rounding units (steps), with one entry for each shared limit. The members exchange only
-sums. Rounding errors need no account, because the next claim starts from the energy that is still missing.
+sums. Rounding errors are not tracked, because the next claim starts from the energy that is still missing.
 
-If the wants of all members fit, they are granted. Otherwise each car claims what its plan needs now, raised
+If all members' requests fit, they are granted. Otherwise each car claims what its plan needs now, raised
 to its minimum. Its laxity is the number of periods for which it could pause. Claims are granted in this
 order: other devices, cars with a laxity below 2, running cars, waiting cars, and cars that will get less than
 half of their request. Within a class the least laxity wins, and lots break ties. Refused cars try again with
-their minimum. What is left goes to the admitted cars, in proportion to their unmet wants.
+their minimum. What is left goes to the admitted cars, in proportion to their unmet requests.
 """
 
 from __future__ import annotations
@@ -67,10 +67,10 @@ def rank_vehicle(laxity: float, periods: int, *, running: bool) -> int:
 def divide_scarce_pool(
     claim: PowerClaim, pool: Array
 ) -> Generator[TreeAggregation, AggregationReply, tuple[Array, Array]]:
-    """Return this member's share of a pool that does not cover all wants, and the sum of all shares.
+    """Return this member's share of a pool that does not cover all requests, and the sum of all shares.
 
     Planned claims are admitted in order, and refused cars try once more with their minimum. The rest goes to
-    the members that run, in proportion to their unmet wants. This takes at most seven waves.
+    the members that run, in proportion to their unmet requests. This takes at most seven tree aggregations.
     """
     share = claim.planned * (yield from _admit(claim, claim.planned, pool))
     room = pool - (yield from sum_over_members(share))
@@ -102,6 +102,6 @@ def _admit(
 
 
 def sum_over_members(array: Array) -> Generator[TreeAggregation, AggregationReply, Array]:
-    """Return the sum of all members' arrays, in one wave."""
+    """Return the sum of all members' arrays, in one tree aggregation."""
     (total,), _ = yield TreeAggregation([array])
     return total

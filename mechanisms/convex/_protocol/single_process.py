@@ -37,37 +37,41 @@ def block(configs: Mapping[AgentId, AgentConfig]) -> Block:
     """Run all the given agents in one generator. During the price search, an agent is not run in rounds in
     which it would only wait.
     """
-    hears = {i: config.in_neighbours for i, config in configs.items()}
-    joined = yield from step_protocols_in_turn(
-        {i: set_up_task_and_tree(config) for i, config in configs.items()}, hears
+    in_neighbours = {i: config.in_neighbours for i, config in configs.items()}
+    setups = yield from step_protocols_in_turn(
+        {i: set_up_task_and_tree(config) for i, config in configs.items()}, in_neighbours
     )
-    closed = all(j in configs for neighbours in hears.values() for j in neighbours)
-    if not closed or any(tree.agents != len(configs) for tree, _ in joined.values()):
+    closed = all(j in configs for neighbours in in_neighbours.values() for j in neighbours)
+    if not closed or any(tree.agents != len(configs) for tree, _ in setups.values()):
         return (
             yield from step_protocols_in_turn(
-                {i: search_and_build_result(configs[i], *joined[i]) for i in configs}, hears
+                {i: search_and_build_result(configs[i], *setups[i]) for i in configs}, in_neighbours
             )
         )
-    whole = LocalAggregationTree({i: tree for i, (tree, _) in joined.items()})
+    local_tree = LocalAggregationTree({i: tree for i, (tree, _) in setups.items()})
     searches = {
         i: PausablePriceSearch(tree, task, typed_input(configs[i].private)["rule"])
-        for i, (tree, task) in joined.items()
+        for i, (tree, task) in setups.items()
     }
     reply: AggregationReply | FloatingPointError | None = None
     while True:
         with single_threaded_blas():
-            waves = {i: wave for i, search in searches.items() if (wave := search.advance(reply))}
-        if not waves:
+            aggregations = {
+                i: aggregation for i, search in searches.items() if (aggregation := search.advance(reply))
+            }
+        if not aggregations:
             break
-        if len(waves) < len(searches):
-            raise ProtocolMisaligned(f"only {len(waves)} of {len(searches)} agents continue the price search")
+        if len(aggregations) < len(searches):
+            raise ProtocolMisaligned(
+                f"only {len(aggregations)} of {len(searches)} agents continue the price search"
+            )
         records = {i: record for i, search in searches.items() if (record := search.take_measurements())}
         try:
-            reply = yield from whole.aggregate(waves, records)
+            reply = yield from local_tree.aggregate(aggregations, records)
         except FloatingPointError as error:
             reply = error
     endings = {
         i: compute_payments_and_result(configs[i], tree, task, *searches[i].result())
-        for i, (tree, task) in joined.items()
+        for i, (tree, task) in setups.items()
     }
-    return (yield from step_protocols_in_turn(endings, hears))
+    return (yield from step_protocols_in_turn(endings, in_neighbours))

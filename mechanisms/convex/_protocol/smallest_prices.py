@@ -1,9 +1,9 @@
 """Choose the prices nearest to zero if several prices support the optimal schedules.
 
-An agent that could shift its use in some direction pins the prices along it. One wave sums these directions
-for the binding limits. If they leave prices free, the root proposes the smallest prices that it cannot yet
-rule out, and the agents' best responses either confirm them or rule out a half-space (Kelley's cutting
-planes).
+An agent that could shift its use in some direction pins the prices along it. One tree aggregation sums these
+directions for the binding limits. If they leave prices free, the root proposes the smallest prices that it
+cannot yet rule out, and the agents' best responses either confirm them or rule out a half-space (Kelley's
+cutting planes).
 """
 
 from __future__ import annotations
@@ -32,20 +32,20 @@ _MAX_PROPOSALS = 40
 _NOISE = 100.0
 
 
-def choose_smallest_prices(task: PriceSearchTask, found: PriceSearchState) -> Search:
-    """Return the optimum ``found`` with its ``price_choice``, and with the supporting prices of least
+def choose_smallest_prices(task: PriceSearchTask, solution: PriceSearchState) -> Search:
+    """Return the optimum ``solution`` with its ``price_choice``, and with the supporting prices of least
     Euclidean norm if they differ.
     """
-    assert found.scaled is not None
-    (program, unit), limits = found.scaled, task.limits
-    z, price = found.z / unit, limits.clip_prices(found.price)
-    near = _BINDING_SLACK * found.size
-    at_upper, at_lower = limits.upper - found.load <= near, found.load - limits.lower <= near
+    assert solution.scaled is not None
+    (program, unit), limits = solution.scaled, task.limits
+    z, price = solution.z / unit, limits.clip_prices(solution.price)
+    near = _BINDING_SLACK * solution.size
+    at_upper, at_lower = limits.upper - solution.load <= near, solution.load - limits.lower <= near
     binding = np.nonzero(at_upper | at_lower)
     count, weights = len(binding[0]), task.coefficients[binding[0]]
     if not 0 < count <= (_MAX_BINDING_MASKED if task.masked else _MAX_BINDING):
-        return replace(found, price_choice=UNDECIDED if count else NEAREST_ZERO)
-    sizes = found.size[binding[0], 0]
+        return replace(solution, price_choice=UNDECIDED if count else NEAREST_ZERO)
+    sizes = solution.size[binding[0], 0]
     signs = at_upper[binding] * 1.0 - at_lower[binding]
     proposer = _PriceProposer(price[binding], signs)
     shifts = weights[:, None] * _find_free_shifts(program, z)[binding[1]]
@@ -56,13 +56,13 @@ def choose_smallest_prices(task: PriceSearchTask, found: PriceSearchState) -> Se
         (lambda sums: proposer.begin([sums[0] @ sums[0].T])) if task.masked else proposer.begin,
         [(count,)],
     )
-    noise = _NOISE * task.tolerance * found.turnover
+    noise = _NOISE * task.tolerance * solution.turnover
 
     def is_unchanged(proposal: Array) -> bool:
         return bool((np.abs(proposal - price[binding]) * sizes).sum() <= noise)
 
     if is_unchanged(proposal):
-        return replace(found, price_choice=NEAREST_ZERO)
+        return replace(solution, price_choice=NEAREST_ZERO)
     # Test the search's own prices first, to learn how much regret is due to its tolerance.
     proposal = price[binding]
     for number in range(_MAX_PROPOSALS):
@@ -76,14 +76,14 @@ def choose_smallest_prices(task: PriceSearchTask, found: PriceSearchState) -> Se
         if failed:
             break
         regret, turnover = totals.tolist()
-        slack = float(np.abs(limits.monetary_value(trial) - trial * found.load).sum())
-        allowed = task.tolerance * max(turnover, found.least_turnover)
+        slack = float(np.abs(limits.monetary_value(trial) - trial * solution.load).sum())
+        allowed = task.tolerance * max(turnover, solution.least_turnover)
         if number and regret + slack <= allowed:
-            verified = found.verified and bool(terms[0] <= allowed)
-            return replace(found, price=trial, price_choice=NEAREST_ZERO, verified=verified)
+            verified = solution.verified and bool(terms[0] <= allowed)
+            return replace(solution, price=trial, price_choice=NEAREST_ZERO, verified=verified)
         if is_unchanged(proposal):
-            return replace(found, price_choice=NEAREST_ZERO)
-    return replace(found, price_choice=UNDECIDED)
+            return replace(solution, price_choice=NEAREST_ZERO)
+    return replace(solution, price_choice=UNDECIDED)
 
 
 def _scramble(shifts: Array, task: PriceSearchTask) -> Array:

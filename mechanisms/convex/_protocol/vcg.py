@@ -68,16 +68,16 @@ def list_endowment_weights(task: PriceSearchTask, private: ClearingInput) -> Arr
 def compute_endowments(weights: Mapping[AgentId, Array]) -> dict[AgentId, Array]:
     """Return each agent's fraction of each limit, from the results of ``list_endowment_weights``."""
     total = np.sum(list(weights.values()), axis=0)
-    return {i: own / np.where(total > 0, total, 1.0) for i, own in weights.items()}
+    return {i: weight / np.where(total > 0, total, 1.0) for i, weight in weights.items()}
 
 
 def shrink_limits(limits: SharedLimits, endowment: Array, other_members: Array) -> SharedLimits:
     """Return the limits without an absent agent's ``endowment``. A limit that has no ``other_members``
     concerns nobody, and becomes one that an empty load satisfies.
     """
-    left = (1.0 - endowment)[:, None]
+    remaining = (1.0 - endowment)[:, None]
     lower, upper = (
-        np.multiply(bound, left, out=bound.copy(), where=np.isfinite(bound))
+        np.multiply(bound, remaining, out=bound.copy(), where=np.isfinite(bound))
         for bound in (limits.lower, limits.upper)
     )
     unused = (other_members == 0)[:, None]
@@ -89,24 +89,29 @@ def _trade_without_each(
     config: AgentConfig, task: PriceSearchTask
 ) -> Generator[Say, Heard, tuple[ConvergecastResult, dict[AgentId, float | None]]]:
     """Return the tree, and this agent's payoff from trading at the prices without each agent."""
-    me, own = config.agent, typed_input(config.private)
+    me, private = config.agent, typed_input(config.private)
     agents, tree = yield from discover_agents_and_tree(me)
-    facts = np.concatenate([list_endowment_weights(task, own), task.coefficients != 0])
-    rows = {i: row.reshape(2, -1) for i, row in (yield from share_with_all(tree, agents, me, facts)).items()}
+    weights_and_membership = np.concatenate([list_endowment_weights(task, private), task.coefficients != 0])
+    rows = {
+        i: row.reshape(2, -1)
+        for i, row in (yield from share_with_all(tree, agents, me, weights_and_membership)).items()
+    }
     endowments = compute_endowments({i: row[0] for i, row in rows.items()})
     members = sum(row[1] for row in rows.values())
     tolerance = task.tolerance
-    if own["rule"] == "newton":
+    if private["rule"] == "newton":
         tolerance = min(tolerance, max(_NEWTON_TOLERANCE_FACTOR * tolerance, _FINEST_TOLERANCE))
     with single_threaded_blas():
-        idle = build_device_program({**own, "device": {"device": "load", "power": 0.0}})
+        idle = build_device_program({**private, "device": {"device": "load", "power": 0.0}})
         program, _ = task.program.normalise()
 
     def trade_without(absent: AgentId) -> Generator[Say, Heard, float | None]:
         limits = shrink_limits(task.limits, endowments[absent], members - rows[absent][1])
         reduced = replace(task, program=idle if absent == me else task.program, limits=limits)
-        cap = config.rules["price_cap"] * own["hours"]
-        price = yield from _find_capped_prices(tree, replace(reduced, tolerance=tolerance), own["rule"], cap)
+        cap = config.rules["price_cap"] * private["hours"]
+        price = yield from _find_capped_prices(
+            tree, replace(reduced, tolerance=tolerance), private["rule"], cap
+        )
         if price is None or absent == me:
             return None if price is None else 0.0
         with single_threaded_blas():
@@ -128,12 +133,12 @@ def _find_capped_prices(
     The search with soft limits measures money in units of the cap, so a large cap costs it accuracy. It is
     therefore used only if the ordinary search shows that the cap matters.
     """
-    found = yield from _search_over_tree(tree, replace(task, suspicious=True), rule)
-    if found.status == "optimal" and np.abs(found.price).max() <= cap:
-        return found.price
+    state = yield from _search_over_tree(tree, replace(task, suspicious=True), rule)
+    if state.status == "optimal" and np.abs(state.price).max() <= cap:
+        return state.price
     soft = replace(task, program=task.program.scale_cost(1 / cap), soft=True)
-    found = yield from _search_over_tree(tree, soft, rule)
-    return cap * np.clip(found.price, -1.0, 1.0) if found.status == "optimal" else None
+    state = yield from _search_over_tree(tree, soft, rule)
+    return cap * np.clip(state.price, -1.0, 1.0) if state.status == "optimal" else None
 
 
 def _search_over_tree(
@@ -145,15 +150,15 @@ def _search_over_tree(
         try:
             with single_threaded_blas():
                 if reply is None:
-                    wave = next(search)
+                    aggregation = next(search)
                 else:
-                    wave = search.throw(reply) if isinstance(reply, Exception) else search.send(reply)
+                    aggregation = search.throw(reply) if isinstance(reply, Exception) else search.send(reply)
         except StopIteration as stop:
-            found: PriceSearchState = stop.value
-            return found
-        if tree.parent is None and wave.finish is not None:
-            wave = replace(wave, finish=single_threaded_blas()(wave.finish))
+            state: PriceSearchState = stop.value
+            return state
+        if tree.parent is None and aggregation.finish is not None:
+            aggregation = replace(aggregation, finish=single_threaded_blas()(aggregation.finish))
         try:
-            reply = yield from aggregate_over_tree(tree, wave)
+            reply = yield from aggregate_over_tree(tree, aggregation)
         except FloatingPointError as error:
             reply = error

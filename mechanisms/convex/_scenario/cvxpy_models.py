@@ -72,8 +72,8 @@ def compile_model(table: ScenarioTable, folder: Path) -> dict[str, Any]:
     The function's module is looked up in ``folder`` first.
     """
     table.check_keys(("function", "parameters"), ("function",))
-    place = str(folder.resolve())
-    sys.path.insert(0, place)
+    import_path = str(folder.resolve())
+    sys.path.insert(0, import_path)
     try:
         function = import_object(table.values["function"])
         use, cost, constraints = function(table.periods, table.hours, **table.values.get("parameters", {}))
@@ -82,4 +82,4 @@ def compile_model(table: ScenarioTable, folder: Path) -> dict[str, Any]:
         expected = "a function of (periods, hours, **parameters) that returns (use, cost, constraints)"
         raise table.error("function", f"{expected} ({type(error).__name__}: {error})") from error
     finally:
-        sys.path.remove(place)
+        sys.path.remove(import_path)

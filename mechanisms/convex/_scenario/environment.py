@@ -101,16 +101,16 @@ class ConvexDevices(Environment):
             if fractions := {name: limit[agent] for name, limit in endowments.items() if agent in limit}:
                 private[agent]["endowments"] = fractions
         flags = _flag_special_devices(
-            [one for own in private.values() for one in list_devices(own["device"])]
+            [device for private_input in private.values() for device in list_devices(private_input["device"])]
         )
-        private = {agent: own | flags for agent, own in private.items()}
+        private = {agent: private_input | flags for agent, private_input in private.items()}
         rule = _choose_price_search(
             "admm" if is_masked(spec) else spec.mechanism.prices,
             private,
             list(members.values()),
             section["periods"],
         )
-        return {agent: {**own, "rule": rule} for agent, own in private.items()}
+        return {agent: {**private_input, "rule": rule} for agent, private_input in private.items()}
 
     def _list_notices(self, loaded: LoadedScenario) -> Iterable[str]:
         from vicinal.mechanisms.convex._scenario.notices import list_notices
@@ -131,9 +131,11 @@ class ConvexDevices(Environment):
         from vicinal.mechanisms.convex._evaluation.planner import ConvexPlanner
 
         planner = ConvexPlanner(game)
-        best = planner.solve_optimal_schedules()
+        schedules = planner.solve_optimal_schedules()
         return (
-            None if best is None else {i: planner.tasks[i].program.use(z).tolist() for i, z in best.items()}
+            None
+            if schedules is None
+            else {i: planner.tasks[i].program.use(z).tolist() for i, z in schedules.items()}
         )
 
     def value(self, own: PrivateInput, amounts: Sequence[float]) -> float:
@@ -155,23 +157,28 @@ class ConvexDevices(Environment):
         """Return an agent's true utility of its schedule. A vehicle may draw less than it is billed for."""
         from vicinal.mechanisms.convex._evaluation.false_inputs import value_of_vehicle_allowance
 
-        own = typed_input(game.private[agent])
-        if own["device"]["device"] == "vehicle":
-            return value_of_vehicle_allowance(own, amounts[agent])
+        private_input = typed_input(game.private[agent])
+        if private_input["device"]["device"] == "vehicle":
+            return value_of_vehicle_allowance(private_input, amounts[agent])
         return self.value(game.private[agent], amounts[agent])
 
     def describe_private_input(self, own: PrivateInput) -> tuple[str, Mapping[str, object]]:
         """Return an agent's device for ``vicinal show``. A program is summarised by its size."""
         heading, device = "[environment.agents]  private", typed_input(own)["device"]
         if "devices" in device:
-            parts = enumerate(map(_summarise_device, device["devices"]))
-            return heading, {f"[{k}].{key}": value for k, part in parts for key, value in part.items()}
+            summaries = enumerate(map(_summarise_device, device["devices"]))
+            return heading, {
+                f"[{k}].{key}": value for k, summary in summaries for key, value in summary.items()
+            }
         return heading, _summarise_device(device)
 
     def legend(self, game: Game) -> Legend:
         """Return a legend that labels each agent with its kind of device."""
         return Legend(
-            roles={agent: own["device"]["device"] for agent, own in typed_inputs(game.private).items()}
+            roles={
+                agent: private_input["device"]["device"]
+                for agent, private_input in typed_inputs(game.private).items()
+            }
         )
 
 
@@ -186,18 +193,18 @@ def _locate_table(
 
 def _read_agent_device(section: Mapping[str, Any], agent: str, folder: Path) -> Mapping[str, Any]:
     """Return an agent's device, which is a household if the agent has a list of them."""
-    given = section["agents"].get(agent, {})
-    if not given:
+    entry = section["agents"].get(agent, {})
+    if not entry:
         expected = 'a device for every node; a relay is { device = "load", power = 0 }'
         raise invalid(format_key_path(("environment", "agents", agent)), "missing", expected)
-    if not isinstance(given, list):
-        return _read_device(_locate_table(section, given, "agents", agent), folder)
-    tables = (_locate_table(section, one, "agents", agent, k) for k, one in enumerate(given))
+    if not isinstance(entry, list):
+        return _read_device(_locate_table(section, entry, "agents", agent), folder)
+    tables = (_locate_table(section, device, "agents", agent, k) for k, device in enumerate(entry))
     return {"device": "household", "devices": [_read_device(table, folder) for table in tables]}
 
 
 def _flag_special_devices(devices: Sequence[DeviceData]) -> dict[str, bool]:
-    """Return the keys that tell every agent which devices with extra steps anybody has."""
+    """Return the input keys that show which devices with extra steps any agent has."""
     flags = {}
     if any(map(is_lossy_battery, devices)):
         flags["lossy_batteries"] = True
@@ -224,8 +231,8 @@ def _summarise_device(device: DeviceData) -> Mapping[str, object]:
 def _replace_names_with_ids(limits: Mapping[str, dict[str, Any]], graph: nx.DiGraph) -> None:
     """Let limits refer to agents by their display names, such as those from a table."""
     labels = graph.graph.get("labels", {})
-    times = Counter(labels.values())
-    ids = {name: agent for agent, name in labels.items() if name not in graph and times[name] == 1}
+    counts = Counter(labels.values())
+    ids = {name: agent for agent, name in labels.items() if name not in graph and counts[name] == 1}
     for limit in limits.values():
         if "agents" in limit:
             limit["agents"] = [ids.get(name, name) for name in limit["agents"]]
@@ -234,13 +241,13 @@ def _replace_names_with_ids(limits: Mapping[str, dict[str, Any]], graph: nx.DiGr
 
 
 def _choose_price_search(
-    wanted: str | None,
+    requested: str | None,
     private: Mapping[str, PrivateInput],
     limits: Sequence[Mapping[str, float]],
     periods: int,
 ) -> str:
-    """Return the name of the price search to use, which is ``wanted`` if given. The default is "newton", or
-    "admm" if the problem has cone constraints or is too large for "newton".
+    """Return the name of the price search to use, which is ``requested`` if given. The default is "newton",
+    or "admm" if the problem has cone constraints or is too large for "newton".
     """
     from vicinal.mechanisms.convex._protocol.agent import MAX_FLOATS_PER_MESSAGE
     from vicinal.mechanisms.convex._protocol.price_search import count_newton_bid
@@ -254,14 +261,14 @@ def _choose_price_search(
         )
     obstacles = [
         f"{agent} has {cone.replace('_', '-')} cones"
-        for agent, own in typed_inputs(private).items()
+        for agent, private_input in typed_inputs(private).items()
         for cone in ("second_order", "exponential")
-        if any(device.get(cone) for device in list_devices(own["device"]))
+        if any(device.get(cone) for device in list_devices(private_input["device"]))
     ]
     if rows > _MAX_NEWTON_PRICES:
         obstacles.append(f"limits x periods is {rows}, above {_MAX_NEWTON_PRICES}")
     elif (numbers := count_newton_bid(limits, periods)) > MAX_FLOATS_PER_MESSAGE:
         obstacles.append(f"a bid would have {numbers} numbers, and a message holds {MAX_FLOATS_PER_MESSAGE}")
-    if wanted == "newton" and obstacles:
+    if requested == "newton" and obstacles:
         raise invalid("mechanism.prices", 'got "newton"', f'"admm", because {obstacles[0]}')
-    return wanted or ("admm" if obstacles else "newton")
+    return requested or ("admm" if obstacles else "newton")

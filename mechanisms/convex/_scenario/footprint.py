@@ -11,11 +11,11 @@ if TYPE_CHECKING:
     from vicinal.topologies.model import Scenario
 
 
-def estimate_memory(spec: Scenario, size: ProblemSize) -> Footprint:
+def estimate_memory(scenario: Scenario, size: ProblemSize) -> Footprint:
     """Estimate the memory use of the clearing mechanism, whose dense matrices grow with the square of the
     number of periods.
     """
-    periods = spec.environment.periods
+    periods = scenario.environment.periods
     return Footprint(
         agent=30_000 + 150 * periods**2,
         process=200 * periods**2,

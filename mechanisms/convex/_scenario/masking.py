@@ -20,32 +20,35 @@ _EXTRA_NUMBERS = 128
 class ClearingMasking(MaskingSupport):
     """Masked sums cover the price search "admm"."""
 
-    def check_settings(self, spec: Scenario) -> None:
-        if spec.mechanism.prices == "newton":
+    def check_settings(self, scenario: Scenario) -> None:
+        if scenario.mechanism.prices == "newton":
             reason = '"newton" needs maxima, and its totals reveal when each device is available'
             raise masking_conflict("mechanism.prices", 'got "newton"', '"admm"', reason)
 
-    def check_inputs(self, spec: Scenario, private: Mapping[str, PrivateInput]) -> None:
-        limits, periods = len(spec.environment.limits), spec.environment.periods
-        got = f"got {limits} limits x {periods} periods"
-        require_maskable_length("environment.limits", got, limits * max(periods, 2) + _EXTRA_NUMBERS)
+    def check_inputs(self, scenario: Scenario, private: Mapping[str, PrivateInput]) -> None:
+        limits, periods = len(scenario.environment.limits), scenario.environment.periods
+        description = f"got {limits} limits x {periods} periods"
+        require_maskable_length("environment.limits", description, limits * max(periods, 2) + _EXTRA_NUMBERS)
 
-    def describe_exposure(self, spec: Scenario, agents: Collection[str]) -> list[str]:
+    def describe_exposure(self, scenario: Scenario, agents: Collection[str]) -> list[str]:
         """Name the limits with too few members, not counting those whose total a smaller limit reveals."""
         members = {
             name: {i for i, weight in (limit.coefficients or {}).items() if weight}
             or set(limit.agents or agents)
-            for name, limit in spec.environment.limits.items()
+            for name, limit in scenario.environment.limits.items()
         }
         notices = []
         for name, covered in members.items():
             inner = [other for other in members if members[other] < covered]
             rest = covered.difference(*(members[other] for other in inner))
             if 0 < len(rest) < MIN_PARTICIPANTS:
-                who, besides = " and ".join(sorted(rest)), f" besides the members of {', '.join(inner)}"
-                learns = f"every agent can learn the load of {who}"
+                agent_names, besides = (
+                    " and ".join(sorted(rest)),
+                    f" besides the members of {', '.join(inner)}",
+                )
+                learns = f"every agent can learn the load of {agent_names}"
                 notices.append(
-                    f"masked sums: the limit {name} covers only {who}{besides if inner else ''}, so "
+                    f"masked sums: the limit {name} covers only {agent_names}{besides if inner else ''}, so "
                     f"{learns if len(rest) == 1 else 'each of them can learn the load of the other'}"
                 )
         return notices

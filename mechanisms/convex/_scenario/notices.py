@@ -32,7 +32,9 @@ def list_notices(
         return start if count == 1 else f"in {count} periods, first {start}"
 
     devices: list[tuple[str, Any]] = [
-        (names.get(i, i), device) for i, own in private.items() for device in list_devices(own["device"])
+        (names.get(i, i), device)
+        for i, private_input in private.items()
+        for device in list_devices(private_input["device"])
     ]
     sellers = dict.fromkeys(
         name
@@ -44,27 +46,27 @@ def list_notices(
             f"energy from {format_name_list(list(sellers))} is sold at the full tariff, including any fees "
             "in it; environment.export_price changes that"
         )
-    if (dearer := broadcast_to_vector(common.get("export_price", tariff), periods) > tariff).any():
+    if (above_tariff := broadcast_to_vector(common.get("export_price", tariff), periods) > tariff).any():
         yield (
-            f"export_price exceeds the tariff {locate(dearer)}; the plan counts energy sold then at the "
-            "tariff, and the bills at export_price"
+            f"export_price exceeds the tariff {locate(above_tariff)}; the plan counts energy sold then at "
+            "the tariff, and the bills at export_price"
         )
     for name, device in devices:
         if device["device"] == "heat-pump":
             keys = {key: x for key, x in device.items() if key not in ("device", "discomfort")}
-            asked, kept = bound_temperatures(periods, common["hours"], **keys)
-            for excess, bound, words in (
-                (asked[0] - kept[0], kept[0], "at full power, but the room stays below `{}`"),
-                (kept[1] - asked[1], kept[1], "off, but the room rises above `high`"),
+            requested, attainable = bound_temperatures(periods, common["hours"], **keys)
+            for excess, bound, template in (
+                (requested[0] - attainable[0], attainable[0], "at full power, but the room stays below `{}`"),
+                (attainable[1] - requested[1], attainable[1], "off, but the room rises above `high`"),
             ):
                 if (marked := excess > _NOTICEABLE_DEGREES).any():
                     worst = excess.argmax()
                     key = (
                         "end"
-                        if marked.argmax() == periods - 1 and device.get("end") == asked[0][-1]
+                        if marked.argmax() == periods - 1 and device.get("end") == requested[0][-1]
                         else "low"
                     )
                     yield (
-                        f"the heat pump of {name} is planned {words.format(key)} {locate(marked)}; "
+                        f"the heat pump of {name} is planned {template.format(key)} {locate(marked)}; "
                         f"it misses by up to {excess[worst]:.3g} degrees, at {bound[worst]:.4g}"
                     )

@@ -64,7 +64,7 @@ def choose_periods(
     section: dict[str, Any], series: Mapping[str, TimeSeries], zone: tzinfo | None, notes: list[str]
 ) -> Periods:
     """Determine the periods from the section's keys, or else from its first series, and store them."""
-    leader = next((each for each in series.values() if not each.repeat), None)
+    leader = next((time_series for time_series in series.values() if not time_series.repeat), None)
     start, end = (_parse_setting(section, name) for name in ("start", "end"))
     if end is not None and "periods" in section:
         raise invalid("environment.end", "given beside environment.periods", "one of them")
@@ -143,8 +143,8 @@ def _choose_undated_periods(
     if start is None and model is None and end is None:
         return Periods(None, 3600 * section.get("hours", 1.0), section.get("periods", 1), None)
     if (start is None and model is None) or _needs_date(series, start, end):
-        got = f"got {format_for_error(section['start'])}" if start else "missing"
-        raise invalid("environment.start", got, "the date and time at which the first period begins")
+        description = f"got {format_for_error(section['start'])}" if start else "missing"
+        raise invalid("environment.start", description, "the date and time at which the first period begins")
     first = model.edges[0] if model else 0.0
     if start is not None:
         first = start.seconds
@@ -164,8 +164,8 @@ def _choose_undated_periods(
 
 def _needs_date(series: Mapping[str, TimeSeries], start: WrittenTime | None, end: WrittenTime | None) -> bool:
     """Does anything have a date or a zone, which a plan without a date could not be aligned with?"""
-    has_date = any(each.dated for each in series.values()) or (end is not None and end.day is not None)
-    return has_date or any(each and each.zone for each in (start, end))
+    has_date = any(item.dated for item in series.values()) or (end is not None and end.day is not None)
+    return has_date or any(item and item.zone for item in (start, end))
 
 
 def _find_end_of_last_row(cycle: TimeSeries) -> float:
@@ -182,17 +182,28 @@ def _parse_setting(section: Mapping[str, Any], name: str) -> WrittenTime | None:
 
 def _infer_zone(series: Mapping[str, TimeSeries], start: WrittenTime | None) -> tuple[tzinfo | None, str]:
     """Return the zone of a scenario without the key ``timezone``, and why it cannot be trusted, if so."""
-    zoned = [each for each in series.values() if each.zone is not None]
-    named = [each for each in zoned if hasattr(each.zone, "key")]
-    zones = [*(each.zone for each in named), start and start.zone, *(each.zone for each in zoned)]
-    zone = next((each for each in zones if each), None)
-    for key, each in series.items():
-        if zone is not None and each.zone is None and each.dated:
-            got = f"{each.source}, {each.rows[0]}: {format_time(each.edges[0], None)} has no zone"
-            raise invalid(key, f"{got}, but other times are in {zone}", "its zone as environment.timezone")
-    if other := next((each for each in named if each.zone != zone), None):
+    zoned = [candidate for candidate in series.values() if candidate.zone is not None]
+    named = [candidate for candidate in zoned if hasattr(candidate.zone, "key")]
+    zones = [
+        *(candidate.zone for candidate in named),
+        start and start.zone,
+        *(candidate.zone for candidate in zoned),
+    ]
+    zone = next((candidate for candidate in zones if candidate), None)
+    for key, candidate in series.items():
+        if zone is not None and candidate.zone is None and candidate.dated:
+            problem = (
+                f"{candidate.source}, {candidate.rows[0]}: "
+                f"{format_time(candidate.edges[0], None)} has no zone"
+            )
+            raise invalid(
+                key, f"{problem}, but other times are in {zone}", "its zone as environment.timezone"
+            )
+    if other := next((candidate for candidate in named if candidate.zone != zone), None):
         return zone, f"{other.source} is in {other.zone}"
-    changes = [f"{each.offset_change} has another offset" for each in zoned if each.offset_change]
+    changes = [
+        f"{candidate.offset_change} has another offset" for candidate in zoned if candidate.offset_change
+    ]
     return zone, "" if named or not changes else changes[0]
 
 
@@ -230,6 +241,6 @@ def _count_periods(
         expected = (
             f"at most {MAX_PERIODS}; choose a day with environment.start = {format_time(first, zone)[:10]}"
         )
-        got = f"{f'{leader.source}: ' if leader else ''}{count} periods {span}"
-        raise invalid("environment.periods", got, expected)
+        description = f"{f'{leader.source}: ' if leader else ''}{count} periods {span}"
+        raise invalid("environment.periods", description, expected)
     return count

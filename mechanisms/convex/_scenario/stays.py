@@ -66,12 +66,12 @@ def _round_arrival(written: object, position: float, periods: Periods) -> int:
 def _round_departure(written: object, position: float, arrival: float, periods: Periods) -> int:
     """Return the period after the last whole one of a stay. Raise ``TimeError`` if there is none."""
     period = math.floor(position + EDGE_TOLERANCE)
-    got = f"got {format_for_error(written)}"
+    description = f"got {format_for_error(written)}"
     if position <= 0 or period > periods.count:
         order = "after arrive and " if arrival else ""
-        raise TimeError(got, f"a time {order}{_describe_span(periods)}")
+        raise TimeError(description, f"a time {order}{_describe_span(periods)}")
     if period <= math.ceil(arrival - EDGE_TOLERANCE):
-        raise TimeError(got, "a stay that includes a whole period; environment.hours sets its length")
+        raise TimeError(description, "a stay that includes a whole period; environment.hours sets its length")
     return period
 
 
@@ -110,8 +110,8 @@ def _locate_in_periods(value: object, after: float | None, periods: Periods, day
             and unit == 3600
             and "00:00" not in format_time(periods.start, periods.zone)[:16]
         ):
-            got = f"{format_for_error(text)} can be a clock time or count from environment.start"
-            raise TimeError(got, "a clock time such as 18:00")
+            description = f"{format_for_error(text)} can be a clock time or count from environment.start"
+            raise TimeError(description, "a clock time such as 18:00")
         return float(duration[1]) * unit / periods.step
     written = parse_time(text, day_first=day_first)
     if periods.start is None or (written.day and periods.start < FIRST_DATED_TIME):

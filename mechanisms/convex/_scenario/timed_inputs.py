@@ -57,15 +57,15 @@ def expand_times(section: dict[str, Any], folder: Path, notes: list[str]) -> Non
     for _, device in devices:
         device["device"] = fold_device_name(device["device"])
     reader = SeriesReader(folder, read_zone("environment.timezone", section.get("timezone")), notes)
-    profiles = [each for each in _find_profiles(section, devices) if is_series(each.table[each.name])]
+    profiles = [item for item in _find_profiles(section, devices) if is_series(item.table[item.name])]
     reader.defers_flaws = states_whole_plan(section)
     if profiles and isinstance(section.get("agents"), dict):
         reader.names = _find_written_names(section["agents"])
     series = _read_in_one_zone(reader, profiles, 3600 * section["hours"] if "hours" in section else None)
     periods = choose_periods(section, series, reader.zone, notes)
     reader.settle_flaws(periods.edge(0), periods.edge(periods.count))
-    for profile, (key, each) in zip(profiles, series.items(), strict=True):
-        profile.table[profile.name] = _sample(key, each, periods, notes)
+    for profile, (key, item) in zip(profiles, series.items(), strict=True):
+        profile.table[profile.name] = _sample(key, item, periods, notes)
     notes += reader.describe_files(periods.edge(0), periods.edge(periods.count), periods.zone)
     cells = (device.get(name) for _, device in devices for name in ConvexDevice.time_keys)
     day_first = detect_day_first(cell for cell in cells if isinstance(cell, str))
@@ -88,33 +88,33 @@ def _find_written_names(agents: Mapping[Any, object]) -> dict[str, str]:
 
 
 def _read_in_one_zone(
-    reader: SeriesReader, profiles: list[_Profile], every: float | None
+    reader: SeriesReader, profiles: list[_Profile], step: float | None
 ) -> dict[str, TimeSeries]:
     """Read the series. If only titles, columns or words name a zone, it also applies to files without one.
 
     Version 0.3 overlooked these zones, and accepted files without a zone beside them.
     """
-    series = _read_profiles(reader, profiles, every)
-    zones = {key: each.zone for key, each in series.items() if each.zone is not None}
-    some_lack_zone = any(each.dated and each.zone is None for each in series.values())
+    series = _read_profiles(reader, profiles, step)
+    zones = {key: time_series.zone for key, time_series in series.items() if time_series.zone is not None}
+    some_lack_zone = any(time_series.dated and time_series.zone is None for time_series in series.values())
     if not (zones and some_lack_zone and reader.loosely_zoned >= zones.keys()):
         return series
     reader.zone = next(iter(zones.values()))
     reader.notes.append(
         f"times without a zone are read as {reader.zone}; set environment.timezone to the local zone"
     )
-    return _read_profiles(reader, profiles, every)
+    return _read_profiles(reader, profiles, step)
 
 
 def _read_profiles(
-    reader: SeriesReader, profiles: list[_Profile], every: float | None
+    reader: SeriesReader, profiles: list[_Profile], step: float | None
 ) -> dict[str, TimeSeries]:
     series = {}
     for keys, table, name, quantity in profiles:
         key = format_key_path((*keys, name))
         owner = str(keys[2]) if len(keys) > 2 else ""
         agent = keys[1:2] == ("agents",)
-        series[key] = reader.read(key, table[name], quantity, owner=owner, agent=agent, every=every)
+        series[key] = reader.read(key, table[name], quantity, owner=owner, agent=agent, every=step)
     return series
 
 
@@ -153,13 +153,13 @@ def _sample(key: str, series: TimeSeries, periods: Periods, notes: list[str]) ->
     series = _align_zone(key, series, periods, notes)
     early, late = edges[0] < series.edges[0] - slack, edges[-1] > series.edges[-1] + slack
     if not series.repeat and (early or late):
-        side, word = (0, "begins") if early else (-1, "ends")
-        got = (
-            f"{series.source}, {series.rows[side]}: {word} at {format_time(series.edges[side], periods.zone)}"
+        side, verb = (0, "begins") if early else (-1, "ends")
+        description = (
+            f"{series.source}, {series.rows[side]}: {verb} at {format_time(series.edges[side], periods.zone)}"
         )
         expected = f"values {periods.describe()}; set environment.start and end, or {key}.repeat = true"
         expected += " if the file is a typical profile and not a record of these days" + series.time_advice
-        raise invalid(key, got, expected)
+        raise invalid(key, description, expected)
     notes += series.describe_gaps(edges[0], edges[-1])
     return series.means(edges)
 

@@ -140,31 +140,34 @@ def _exceeds(first: float, second: float) -> bool:
 
 
 def _check_vehicle(table: ScenarioTable) -> None:
-    own = table.values
-    arrive, depart = own.get("arrive", 0), own.get("depart", table.periods)
+    device = table.values
+    arrive, depart = device.get("arrive", 0), device.get("depart", table.periods)
     if not arrive < depart <= table.periods:
         advice = "periods count from the start of the horizon, so begin it at noon for a night"
         raise table.error(
-            "depart" if "depart" in own else "arrive",
+            "depart" if "depart" in device else "arrive",
             f"arrive ({arrive}) < depart <= {table.periods}; {advice}",
         )
-    if own.get("min_power", 0.0) > own["power"]:
-        raise table.error("min_power", f"a number from 0 to power, which is {own['power']:g}")
-    most = (depart - arrive) * table.hours * own["power"] * own.get("efficiency", 1.0)
-    if _exceeds(own["energy"], most):
+    if device.get("min_power", 0.0) > device["power"]:
+        raise table.error("min_power", f"a number from 0 to power, which is {device['power']:g}")
+    max_energy = (depart - arrive) * table.hours * device["power"] * device.get("efficiency", 1.0)
+    if _exceeds(device["energy"], max_energy):
         raise table.error(
-            "energy", f"at most {most:.12g}, which {depart - arrive} periods at power {own['power']:g} give"
+            "energy",
+            f"at most {max_energy:.12g}, which {depart - arrive} periods at power {device['power']:g} give",
         )
 
 
 def _check_battery(table: ScenarioTable) -> None:
-    own = table.values
+    device = table.values
     for name in ("start", "end"):
-        if not 0 <= own.get(name, 0.0) <= own["capacity"]:
-            raise table.error(name, f"a number from 0 to the capacity, {own['capacity']:g}")
-    most = own["start"] + table.periods * table.hours * own["power"] * own.get("efficiency", 1.0)
-    if _exceeds(own.get("end", 0.0), most):
-        raise table.error("end", f"at most {most:.12g}, which charging in every period gives")
+        if not 0 <= device.get(name, 0.0) <= device["capacity"]:
+            raise table.error(name, f"a number from 0 to the capacity, {device['capacity']:g}")
+    max_energy = device["start"] + table.periods * table.hours * device["power"] * device.get(
+        "efficiency", 1.0
+    )
+    if _exceeds(device.get("end", 0.0), max_energy):
+        raise table.error("end", f"at most {max_energy:.12g}, which charging in every period gives")
 
 
 def _check_heat_pump(table: ScenarioTable) -> None:
@@ -177,12 +180,12 @@ def _check_heat_pump(table: ScenarioTable) -> None:
 
 def _check_generator(table: ScenarioTable) -> None:
     low, high = table.read_bounds("low", "high")
-    least = low[0]
-    most = high[0]
+    min_output = low[0]
+    max_output = high[0]
     ramp = table.values.get("ramp", math.inf) * table.hours
     for period in range(1, table.periods):
-        least, most = max(least - ramp, low[period]), min(most + ramp, high[period])
-        if _exceeds(least, most):
+        min_output, max_output = max(min_output - ramp, low[period]), min(max_output + ramp, high[period])
+        if _exceeds(min_output, max_output):
             raise table.error(
                 "ramp", f"a ramp that can reach {low[period]:g} to {high[period]:g} in period {period}"
             )
@@ -200,26 +203,26 @@ def _check_program(table: ScenarioTable) -> None:
         solve_best_response,
     )
 
-    own = {name: value for name, value in table.values.items() if name != "device"}
-    n = len(own["q"])
+    device = {name: value for name, value in table.values.items() if name != "device"}
+    n = len(device["q"])
     heights = {
         "U": table.periods,
-        "P": n if "P" in own else 0,
-        "A": len(own.get("b", ())),
-        "G": len(own.get("h", ())),
+        "P": n if "P" in device else 0,
+        "A": len(device.get("b", ())),
+        "G": len(device.get("h", ())),
     }
-    for (name, height), each in zip(
+    for (name, height), row_meaning in zip(
         heights.items(), ("period", "variable", "entry of b", "entry of h"), strict=True
     ):
-        rows = own.get(name, ())
+        rows = device.get(name, ())
         width = next((len(row) for row in rows if len(row) != n), n)
         if (len(rows), width) != (height, n):
             raise invalid(
                 f"{table.key}.{name}",
                 f"got {len(rows)} x {width}",
-                f"{height} x {n}: a row per {each} and a column per entry of q",
+                f"{height} x {n}: a row per {row_meaning} and a column per entry of q",
             )
-    program = DEVICE_BUILDERS["program"](table.periods, table.hours, **own)
+    program = DEVICE_BUILDERS["program"](table.periods, table.hours, **device)
     if program.linear_row_count < 0:
         raise table.error("h", f"at least {len(program.h) - program.linear_row_count} entries, for the cones")
     program, _ = program.normalise()

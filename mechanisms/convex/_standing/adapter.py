@@ -85,8 +85,8 @@ class HorizonAdapter(StandingAdapter):
         if not math.isclose(written.get("hours", hours), hours, rel_tol=1e-3):
             expected = f"no such key, or {hours:.6g}: a period lasts decisions.interval"
             raise invalid("environment.hours", f"got {written['hours']}", expected)
-        given = [*written, *(key for limit in written["limits"].values() for key in limit)]
-        for key in {"export_price", "endowments"}.intersection(given):
+        keys = [*written, *(key for limit in written["limits"].values() for key in limit)]
+        for key in {"export_price", "endowments"}.intersection(keys):
             raise invalid("environment", f"has {key}", "no such key, because only single runs support it")
         relays = {i: {"device": "load", "power": 0.0} for i in self.network.graph}
         self._public = self.build_private_inputs(
@@ -94,7 +94,12 @@ class HorizonAdapter(StandingAdapter):
         )
         if self.network.pooled:
             self._check_limits()
-            pairs = {(j, a) for own in self._public.values() for j, a in own["coefficients"].items() if a}
+            pairs = {
+                (j, a)
+                for private_input in self._public.values()
+                for j, a in private_input["coefficients"].items()
+                if a
+            }
             self._unequal = len(pairs) > len(dict(pairs))
             if self.price_cap is not None and is_masked(self.spec):
                 reason = "cars are admitted by totals per rank and lot, which would show single cars' claims"
@@ -126,8 +131,8 @@ class HorizonAdapter(StandingAdapter):
                 raise invalid(key, f"got {format_for_error(limit)}", expected)
             if min(limit.get("coefficients", {}).values(), default=0.0) < 0.0:
                 raise invalid(f"{key}.coefficients", "has a negative number", "numbers >= 0 with [fallback]")
-        for member, own in self._public.items():
-            if not own["coefficients"]:
+        for member, private_input in self._public.items():
+            if not private_input["coefficients"]:
                 raise invalid("environment.limits", f"none includes {member}", "a limit for every member")
 
     def public_settings(self) -> dict[str, object]:
@@ -143,19 +148,19 @@ class HorizonAdapter(StandingAdapter):
         return {"function": str(values["function"])} if "function" in values else {}
 
     def read_input(self, member: str, values: Mapping[str, Any], fallback: Vector) -> PrivateInput:
-        given = dict(values)
+        entry = dict(values)
         kind = str(values.get("device"))
         pooled = self.network.pooled
         if pooled and kind in ("battery", "generator"):
             expected = "a device that only consumes, because a limit cannot oblige a member to supply"
             raise invalid("device", f"got {format_for_error(kind)}", expected)
-        times = self._take_times(given, _TIME_KEYS.get(kind, ()))
+        times = self._take_times(entry, _TIME_KEYS.get(kind, ()))
         if times.get("arrive", -math.inf) >= times.get("depart", math.inf):
             raise invalid("depart", f"got {format_for_error(values['depart'])}", "a time after arrive")
-        given |= {key: self._read_profile(key, given[key]) for key in _PROFILE_KEYS if key in given}
-        tariff = given.pop("tariff", self._tariff)
-        device = self._read_device(member, given, tariff, timed=pooled or bool(times))
-        if pooled and kind == "vehicle" and given.get("energy") and "depart" not in times:
+        entry |= {key: self._read_profile(key, entry[key]) for key in _PROFILE_KEYS if key in entry}
+        tariff = entry.pop("tariff", self._tariff)
+        device = self._read_device(member, entry, tariff, timed=pooled or bool(times))
+        if pooled and kind == "vehicle" and entry.get("energy") and "depart" not in times:
             clock = '. A message may also give a clock time, such as "07:00"' if self._reader.zone else ""
             raise invalid("depart", "missing", EXPECTED_TIME_TEXT + clock)
         if pooled and kind == "load":
@@ -179,25 +184,25 @@ class HorizonAdapter(StandingAdapter):
         return "admm"
 
     def _read_device(
-        self, member: str, given: Mapping[str, Any], tariff: object, *, timed: bool
+        self, member: str, entry: Mapping[str, Any], tariff: object, *, timed: bool
     ) -> dict[str, Any]:
         """Validate a device. If ``timed`` is true, skip the check that the device can meet its energy or
         temperature targets. In that case, each decision of the network computes which targets are still
         achievable.
         """
-        profiles = {key: given[key] for key in _PROFILE_KEYS if isinstance(given.get(key), dict)}
+        profiles = {key: entry[key] for key in _PROFILE_KEYS if isinstance(entry.get(key), dict)}
         start = max((profile["start"] for profile in profiles.values()), default=0.0)
         horizon = self._horizon(int(start // self.network.interval))
-        sampled = {**given, **{key: horizon.sample_profile(profile) for key, profile in profiles.items()}}
-        spec = self.scenario_with_changes(
+        sampled = {**entry, **{key: horizon.sample_profile(profile) for key, profile in profiles.items()}}
+        scenario = self.scenario_with_changes(
             {"environment.agents": {member: sampled}, "environment.tariff": horizon.sample_profile(tariff)}
         )
-        device: dict[str, Any] = spec.environment.agents[member].model_dump(exclude_none=True)
+        device: dict[str, Any] = scenario.environment.agents[member].model_dump(exclude_none=True)
 
         def locate(values: Mapping[str, object]) -> ScenarioTable:
             return ScenarioTable(f"environment.agents.{member}", values, horizon.periods, horizon.hours)
 
-        locate({"tariff": spec.environment.tariff}).read_per_period("tariff")
+        locate({"tariff": scenario.environment.tariff}).read_per_period("tariff")
         if device["device"] == "model":
             device = compile_model(locate(device), self.network.folder)
         min_power = device.pop("min_power", 0.0)
@@ -210,51 +215,55 @@ class HorizonAdapter(StandingAdapter):
         return device | profiles
 
     def _check_min_power(self, min_power: float, device: Mapping[str, Any]) -> None:
-        got = f"got {min_power:g}"
+        description = f"got {min_power:g}"
         if device["device"] != "vehicle":
-            raise invalid("min_power", got, f"no such key for a {device['device']}: only a vehicle has one")
+            raise invalid(
+                "min_power", description, f"no such key for a {device['device']}: only a vehicle has one"
+            )
         if not self.network.pooled or self.price_cap is None:
             missing = (
                 "environment.price_cap" if self.network.pooled else "[fallback] and environment.price_cap"
             )
-            raise invalid("min_power", got, f"{missing} in the network file, which a minimum power needs")
+            raise invalid(
+                "min_power", description, f"{missing} in the network file, which a minimum power needs"
+            )
         if min_power > device["power"]:
-            raise invalid("min_power", got, f"a number from 0 to power, which is {device['power']:g}")
+            raise invalid("min_power", description, f"a number from 0 to power, which is {device['power']:g}")
 
     def create_mechanism_run(
-        self, member: str, private: PrivateInput, occasion: DecisionContext
+        self, member: str, private: PrivateInput, context: DecisionContext
     ) -> MechanismRun:
-        horizon = self._horizon(occasion.number)
+        horizon = self._horizon(context.number)
         public = self._public[member]
         grants = None
         if self.network.pooled:
             grants = GrantedLimits(
-                lambda number: self._max_power_within_shares(member, occasion.limit_of(number)),
+                lambda number: self._max_power_within_shares(member, context.limit_of(number)),
                 self.network.guard / self.network.interval,
                 tuple(self.step / weight for weight in public["coefficients"].values()),
                 self.price_cap,
-                self._max_power_within_shares(member, occasion.average_fallback),
+                self._max_power_within_shares(member, context.average_fallback),
                 self._unequal,
             )
-        plan = plan_device(private, horizon, grants, occasion.memory)
+        plan = plan_device(private, horizon, grants, context.memory)
         if (ended := series_end(private["tariff"])) <= horizon.first * horizon.interval:
             plan = replace(plan, report={**plan.report, "tariff_ended": ended})
-        own = {
+        private_input = {
             **public,
             "device": plan.device,
             "tariff": horizon.sample_profile(private["tariff"]),
             "rule": private["rule"],
         }
         if grants is not None and grants.price_cap is not None:
-            return CappedBid(self.rules, own, plan, occasion, self.step, grants.price_cap)
+            return CappedBid(self.rules, private_input, plan, context, self.step, grants.price_cap)
         if grants is not None:
-            return FirstPeriodBid(self.rules, own, plan, occasion, self.step)
+            return FirstPeriodBid(self.rules, private_input, plan, context, self.step)
         check_device(ScenarioTable("input", plan.device, horizon.periods, horizon.hours))
         limits = {
             name: {key: horizon.sample_profile(bound) for key, bound in limit.items()}
             for name, limit in self._limits.items()
         }
-        return ScheduleBid(self.mechanism, {**self.rules, "limits": limits}, own, plan, occasion)
+        return ScheduleBid(self.mechanism, {**self.rules, "limits": limits}, private_input, plan, context)
 
     def _horizon(self, first: int) -> Horizon:
         return Horizon(first, self.spec.environment.periods, self.network.interval)
@@ -331,10 +340,10 @@ class HorizonAdapter(StandingAdapter):
         zone, warnings = self._reader.zone or UTC, []
         depart = private["times"].get("depart") if private["device"].get("energy") else None
         if depart is not None and not now < depart <= now + _LONGEST_DAY:
-            doubt = (
+            reason = (
                 "in the past, so the vehicle does not charge" if depart <= now else "more than a day ahead"
             )
-            warnings.append(f"depart: {format_time(depart, zone)} is {doubt}")
+            warnings.append(f"depart: {format_time(depart, zone)} is {reason}")
         if (ended := series_end(private["tariff"])) <= now:
             warnings.append(f"tariff: ended on {format_time(ended, zone)}; its last value is kept")
         return warnings

@@ -39,11 +39,11 @@ if TYPE_CHECKING:
     from vicinal.node.protocol import AgentConfig, Heard, Protocol, Say
 
 
-def _adopt_common_search(private: Mapping[str, object], roll: RollCall) -> PrivateInput:
+def _adopt_common_search(private: Mapping[str, object], roll_call: RollCall) -> PrivateInput:
     """Return the private input with the price search that all participants will use: "admm" if any of them
     needs it, and otherwise "newton".
     """
-    return {**private, "rule": "admm" if roll.totals.maxima[0] else "newton"}
+    return {**private, "rule": "admm" if roll_call.totals.maxima[0] else "newton"}
 
 
 class ScheduleBid(RepeatedMechanismRun):
@@ -57,20 +57,20 @@ class ScheduleBid(RepeatedMechanismRun):
         rules: Rules,
         private: PrivateInput,
         plan: DevicePlan,
-        occasion: DecisionContext,
+        context: DecisionContext,
     ) -> None:
-        super().__init__(mechanism, rules, private, occasion, names=["first period"])
-        own, self._plan = typed_input(private), plan
+        super().__init__(mechanism, rules, private, context, names=["first period"])
+        private_input, self._plan = typed_input(private), plan
         self.terms = AggregationTerms(
-            maxima=(float(own["rule"] == "admm"), float(is_lossy_battery(own["device"])))
+            maxima=(float(private_input["rule"] == "admm"), float(is_lossy_battery(private_input["device"])))
         )
 
-    def run_protocol(self, config: AgentConfig, roll: RollCall) -> Generator[Say, Heard, Proposal]:
+    def run_protocol(self, config: AgentConfig, roll_call: RollCall) -> Generator[Say, Heard, Proposal]:
         self.private = {
-            **_adopt_common_search(self.private, roll),
-            "lossy_batteries": bool(roll.totals.maxima[1]),
+            **_adopt_common_search(self.private, roll_call),
+            "lossy_batteries": bool(roll_call.totals.maxima[1]),
         }
-        proposal = yield from super().run_protocol(config, roll)
+        proposal = yield from super().run_protocol(config, roll_call)
         result = {**(proposal.result or {}), **self._plan.report}
         if result["status"] == "infeasible":
             raise NoDecision("no schedules satisfy all limits in this horizon")
@@ -88,17 +88,17 @@ class FirstPeriodBid(MechanismRun):
     """
 
     def __init__(
-        self, rules: Rules, private: PrivateInput, plan: DevicePlan, occasion: DecisionContext, step: float
+        self, rules: Rules, private: PrivateInput, plan: DevicePlan, context: DecisionContext, step: float
     ) -> None:
         self._rules = rules
         self._private = private
         self._plan = plan
-        self._occasion = occasion
+        self._context = context
         self._step = step
         self._weights = weights = np.array(
             [typed_input(private)["coefficients"].get(j, 0.0) for j in sorted(typed_rules(rules)["limits"])]
         )
-        entitled = min(share / a for share, a in zip(occasion.fallback, weights.tolist(), strict=True) if a)
+        entitled = min(share / a for share, a in zip(context.fallback, weights.tolist(), strict=True) if a)
         wanted = entitled if plan.wanted is None else plan.wanted
         self._kept, self._extra = min(wanted, entitled), max(0.0, wanted - entitled)
         self.memory = plan.memory
@@ -109,28 +109,28 @@ class FirstPeriodBid(MechanismRun):
             (float(typed_input(private)["rule"] == "admm"), float(active)),
         )
 
-    def run_protocol(self, config: AgentConfig, roll: RollCall) -> Generator[Say, Heard, Proposal]:
-        pool = np.array(roll.pool)
+    def run_protocol(self, config: AgentConfig, roll_call: RollCall) -> Generator[Say, Heard, Proposal]:
+        pool = np.array(roll_call.pool)
         status = "optimal"
         converged = True
-        power = self._rationed_power(roll)
+        power = self._rationed_power(roll_call)
         price = np.zeros(len(pool))
         schedule = None
-        if roll.totals.maxima[1]:
-            result = yield from self._search(config, roll)
+        if roll_call.totals.maxima[1]:
+            result = yield from self._search(config, roll_call)
             status, converged = result.status, result.satisfied or result.status == "infeasible"
             if status == "optimal":
                 schedule = list(result.allocation)
                 quotes = np.reshape(result.price, (len(pool), -1))[:, 0] * typed_input(self._private)["hours"]
                 power, price = yield from self._correct_power_and_prices(
-                    config.agent, roll, max(0.0, schedule[0]), quotes
+                    config.agent, roll_call, max(0.0, schedule[0]), quotes
                 )
         else:
             schedule = np.full(typed_rules(self._rules)["periods"], self._plan.device["power"]).tolist()
         supplies = self._supplies(schedule)
-        payment = float(price @ (self._weights * power - self._occasion.fallback)) + 0.0
+        payment = float(price @ (self._weights * power - self._context.fallback)) + 0.0
         return Proposal(
-            steps=count_rounding_units(self._weights * power, self._step, roll.members),
+            steps=count_rounding_units(self._weights * power, self._step, roll_call.members),
             price=tuple(price.tolist()),
             payment=payment,
             terms=AggregationTerms(
@@ -139,49 +139,50 @@ class FirstPeriodBid(MechanismRun):
             result={"status": status, "plan": schedule, **self._plan.report},
         )
 
-    def verify_outcome(self, roll: RollCall, totals: AggregationTerms) -> OutcomeVerdict:
+    def verify_outcome(self, roll_call: RollCall, totals: AggregationTerms) -> OutcomeVerdict:
         stalled, supplies, infeasible = totals.maxima
         faults = {
             NOT_CONVERGED: stalled,
             "the plan needs a member to supply, which no limit ensures": supplies,
         }
         figures = {"feasible": not infeasible, "payments": totals.sums[0]}
-        return OutcomeVerdict(tuple(text for text, found in faults.items() if found), figures)
+        return OutcomeVerdict(tuple(text for text, occurred in faults.items() if occurred), figures)
 
-    def _search(self, config: AgentConfig, roll: RollCall) -> Protocol:
+    def _search(self, config: AgentConfig, roll_call: RollCall) -> Protocol:
         """Plan the horizon within the participants' pool, and return this member's result."""
         names = sorted(typed_rules(self._rules)["limits"])
-        limits = {j: {"upper": x} for j, x in zip(names, roll.pool, strict=True)}
-        private = {**_adopt_common_search(self._private, roll), "search_only": True}
-        return run_mechanism(config, self._occasion.number, {**self._rules, "limits": limits}, private)
+        limits = {j: {"upper": x} for j, x in zip(names, roll_call.pool, strict=True)}
+        private = {**_adopt_common_search(self._private, roll_call), "search_only": True}
+        return run_mechanism(config, self._context.number, {**self._rules, "limits": limits}, private)
 
     def _supplies(self, schedule: list[float] | None) -> bool:
         return schedule is not None and bool(min(schedule) * self._weights.max() < -self._step)
 
-    def _rationed_power(self, roll: RollCall) -> float:
+    def _rationed_power(self, roll_call: RollCall) -> float:
         """Return the power that this member gets when power is rationed. Each member first gets its
         demand, up to its guaranteed (fallback) share. Unused shares are then divided in proportion to the
         members' unmet demands.
         """
-        kept, extra = np.reshape(roll.totals.sums, (2, -1))
+        kept, extra = np.reshape(roll_call.totals.sums, (2, -1))
         return float(
-            self._kept + self._extra * self._scale_factor_to_fit(extra, np.maximum(roll.pool - kept, 0.0))
+            self._kept
+            + self._extra * self._scale_factor_to_fit(extra, np.maximum(roll_call.pool - kept, 0.0))
         )
 
     def _correct_power_and_prices(
-        self, member: str, roll: RollCall, power: float, quotes: Array
+        self, member: str, roll_call: RollCall, power: float, quotes: Array
     ) -> Generator[Say, Heard, tuple[float, Array]]:
         """Return the first period's power and prices, corrected for small errors of the price search. The
         power is scaled down to fit the limits, and a limit that does not bind gets the price 0.
         """
-        own, pool = tuple((self._weights * power).tolist()), np.array(roll.pool)
-        if roll.masked_tree is None:
-            found = yield from convergecast(member, own, quotes.tolist())
-            load, quotes = np.array(found.total), np.array(found.maxima)
+        member_load, pool = tuple((self._weights * power).tolist()), np.array(roll_call.pool)
+        if roll_call.masked_tree is None:
+            aggregate = yield from convergecast(member, member_load, quotes.tolist())
+            load, quotes = np.array(aggregate.total), np.array(aggregate.maxima)
         else:  # the masked search gives all members the same quotes
-            (total,) = yield from aggregate_masked(roll.masked_tree, AggregationTerms(own))
+            (total,) = yield from aggregate_masked(roll_call.masked_tree, AggregationTerms(member_load))
             load = np.array(total.sums)
-        price = np.where(pool - load <= roll.members * self._step, quotes + 0.0, 0.0)
+        price = np.where(pool - load <= roll_call.members * self._step, quotes + 0.0, 0.0)
         return power * self._scale_factor_to_fit(load, pool), price
 
     def _scale_factor_to_fit(self, load: Array, room: Array) -> float:

@@ -55,31 +55,31 @@ class CappedBid(FirstPeriodBid):
         rules: Rules,
         private: PrivateInput,
         plan: DevicePlan,
-        occasion: DecisionContext,
+        context: DecisionContext,
         step: float,
         cap: float,
     ) -> None:
-        own = typed_input(private)
-        self._cap, self._tariff = cap, np.broadcast_to(own["tariff"], own["periods"])
+        private_input = typed_input(private)
+        self._cap, self._tariff = cap, np.broadcast_to(private_input["tariff"], private_input["periods"])
         if plan.window is not None:
             # Only the differences of a car's tariff matter. They count up to the cap, so that missing energy
             # always costs more than buying it.
             lowest = self._tariff[plan.window.first : plan.window.first + plan.window.periods].min()
             self._tariff = np.clip(self._tariff - lowest, 0.0, cap)
             private = {**private, "tariff": self._tariff.tolist()}
-        super().__init__(rules, private, plan, occasion, step)
+        super().__init__(rules, private, plan, context, step)
 
-    def run_protocol(self, config: AgentConfig, roll: RollCall) -> Generator[Say, Heard, Proposal]:
-        if not roll.totals.maxima[1]:  # only fixed loads, within their shares
-            return (yield from super().run_protocol(config, roll))
-        result = yield from self._search(config, roll)
+    def run_protocol(self, config: AgentConfig, roll_call: RollCall) -> Generator[Say, Heard, Proposal]:
+        if not roll_call.totals.maxima[1]:  # only fixed loads, within their shares
+            return (yield from super().run_protocol(config, roll_call))
+        result = yield from self._search(config, roll_call)
         schedule = list(result.allocation) if result.status == "optimal" else None
-        quotes = np.full(len(roll.pool), self._cap)
+        quotes = np.full(len(roll_call.pool), self._cap)
         if schedule is not None:
-            quotes = np.clip(np.reshape(result.price, (len(roll.pool), -1))[:, 0], 0.0, self._cap)
+            quotes = np.clip(np.reshape(result.price, (len(roll_call.pool), -1))[:, 0], 0.0, self._cap)
             quotes[quotes < _NEGLIGIBLE_PRICE * self._cap] = 0.0
-        claim = self._make_claim(config.agent, roll, schedule)
-        share, credit, price = yield from self._round_first_period(config.agent, roll, claim, quotes)
+        claim = self._make_claim(config.agent, roll_call, schedule)
+        share, credit, price = yield from self._round_first_period(config.agent, roll_call, claim, quotes)
         price = price * typed_input(self._private)["hours"]
         payment = float(price @ (share - credit)) * self._step + 0.0
         infeasible = result.status == "infeasible"
@@ -93,17 +93,17 @@ class CappedBid(FirstPeriodBid):
         )
 
     def _round_first_period(
-        self, member: str, roll: RollCall, claim: PowerClaim, quotes: Array
+        self, member: str, roll_call: RollCall, claim: PowerClaim, quotes: Array
     ) -> Generator[Say, Heard, tuple[Array, Array, Array]]:
         """Return this member's share in steps, the part of all shares for which it is credited, and the
         prices. Credits are in proportion to the fallback shares, so payments balance even if rounding leaves
         capacity idle.
         """
-        own = np.array(self._occasion.average_fallback)
-        sums = np.r_[own, claim.wanted, claim.planned * (claim.rank == 0)]
+        fallback = np.array(self._context.average_fallback)
+        sums = np.r_[fallback, claim.wanted, claim.planned * (claim.rank == 0)]
         tree = yield from convergecast(member, sums.tolist(), quotes.tolist())
         fallbacks, wanted, first_rank = np.reshape(tree.total, (3, -1))
-        pool = np.floor(np.array(roll.pool) / self._step * (1 + _POOL_ROUNDING))
+        pool = np.floor(np.array(roll_call.pool) / self._step * (1 + _POOL_ROUNDING))
         share = claim.wanted
         used = wanted
         scarce = wanted > pool
@@ -113,18 +113,18 @@ class CappedBid(FirstPeriodBid):
                 planned = np.floor(claim.planned * self._scale_factor_to_fit(first_rank, pool))
                 claim = PowerClaim(claim.least, planned, claim.wanted)
             share, used = yield from _run_waves(tree, divide_scarce_pool(claim, pool))
-        credit = used * own / np.where(fallbacks > 0.0, fallbacks, 1.0)
+        credit = used * fallback / np.where(fallbacks > 0.0, fallbacks, 1.0)
         return share, credit, np.where(scarce, tree.maxima, 0.0) + 0.0
 
-    def _make_claim(self, member: str, roll: RollCall, schedule: list[float] | None) -> PowerClaim:
+    def _make_claim(self, member: str, roll_call: RollCall, schedule: list[float] | None) -> PowerClaim:
         """Return this member's claim on the first period. ``schedule`` is None if there is no plan."""
-        window, nothing = self._plan.window, np.zeros(len(roll.pool))
+        window, nothing = self._plan.window, np.zeros(len(roll_call.pool))
 
         def round_down(power: float) -> Array:
-            return np.array(count_rounding_units(self._weights * power, self._step, roll.members), float)
+            return np.array(count_rounding_units(self._weights * power, self._step, roll_call.members), float)
 
         if schedule is None:
-            planned = self._rationed_power(roll)
+            planned = self._rationed_power(roll_call)
             wanted = max(planned, self._plan.wanted or 0.0)
         else:
             planned = wanted = max(0.0, schedule[0])
@@ -147,27 +147,27 @@ class CappedBid(FirstPeriodBid):
             np.maximum(least, round_down(min(planned, window.power))),
             np.maximum(least, round_down(min(max(planned, wanted), window.power))),
             rank,
-            (zlib.crc32(f"{self._occasion.number}/{member}".encode()) >> 8) % LOTS,
+            (zlib.crc32(f"{self._context.number}/{member}".encode()) >> 8) % LOTS,
         )
 
     def _wanted_power(self, window: ChargingWindow, plan: Array) -> float:
-        """Return the power that would deliver now all energy that is planned for periods at least as dear as
-        this one. A car with a quadratic cost keeps to its plan, because a higher power costs it more.
+        """Return the power that would deliver now all energy that is planned for periods that cost at least
+        as much as this one. A car with a quadratic cost keeps to its plan, as a higher power costs it more.
         """
-        dearer = self._tariff >= self._tariff[0] - 1e-12 * self._cap
-        movable = float(plan[0] if window.has_quadratic_cost else plan[dearer].sum())
+        at_least_as_expensive = self._tariff >= self._tariff[0] - 1e-12 * self._cap
+        movable = float(plan[0] if window.has_quadratic_cost else plan[at_least_as_expensive].sum())
         if movable <= _NEGLIGIBLE_FRACTION * window.min_power and movable <= plan.sum() / 2:
             return 0.0
         return movable if window.has_quadratic_cost else movable / (1 - window.delay)
 
 
 def _run_waves(
-    tree: ConvergecastResult, waves: Generator[TreeAggregation, AggregationReply, tuple[Array, Array]]
+    tree: ConvergecastResult, aggregations: Generator[TreeAggregation, AggregationReply, tuple[Array, Array]]
 ) -> Generator[Say, Heard, tuple[Array, Array]]:
     try:
-        wave = next(waves)
+        aggregation = next(aggregations)
         while True:
-            wave = waves.send((yield from aggregate_over_tree(tree, wave)))
+            aggregation = aggregations.send((yield from aggregate_over_tree(tree, aggregation)))
     except StopIteration as stop:
         share, used = stop.value
         return share, used

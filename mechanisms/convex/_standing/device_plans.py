@@ -106,7 +106,7 @@ class DevicePlan:
         device: the device as the clearing mechanism takes it.
         wanted: the power that it asks for now if the horizon is infeasible; None for its fallback share.
         memory: its state at the start of the horizon, for the next decision.
-        report: what the owner is told about that state.
+        report: the values of that state that are shown to the owner.
         window: set for a vehicle that needs energy, if the network has a price cap.
     """
 
@@ -118,33 +118,36 @@ class DevicePlan:
 
 
 def plan_device(
-    own: Mapping[str, Any], horizon: Horizon, grants: GrantedLimits | None, memory: Mapping[str, Any] | None
+    private: Mapping[str, Any],
+    horizon: Horizon,
+    grants: GrantedLimits | None,
+    memory: Mapping[str, Any] | None,
 ) -> DevicePlan:
     """Return a device's scheduling problem for this horizon. The device's state is estimated from its past
     power limits (``grants``). If ``grants`` is None, the state that the owner reported is used.
 
     Args:
-        own: the checked input, with the keys ``device`` and ``times``.
+        private: the checked input, with the keys ``device`` and ``times``.
     """
-    kind = own["device"]["device"]
+    kind = private["device"]["device"]
     if kind == "vehicle":
-        return _plan_vehicle(own, horizon, grants, memory)
+        return _plan_vehicle(private, horizon, grants, memory)
     if kind == "heat-pump" and grants is not None:
-        return _plan_heat_pump(own, horizon, grants, memory)
+        return _plan_heat_pump(private, horizon, grants, memory)
     if kind == "load" and grants is not None:
         # A higher limit takes effect only after a delay (the guard time). A fixed load cannot wait, so it
         # requests each increase one period early. Shares are granted in multiples of a rounding unit, so each
         # request is rounded up to such a multiple.
         longer = replace(horizon, periods=horizon.periods + 1)
-        power = broadcast_to_vector(longer.sample_profile(own["device"]["power"]), longer.periods)
+        power = broadcast_to_vector(longer.sample_profile(private["device"]["power"]), longer.periods)
         power = np.maximum(power[:-1], power[1:])
         power = np.max([np.ceil(np.round(power / step, 6)) * step for step in grants.steps], axis=0)
         return DevicePlan({"device": "load", "power": power.tolist()}, float(power[0]))
-    return DevicePlan({key: horizon.sample_profile(value) for key, value in own["device"].items()})
+    return DevicePlan({key: horizon.sample_profile(value) for key, value in private["device"].items()})
 
 
 def _latest_known_state(
-    own: Mapping[str, Any], key: str, horizon: Horizon, memory: Mapping[str, Any] | None
+    private: Mapping[str, Any], key: str, horizon: Horizon, memory: Mapping[str, Any] | None
 ) -> tuple[float, Horizon, dict[str, Any]]:
     """Look up the newest known value of the device's state variable ``key``. Return that value, the
     intervals that have passed since it was valid, and the start of a record to save for the next decision.
@@ -152,9 +155,9 @@ def _latest_known_state(
     The value saved in ``memory`` is used unless the owner has reported a different state since then. Moving a
     departure that still lies ahead is no such report.
     """
-    report = hash_json_data(key, own["device"][key], own["times"])
+    report = hash_json_data(key, private["device"][key], private["times"])
     reading = hash_json_data(
-        key, own["device"][key], own["times"].get("arrive"), own["times"].get("measured")
+        key, private["device"][key], private["times"].get("arrive"), private["times"].get("measured")
     )
     # An input takes effect up to two intervals after it was sent.
     if memory is not None and (
@@ -162,22 +165,28 @@ def _latest_known_state(
         or (memory.get("reading") == reading and memory.get("until", -math.inf) >= horizon.first - 1)
     ):
         state, elapsed = memory["state"], horizon.first - memory["number"]
-    elif "measured" in own["times"]:
-        state, elapsed = own["device"][key], math.floor(-horizon.periods_until(own["times"]["measured"]))
+    elif "measured" in private["times"]:
+        state, elapsed = (
+            private["device"][key],
+            math.floor(-horizon.periods_until(private["times"]["measured"])),
+        )
     else:
         # Assume that the state is one interval old, because each decision is made one interval before it
         # takes effect.
-        state, elapsed = own["device"][key], 1
+        state, elapsed = private["device"][key], 1
     elapsed = min(max(elapsed, 0), _MAX_GAP_INTERVALS)
     past = replace(horizon, first=horizon.first - elapsed, periods=elapsed)
     return state, past, {"report": report, "reading": reading, "number": horizon.first}
 
 
 def _plan_vehicle(
-    own: Mapping[str, Any], horizon: Horizon, grants: GrantedLimits | None, memory: Mapping[str, Any] | None
+    private: Mapping[str, Any],
+    horizon: Horizon,
+    grants: GrantedLimits | None,
+    memory: Mapping[str, Any] | None,
 ) -> DevicePlan:
-    device = own["device"]
-    times = own["times"]
+    device = private["device"]
+    times = private["times"]
     periods = horizon.periods
     energy = device["energy"]
     power = device["power"]
@@ -194,7 +203,7 @@ def _plan_vehicle(
     )
     min_power, earlier = device.get("min_power", 0.0), memory or {}
     if grants is not None:
-        energy, past, memory = _latest_known_state(own, "energy", horizon, memory)
+        energy, past, memory = _latest_known_state(private, "energy", horizon, memory)
         offsets = np.arange(-past.periods, 0)
         charged = grants.mean_power(past, power, min_power)[(arrive <= offsets) & (offsets < depart)]
         memory["state"] = energy = max(0.0, energy - gain * math.fsum(charged))
@@ -204,8 +213,10 @@ def _plan_vehicle(
     arrive = max(arrive, 0)
     stay, planned = max(depart - arrive, 0), min(depart, periods) - arrive
     delay = 0.0 if grants is None else grants.delay
-    before = 0.0 if grants is None or arrive else grants.drawn_power(horizon.first - 1, power, min_power)
-    lost = delay * (power - before)
+    previous_limit = (
+        0.0 if grants is None or arrive else grants.drawn_power(horizon.first - 1, power, min_power)
+    )
+    lost = delay * (power - previous_limit)
     report = {"energy": energy, "shortfall": max(0.0, energy - gain * max(0.0, stay * power - lost))}
     if planned <= 0 or not energy or not power:
         return DevicePlan(_IDLE_DEVICE, 0.0, memory, report)
@@ -223,7 +234,7 @@ def _plan_vehicle(
         entitled = grants.average_fallback * (horizon.first + arrive + planned - memory["since"])
         edges = np.r_[entitled * np.array(_TIER_STARTS), np.inf] - memory["received"]
         problem = _allow_missing_energy(
-            _model_delayed_charging(use, need, power, before, delay, square),
+            _model_delayed_charging(use, need, power, previous_limit, delay, square),
             np.diff(np.clip(edges, 0.0, need)),
             grants.price_cap
             * horizon.hours
@@ -238,7 +249,7 @@ def _plan_vehicle(
             power=power,
             min_power=min_power,
             delay=delay,
-            running=before > 0.0,
+            running=previous_limit > 0.0,
             has_quadratic_cost=square > 0.0,
         )
     elif need >= (planned - (0.0 if grants is None else _LEEWAY)) * power - lost:
@@ -246,7 +257,7 @@ def _plan_vehicle(
     elif grants is None:
         problem = {**device, "energy": due, "arrive": arrive, "depart": arrive + planned}
     else:
-        problem = _model_delayed_charging(use, need, power, before, delay, square)
+        problem = _model_delayed_charging(use, need, power, previous_limit, delay, square)
     wanted = 0.0 if arrive else min(power, (energy / gain + reserve) / (1 - delay))
     return DevicePlan(problem, wanted, memory, report, window)
 
@@ -290,23 +301,23 @@ def _allow_missing_energy(problem: Mapping[str, Any], amounts: Array, costs: Arr
 
 
 def _model_delayed_charging(
-    use: Array, need: float, power: float, before: float, delay: float, square: float
+    use: Array, need: float, power: float, previous_limit: float, delay: float, square: float
 ) -> dict[str, object]:
     """Return the convex program of a vehicle charger whose limit rises only after a delay (the guard
     time). Its mean power per period, summed over all periods, must equal ``need``.
 
     Its variables are each period's limit, and the power during each guard time. The latter is at most the
-    limits of that period and the previous one. ``before`` is the limit before the first period.
+    limits of that period and the previous one. ``previous_limit`` is the limit before the first period.
     """
     n, top = use.shape[1], min(power, 2 * need / (1 - delay))
     skipped = int(
-        before <= _LEEWAY * top
+        previous_limit <= _LEEWAY * top
     )  # the power during the first delay needs no variable if the previous limit forces it to about 0
     limit, guarded = np.split(np.eye(2 * n - skipped), [n])
     previous = (np.eye(n, k=-1) @ limit)[skipped:]
     rows = np.vstack([limit, guarded - previous, guarded - limit[skipped:], -guarded, -limit[:skipped]])
     right = np.zeros(len(rows))
-    right[:n], right[n] = top, 0.0 if skipped else min(before, top)
+    right[:n], right[n] = top, 0.0 if skipped else min(previous_limit, top)
     return {
         "device": "program",
         "q": [0.0] * limit.shape[1],
@@ -320,9 +331,9 @@ def _model_delayed_charging(
 
 
 def _plan_heat_pump(
-    own: Mapping[str, Any], horizon: Horizon, grants: GrantedLimits, memory: Mapping[str, Any] | None
+    private: Mapping[str, Any], horizon: Horizon, grants: GrantedLimits, memory: Mapping[str, Any] | None
 ) -> DevicePlan:
-    device, power = own["device"], own["device"]["power"]
+    device, power = private["device"], private["device"]["power"]
     retained = math.exp(-horizon.hours / (device["resistance"] * device["capacitance"]))
     warming = (1 - retained) * device["resistance"] * device["cop"]
 
@@ -335,7 +346,7 @@ def _plan_heat_pump(
             for key in ("outside", "low", "high")
         ]
 
-    start, past, memory = _latest_known_state(own, "start", horizon, memory)
+    start, past, memory = _latest_known_state(private, "start", horizon, memory)
     outside, _, high = sample(past)
     for k, granted in enumerate(grants.mean_power(past, power).tolist()):
         unheated = cool(start, outside[k])

@@ -96,8 +96,8 @@ def series_to_json(key: str, series: TimeSeries, every: float | None, by_clock: 
         every = math.gcd(*(round(1000 * (time - start)) for time in changes)) / 1000
         count = round((series.edges[-1] - start) / every)
         if count > _MAX_SERIES_VALUES:
-            got = f"{series.source} spans {count} steps of {every:g} s"
-            raise invalid(key, got, f"at most {_MAX_SERIES_VALUES}; use rounder times or fewer rows")
+            description = f"{series.source} spans {count} steps of {every:g} s"
+            raise invalid(key, description, f"at most {_MAX_SERIES_VALUES}; use rounder times or fewer rows")
         values = replace(series, repeat=False).means([start + k * every for k in range(count + 1)])
     if not series.dated:
         start -= utc_offset(start, series.zone)

@@ -37,42 +37,42 @@ def find_pure_equilibria(
         steps: the number of grid intervals from 0 to d. Since d itself is penalised, 1 allows only a zero
             nudge.
     """
-    setting = reserve_for_nudges(SharingProblem("corn", types), 2, most)
+    problem = reserve_for_nudges(SharingProblem("corn", types), 2, most)
     grid = [most * k / steps for k in range(1 - steps, steps)]
     messages: list[ReportAndNudge] = [(kind, nudge) for kind in (0, 1) for nudge in grid]
 
-    def payoff(own: int, mine: ReportAndNudge, theirs: ReportAndNudge) -> float:
-        (kind, nudge), other = mine, theirs[0]
-        share = fair_shares_by_type(setting, (2 - kind - other, kind + other))[kind]
-        paid = tax * (kind - other) + nudge_payment(setting, share, kind, nudge, most)
-        return setting.value(share + nudge, own) - paid
+    def payoff(true_type: int, strategy: ReportAndNudge, other_strategy: ReportAndNudge) -> float:
+        (kind, nudge), other = strategy, other_strategy[0]
+        share = fair_shares_by_type(problem, (2 - kind - other, kind + other))[kind]
+        payment = tax * (kind - other) + nudge_payment(problem, share, kind, nudge, most)
+        return problem.value(share + nudge, true_type) - payment
 
     table = {key: payoff(*key) for key in itertools.product((0, 1), messages, messages)}
     strategies: list[PureStrategy] = list(itertools.product(messages, messages))
 
-    def best_responses(theirs: PureStrategy) -> tuple[frozenset[ReportAndNudge], ...]:
+    def best_responses(other_strategy: PureStrategy) -> tuple[frozenset[ReportAndNudge], ...]:
         """Return each type's best responses to the opponent's strategy."""
-        answers = []
-        for own in (0, 1):
-            paid = {m: 0.5 * math.fsum(table[own, m, t] for t in theirs) for m in messages}
-            top = max(paid.values()) - 1e-12
-            answers.append(frozenset(m for m, p in paid.items() if p >= top))
-        return tuple(answers)
+        responses = []
+        for true_type in (0, 1):
+            payoffs = {m: 0.5 * math.fsum(table[true_type, m, t] for t in other_strategy) for m in messages}
+            threshold = max(payoffs.values()) - 1e-12
+            responses.append(frozenset(m for m, p in payoffs.items() if p >= threshold))
+        return tuple(responses)
 
-    answers = {theirs: best_responses(theirs) for theirs in strategies}
-    found = {
-        (mine, theirs)
-        for theirs in strategies
-        for mine in itertools.product(answers[theirs][0], answers[theirs][1])
-        if all(theirs[own] in answers[mine][own] for own in (0, 1))
+    responses = {other_strategy: best_responses(other_strategy) for other_strategy in strategies}
+    equilibria = {
+        (strategy, other_strategy)
+        for other_strategy in strategies
+        for strategy in itertools.product(responses[other_strategy][0], responses[other_strategy][1])
+        if all(other_strategy[true_type] in responses[strategy][true_type] for true_type in (0, 1))
     }
-    said = {tuple((low[0], high[0]) for low, high in pair) for pair in found}
-    return sorted({_describe_reports(*pair) for pair in said})
+    report_pairs = {tuple((low[0], high[0]) for low, high in pair) for pair in equilibria}
+    return sorted({_describe_reports(*pair) for pair in report_pairs})
 
 
-def _describe_reports(mine: tuple[int, int], theirs: tuple[int, int]) -> str:
+def _describe_reports(first: tuple[int, int], second: tuple[int, int]) -> str:
     return (
-        REPORT_DESCRIPTIONS[mine]
-        if mine == theirs
-        else " against ".join(sorted((REPORT_DESCRIPTIONS[mine], REPORT_DESCRIPTIONS[theirs])))
+        REPORT_DESCRIPTIONS[first]
+        if first == second
+        else " against ".join(sorted((REPORT_DESCRIPTIONS[first], REPORT_DESCRIPTIONS[second])))
     )

@@ -77,24 +77,29 @@ def judge(run: FinishedRun) -> dict[str, object]:
         amount_scale, tax_scale: the scales for relative errors of amounts and of money.
     """
     results = fair_results(run.results)
-    held = [
+    evaluations = [
         _evaluate_component(
-            run.game.among(part.agents), {i: results[i] for i in part.reported}, part.reported
+            run.game.among(component.agents), {i: results[i] for i in component.reported}, component.reported
         )
-        for part in run.finished_components
+        for component in run.finished_components
     ]
-    taxes = {i: float(results[i]["tax"]) for part in run.finished_components for i in part.reported}
-    first, rules = held[0], fair_rules(run.game)
+    taxes = {i: float(results[i]["tax"]) for component in run.finished_components for i in component.reported}
+    first, rules = evaluations[0], fair_rules(run.game)
     return {
-        "allocation": {i: x for h in held for i, x in h["allocation"].items()},
-        "due": {i: x for h in held for i, x in h["due"].items()},
+        "allocation": {i: x for evaluation in evaluations for i, x in evaluation["allocation"].items()},
+        "due": {i: x for evaluation in evaluations for i, x in evaluation["due"].items()},
         "taxes": taxes,
         "tax_sum": math.fsum(taxes.values()),
-        "tax_scale": max(math.fsum(map(abs, taxes.values())), *(h["at_stake"] for h in held)),
+        "tax_scale": max(
+            math.fsum(map(abs, taxes.values())), *(evaluation["at_stake"] for evaluation in evaluations)
+        ),
         "amount_scale": build_sharing_problem(rules).largest_share,
         "efficient": rules["mechanism"] != "peak-price" and not (rules.get("eps") or rules.get("nudge")),
-        "benchmark_welfare": math.fsum(h["benchmark_welfare"] for h in held),
-        **{key: max(h[key] for h in held) for key in ("allocation_error", "gain", "loss", "excess")},
+        "benchmark_welfare": math.fsum(evaluation["benchmark_welfare"] for evaluation in evaluations),
+        **{
+            key: max(evaluation[key] for evaluation in evaluations)
+            for key in ("allocation_error", "gain", "loss", "excess")
+        },
         "eps_max": _largest_allowed_eps(run.game.among(run.finished_components[0].agents)),
         "compulsory": _why_not_individually_rational(rules),
         "balanced": rules["mechanism"] == "fair-bayesian" and rules["taxes"] in ("balanced", "unique"),
@@ -102,7 +107,10 @@ def judge(run: FinishedRun) -> dict[str, object]:
         "gini_taxes": _gini_if_defined([*taxes.values()]),
         "tax_deviation": sample_standard_deviation([*taxes.values()]),
         **{key: first[key] for key in ("gini", "efficient_gini", "peak", "efficient_peak")},
-        **{key: math.fsum(h[key] for h in held) for key in ("supply_cost", "welfare", "optimal_welfare")},
+        **{
+            key: math.fsum(evaluation[key] for evaluation in evaluations)
+            for key in ("supply_cost", "welfare", "optimal_welfare")
+        },
     }
 
 
@@ -127,47 +135,49 @@ def _why_not_individually_rational(rules: FairSharingRules) -> str:
 
 
 def _evaluate_component(
-    game: Game, results: Mapping[str, StoredSharingResult], heard: Sequence[str]
+    game: Game, results: Mapping[str, StoredSharingResult], agents: Sequence[str]
 ) -> dict[str, Any]:
-    """Compute the errors, incentives and welfare in one connected component of the network. ``heard`` lists
+    """Compute the errors, incentives and welfare in one connected component of the network. ``agents`` lists
     the component's agents that returned a result.
     """
     rules = fair_rules(game)
-    setting, counts = build_sharing_problem(rules), count_agents_by_type(game)
-    kinds = {i: fair_inputs(game)[i]["kind"] for i in heard}
-    due = compute_shares_and_taxes(rules, counts, _agreed_tax_table({i: results[i] for i in heard})).shares
-    efficient = fair_shares_by_type(setting.with_fairness(0.0), counts)
-    got = {i: float(results[i]["allocation"][0]) for i in heard}
-    worth = {i: setting.value(x, kinds[i]) for i, x in got.items()}
-    at_stake = max(setting.value(x[k], k) for x in (due, efficient) for k, n in enumerate(counts) if n)
-    benchmark = replace(setting, minimum=0.0) if rules["mechanism"] == "peak-price" else setting
-    peak, numbers = math.fsum(got.values()), range(len(setting.types))
-    best = math.fsum(n * x for n, x in zip(counts, efficient, strict=True))
-    missing = max(0.0, setting.minimum - min(got.values()))
+    problem, counts = build_sharing_problem(rules), count_agents_by_type(game)
+    kinds = {i: fair_inputs(game)[i]["kind"] for i in agents}
+    due = compute_shares_and_taxes(rules, counts, _agreed_tax_table({i: results[i] for i in agents})).shares
+    efficient = fair_shares_by_type(problem.with_fairness(0.0), counts)
+    shares = {i: float(results[i]["allocation"][0]) for i in agents}
+    values = {i: problem.value(x, kinds[i]) for i, x in shares.items()}
+    money_scale = max(problem.value(x[k], k) for x in (due, efficient) for k, n in enumerate(counts) if n)
+    benchmark = replace(problem, minimum=0.0) if rules["mechanism"] == "peak-price" else problem
+    peak, type_indices = math.fsum(shares.values()), range(len(problem.types))
+    efficient_total = math.fsum(n * x for n, x in zip(counts, efficient, strict=True))
+    shortfall = max(0.0, problem.minimum - min(shares.values()))
     return {
-        "allocation": {i: [x] for i, x in got.items()},
-        "due": {i: [due[kinds[i]]] for i in heard},
-        "allocation_error": max(abs(x - due[kinds[i]]) for i, x in got.items()),
-        "at_stake": at_stake,
+        "allocation": {i: [x] for i, x in shares.items()},
+        "due": {i: [due[kinds[i]]] for i in agents},
+        "allocation_error": max(abs(x - due[kinds[i]]) for i, x in shares.items()),
+        "at_stake": money_scale,
         "benchmark_welfare": benchmark.optimal_welfare(counts),
-        "gain": relative_error(max(_misreport_gains(game, results, heard)), at_stake),
-        "loss": relative_error(max(0.0, *(float(results[i]["tax"]) - w for i, w in worth.items())), at_stake),
-        "excess": missing if setting.form == "grid" else max(0.0, peak - setting.capacity),
-        "gini": _gini_if_defined([*worth.values()]),
+        "gain": relative_error(max(_misreport_gains(game, results, agents)), money_scale),
+        "loss": relative_error(
+            max(0.0, *(float(results[i]["tax"]) - w for i, w in values.items())), money_scale
+        ),
+        "excess": shortfall if problem.form == "grid" else max(0.0, peak - problem.capacity),
+        "gini": _gini_if_defined([*values.values()]),
         "efficient_gini": _gini_if_defined(
-            [setting.value(efficient[k], k) for k in numbers for _ in range(counts[k])]
+            [problem.value(efficient[k], k) for k in type_indices for _ in range(counts[k])]
         ),
         "peak": peak,
-        "efficient_peak": best,
-        "supply_cost": setting.supply_cost(peak),
-        "welfare": math.fsum(worth.values()) - setting.supply_cost(peak),
-        "optimal_welfare": math.fsum(n * setting.value(efficient[k], k) for k, n in enumerate(counts))
-        - setting.supply_cost(best),
+        "efficient_peak": efficient_total,
+        "supply_cost": problem.supply_cost(peak),
+        "welfare": math.fsum(values.values()) - problem.supply_cost(peak),
+        "optimal_welfare": math.fsum(n * problem.value(efficient[k], k) for k, n in enumerate(counts))
+        - problem.supply_cost(efficient_total),
     }
 
 
 def _misreport_gains(
-    game: Game, results: Mapping[str, StoredSharingResult], heard: Sequence[str]
+    game: Game, results: Mapping[str, StoredSharingResult], agents: Sequence[str]
 ) -> Iterator[float]:
     """Yield, for each agent and each possible type, what the agent would have gained by reporting that
     type instead.
@@ -176,10 +186,12 @@ def _misreport_gains(
     """
     rules = fair_rules(game)
     by_name = rules.get("taxes") == "unique"
-    places = {(fair_inputs(game)[i]["kind"], results[i]["kind"], i if by_name else ""): i for i in heard}
-    for (_, said, _), i in places.items():
-        paid = payoff_function(game, results, i)
-        yield from (paid(kind, 0) - paid(said, 0) for kind in range(len(rules["types"])))
+    representatives = {
+        (fair_inputs(game)[i]["kind"], results[i]["kind"], i if by_name else ""): i for i in agents
+    }
+    for (_, reported, _), i in representatives.items():
+        payoff = payoff_function(game, results, i)
+        yield from (payoff(kind, 0) - payoff(reported, 0) for kind in range(len(rules["types"])))
 
 
 def payoff_function(game: Game, results: Mapping[str, StoredSharingResult], agent: str) -> Payoff:
@@ -187,35 +199,39 @@ def payoff_function(game: Game, results: Mapping[str, StoredSharingResult], agen
 
     The other reports stay fixed. For the Bayesian mechanism, the payoff is the expectation over their types.
     """
-    rules, own = fair_rules(game), int(fair_inputs(game)[agent]["kind"])
-    setting, others = build_sharing_problem(rules), [0] * len(rules["types"])
+    rules, true_type = fair_rules(game), int(fair_inputs(game)[agent]["kind"])
+    problem, others = build_sharing_problem(rules), [0] * len(rules["types"])
     # Count the other agents' reported types. For an agent that returned no result, use its true type.
     for i in game.private:
         others[results[i]["kind"] if i in results else fair_inputs(game)[i]["kind"]] += i != agent
-    table, most = _agreed_tax_table(results), rules.get("nudge", 0.0)
+    table, max_nudge = _agreed_tax_table(results), rules.get("nudge", 0.0)
 
     def payoff_against(kind: int, nudge: float, others: Counts) -> float:
-        terms = compute_shares_and_taxes(rules, counts_with_agent(others, kind), table)
-        share = terms.shares[kind]
-        more = (
-            nudge_payment(build_problem_with_reserve(rules, sum(others) + 1), share, kind, nudge, most)
+        outcome = compute_shares_and_taxes(rules, counts_with_agent(others, kind), table)
+        share = outcome.shares[kind]
+        nudge_cost = (
+            nudge_payment(build_problem_with_reserve(rules, sum(others) + 1), share, kind, nudge, max_nudge)
             if nudge
             else 0.0
         )
-        return setting.value(share + nudge, own) - terms.taxes[kind] - more
+        return problem.value(share + nudge, true_type) - outcome.taxes[kind] - nudge_cost
 
     def strategy_payoff(strategy: Strategy | int, round_: int) -> float:
-        kind = strategy if isinstance(strategy, int) else reported_type_index(strategy, own, rules["types"])
-        nudge = requested_nudge(strategy, own, kind, most)
+        kind = (
+            strategy
+            if isinstance(strategy, int)
+            else reported_type_index(strategy, true_type, rules["types"])
+        )
+        nudge = requested_nudge(strategy, true_type, kind, max_nudge)
         if rules["mechanism"] != "fair-bayesian":
             return payoff_against(kind, nudge, tuple(others))
         if rules["taxes"] == "unique":
             ids = sorted(game.private)
             return unique_taxes.expected_report_payoff(
-                setting, build_common_prior(rules), len(ids), table, ids.index(agent), own, kind
+                problem, build_common_prior(rules), len(ids), table, ids.index(agent), true_type, kind
             )
         return interim_expectation(
-            build_common_prior(rules), len(game.private), own, lambda n: payoff_against(kind, nudge, n)
+            build_common_prior(rules), len(game.private), true_type, lambda n: payoff_against(kind, nudge, n)
         )
 
     return strategy_payoff
@@ -250,7 +266,7 @@ def guarantee_checks(found: Result) -> Iterator[Check]:
         yield _unguaranteed_check(RATIONALITY, found.loss, text, found.compulsory)
     else:
         yield measured(RATIONALITY, found.loss, RELATIVE_TOLERANCE, f"{text}; only rounding is allowed")
-    if found.balanced and any(part.unheard for part in found.components):
+    if found.balanced and any(component.unheard for component in found.components):
         yield unchecked(TAXES, "some agents did not report, so the sum of all taxes is unknown")
     elif found.balanced:
         text = "sum of taxes, relative to total transfers or the value of a share; only rounding is allowed"
@@ -269,46 +285,54 @@ def guarantee_checks(found: Result) -> Iterator[Check]:
     yield from _inequality_check(found)
 
 
-def _unguaranteed_check(name: str, number: float | None, text: str, why: str, value: str = "") -> Check:
+def _unguaranteed_check(name: str, number: float | None, text: str, reason: str, value: str = "") -> Check:
     """Return a check for a property that is not guaranteed, with its measured value."""
-    return Check(name, "does not apply", number, None, f"{text}; not guaranteed: {why}", value=value)
+    return Check(name, "does not apply", number, None, f"{text}; not guaranteed: {reason}", value=value)
 
 
-def _welfare_loss_check(found: Result) -> Check:
+def _welfare_loss_check(result: Result) -> Check:
     """Return a check that reports what fraction of the optimal welfare the run lost."""
-    best = found.benchmark_welfare
-    why = "shares follow the mechanism's rule" if found.minimum_holds else "the price maximises profit"
-    if best is None:
-        return _unguaranteed_check(EFFICIENCY, None, "this result does not record the optimum", why)
-    reached = f"{100.0 * found.welfare / best:.1f} %" if best > 0.0 else f"{found.welfare:.6g}"
-    optimum = "the optimum" if found.minimum_holds else "the optimum without a minimum"
-    text = f"welfare is {reached} of {optimum}, {best:.6g}"
-    if found.efficient and not any(part.unheard for part in found.components):
-        lost = relative_error(best - found.welfare, best, found.tax_scale)
+    optimal_welfare = result.benchmark_welfare
+    reason = "shares follow the mechanism's rule" if result.minimum_holds else "the price maximises profit"
+    if optimal_welfare is None:
+        return _unguaranteed_check(EFFICIENCY, None, "this result does not record the optimum", reason)
+    reached = (
+        f"{100.0 * result.welfare / optimal_welfare:.1f} %"
+        if optimal_welfare > 0.0
+        else f"{result.welfare:.6g}"
+    )
+    optimum = "the optimum" if result.minimum_holds else "the optimum without a minimum"
+    text = f"welfare is {reached} of {optimum}, {optimal_welfare:.6g}"
+    if result.efficient and not any(component.unheard for component in result.components):
+        lost = relative_error(optimal_welfare - result.welfare, optimal_welfare, result.tax_scale)
         return measured(EFFICIENCY, lost, RELATIVE_TOLERANCE, text, value=reached)
     return _unguaranteed_check(
-        EFFICIENCY, 1.0 - found.welfare / best if best > 0.0 else None, text, why, reached
+        EFFICIENCY,
+        1.0 - result.welfare / optimal_welfare if optimal_welfare > 0.0 else None,
+        text,
+        reason,
+        reached,
     )
 
 
-def _inequality_check(found: Result) -> Iterator[Check]:
+def _inequality_check(result: Result) -> Iterator[Check]:
     group = "equality and its cost"
-    if found.gini is not None:
+    if result.gini is not None:
         text = "of the agents' valuations; "
         yield shown(
-            "Gini index", found.gini, f"{text}{found.efficient_gini:.4f} if shared efficiently", group=group
+            "Gini index", result.gini, f"{text}{result.efficient_gini:.4f} if shared efficiently", group=group
         )
-    if found.gini_taxes is not None:
-        yield shown("Gini of taxes", found.gini_taxes, group=group)
-    yield shown("spread of taxes", found.tax_deviation, "sample standard deviation", group=group)
+    if result.gini_taxes is not None:
+        yield shown("Gini of taxes", result.gini_taxes, group=group)
+    yield shown("spread of taxes", result.tax_deviation, "sample standard deviation", group=group)
     yield shown(
         "peak",
-        found.peak,
-        f"total allocation; {found.efficient_peak:.6g} if shared efficiently",
+        result.peak,
+        f"total allocation; {result.efficient_peak:.6g} if shared efficiently",
         group=group,
     )
-    text = f"valuations less the cost of supply; {found.optimal_welfare:.6g} if shared efficiently"
-    if not found.minimum_holds:
+    text = f"valuations less the cost of supply; {result.optimal_welfare:.6g} if shared efficiently"
+    if not result.minimum_holds:
         text += " with the minimum for every agent"
-    yield shown("welfare", found.welfare, text, group=group)
-    yield shown("taxes", found.tax_sum, f"total; supply costs {found.supply_cost:.6g}", group=group)
+    yield shown("welfare", result.welfare, text, group=group)
+    yield shown("taxes", result.tax_sum, f"total; supply costs {result.supply_cost:.6g}", group=group)

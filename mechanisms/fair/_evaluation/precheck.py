@@ -38,16 +38,16 @@ def require_dominant_taxes(game: Game) -> Precheck:
     """Refuse the run if no taxes make truthful reporting dominant at its fairness parameter eps. In either
     case, report the largest eps that works.
     """
-    setting, agents = build_sharing_problem(fair_rules(game)), len(game.private)
-    limit = largest_truthful_eps(setting.with_fairness(0.0), agents)
-    high = find_untruthful_case(setting, agents)
+    problem, agents = build_sharing_problem(fair_rules(game)), len(game.private)
+    limit = largest_truthful_eps(problem.with_fairness(0.0), agents)
+    high = find_untruthful_case(problem, agents)
     if high is not None:
         return Precheck(
-            refuse=f"mechanism.eps: got {setting.eps:g}: not implementable: no taxes make truthful reporting "
+            refuse=f"mechanism.eps: got {problem.eps:g}: not implementable: no taxes make truthful reporting "
             f"optimal for agent {min(game.private)} where {high} of the other {agents - 1} are of the "
             f"high type; expected at most eps_max = {limit:.6g}"
         )
-    facts: dict[str, Any] = {"eps": setting.eps}
+    facts: dict[str, Any] = {"eps": problem.eps}
     if limit is None:
         facts["eps_max"] = "none: truthful taxes exist for every eps"
     else:
@@ -64,25 +64,27 @@ def require_bayesian_taxes(game: Game, *, thorough: bool = False) -> Precheck:
     The conditions are not necessary, so feasibility is decided by constructing the taxes.
     """
     rules = fair_rules(game)
-    beliefs, agents = build_common_prior(rules), len(game.private)
-    setting = build_problem_with_reserve(rules, agents)
+    common_prior, agents = build_common_prior(rules), len(game.private)
+    problem = build_problem_with_reserve(rules, agents)
     try:
         if (solver := tax_table_solver(rules)) is None:
-            room = difference_constraints.largest_common_slack(truthful_advantages(setting, beliefs, agents))
+            margin = difference_constraints.largest_common_slack(
+                truthful_advantages(problem, common_prior, agents)
+            )
             bayesian_taxes_by_type(rules, count_agents_by_type(game))
         else:
-            room = solver.smallest_misreport_loss(
-                setting, beliefs, agents, solver.solve_tax_table(setting, beliefs, agents)
+            margin = solver.smallest_misreport_loss(
+                problem, common_prior, agents, solver.solve_tax_table(problem, common_prior, agents)
             )
             rounding = correlated_taxes.BALANCE_TOLERANCE * correlated_taxes.largest_allowed_tax(
-                setting, agents
+                problem, agents
             )
-            if solver is unique_taxes and abs(room) <= rounding:
+            if solver is unique_taxes and abs(margin) <= rounding:
                 return Precheck(
                     refuse='mechanism.taxes: got "unique", but a misreport pays as much as the truth under '
                     'any such taxes, as when both reports get the same share; expected "balanced"'
                 )
-            if room < -rounding:
+            if margin < -rounding:
                 only = " and the only equilibrium" if solver is unique_taxes else " on average"
                 raise NoTruthfulTaxes(f"no taxes make truthful reporting optimal{only}")
     except ImportError:
@@ -91,16 +93,16 @@ def require_bayesian_taxes(game: Game, *, thorough: bool = False) -> Precheck:
             f"install it with: {install_extra_command('taxes')}"
         )
     except (NoTruthfulTaxes, TaxProgramUnsolved) as error:
-        return Precheck(refuse=f"mechanism.eps: got {setting.eps:g}: not implementable: {error}")
+        return Precheck(refuse=f"mechanism.eps: got {problem.eps:g}: not implementable: {error}")
     facts: dict[str, Any] = {
-        "eps": setting.eps,
-        "room": f"{room:.6g}  (smallest expected loss from a misreport under balanced taxes)",
+        "eps": problem.eps,
+        "room": f"{margin:.6g}  (smallest expected loss from a misreport under balanced taxes)",
     }
     if rules["taxes"] == "unique":
-        facts["room"] = f"{room:.6g}  (smallest loss from a misreport in the iterated elimination)"
+        facts["room"] = f"{margin:.6g}  (smallest loss from a misreport in the iterated elimination)"
     nudge = rules["nudge"]
-    if (nudge or thorough) and rules["taxes"] == "balanced" and beliefs.are_types_independent:
-        limit = largest_allowed_nudge(build_sharing_problem(rules), beliefs, agents)
+    if (nudge or thorough) and rules["taxes"] == "balanced" and common_prior.are_types_independent:
+        limit = largest_allowed_nudge(build_sharing_problem(rules), common_prior, agents)
         if nudge and not nudge < limit:
             return Precheck(
                 refuse=f"mechanism.nudge: got {nudge:g}; expected less than {limit:.6g}: with a larger "
@@ -111,19 +113,21 @@ def require_bayesian_taxes(game: Game, *, thorough: bool = False) -> Precheck:
             "continuous)"
         )
     if thorough:
-        with_supplier, without = (
-            smallest_misreport_externality(setting, beliefs, agents, supplier=supplier)
+        with_supplier, without_supplier = (
+            smallest_misreport_externality(problem, common_prior, agents, supplier=supplier)
             for supplier in (True, False)
         )
-        holds = "holds" if max(with_supplier, without) > 0.0 else "fails"
-        facts["(A2)"] = f"{holds}: H = {without:.6g}, {with_supplier:.6g} with the supplier"
-        facts["(B)"] = _describe_identifiability(setting, beliefs, agents)
-    return Precheck("Bayesian incentive compatibility", facts, {"room": room})
+        holds = "holds" if max(with_supplier, without_supplier) > 0.0 else "fails"
+        facts["(A2)"] = f"{holds}: H = {without_supplier:.6g}, {with_supplier:.6g} with the supplier"
+        facts["(B)"] = _describe_identifiability(problem, common_prior, agents)
+    return Precheck("Bayesian incentive compatibility", facts, {"room": margin})
 
 
-def _describe_identifiability(setting: SharingProblem, beliefs: CommonPrior, agents: int) -> str:
-    if beliefs.are_types_independent:
+def _describe_identifiability(problem: SharingProblem, common_prior: CommonPrior, agents: int) -> str:
+    if common_prior.are_types_independent:
         return "holds: types are independent"
-    if len(setting.types) ** agents > MAX_PROFILES:
+    if len(problem.types) ** agents > MAX_PROFILES:
         return f"not checked: more than {MAX_PROFILES} profiles of types"
-    return "holds" if tabulate_type_profiles(setting, beliefs, agents).satisfies_condition_b() else "fails"
+    return (
+        "holds" if tabulate_type_profiles(problem, common_prior, agents).satisfies_condition_b() else "fails"
+    )

@@ -36,18 +36,18 @@ def compare_outcome(run: FinishedRun, numbers: Mapping[str, object]) -> Check:
     )
 
 
-def check_recorded_run(evidence: RecordedRun) -> Iterator[Check]:
+def check_recorded_run(run: RecordedRun) -> Iterator[Check]:
     """Yield a check that compares each agent's result with recomputed values, then the checks of the
     mechanism's guarantees.
     """
-    game = evidence.loaded.game()
-    results = fair_results(evidence.results)
+    game = run.loaded.game()
+    results = fair_results(run.results)
     table = _find_majority_table(game, results)
     if rejection := _reject_invalid_table(game, table, results):
         yield rejection
         return  # the guarantees cannot be evaluated with an invalid table
     yield compare_result_fields(results, _recompute_result_fields(game, table, results))
-    yield from guarantee_checks(evidence.judged())
+    yield from guarantee_checks(run.judged())
 
 
 def _find_majority_table(game: Game, results: Mapping[str, StoredSharingResult]) -> TaxTable:
@@ -81,19 +81,19 @@ def _recompute_result_fields(
     game: Game, table: TaxTable, results: Mapping[str, StoredSharingResult]
 ) -> Iterator[ExpectedField]:
     rules = fair_rules(game)
-    setting = build_sharing_problem(rules)
+    problem = build_sharing_problem(rules)
     counts = count_agents_by_type(game)
     agents = sorted(game.private)
-    terms = compute_shares_and_taxes(rules, counts, table)
+    outcome = compute_shares_and_taxes(rules, counts, table)
     kinds = [fair_inputs(game)[i]["kind"] for i in agents]
-    money = max(setting.value(terms.shares[kind], kind) for kind in kinds)
+    money_scale = max(problem.value(outcome.shares[kind], kind) for kind in kinds)
     by_agent = tax_table_solver(rules) is unique_taxes
     floods = 0 if rules["mechanism"] == "peak-price" else 3 if table else 1
     for index, (i, kind) in enumerate(zip(agents, kinds, strict=True)):
-        tax = table[unique_taxes.tax_index(len(counts), kinds, index)] if by_agent else terms.taxes[kind]
+        tax = table[unique_taxes.tax_index(len(counts), kinds, index)] if by_agent else outcome.taxes[kind]
         yield ExpectedField(i, "kind", kind)
         yield ExpectedField(i, "counts", () if rules["mechanism"] == "peak-price" else counts)
-        yield ExpectedField(i, "allocation", [terms.shares[kind]], setting.largest_share)
-        yield ExpectedField(i, "tax", tax, money)
-        yield ExpectedField(i, "table", table, money)
+        yield ExpectedField(i, "allocation", [outcome.shares[kind]], problem.largest_share)
+        yield ExpectedField(i, "tax", tax, money_scale)
+        yield ExpectedField(i, "table", table, money_scale)
         yield ExpectedField(i, "play_rounds", floods * results[i]["diameter"] + 1, source="its diameter")

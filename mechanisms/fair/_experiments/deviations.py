@@ -21,7 +21,7 @@ class FairSharingDeviations(DeviationModel):
     agents report their types simultaneously.
 
     Args:
-        life: the deviator's protocol, as ``module:function`` taking (part, resume, strategy).
+        life: the deviator's protocol, as ``module:function`` taking (config, resume, strategy).
     """
 
     def __init__(self, life: str) -> None:

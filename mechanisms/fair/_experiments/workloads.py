@@ -39,35 +39,40 @@ def _sample_instance(
     low = rng.uniform(0.5, 5.0)
     types = [low, low * rng.uniform(1.1, 3.0)]
     grid = form == "grid"
-    setting = SharingProblem(
+    problem = SharingProblem(
         form,
         tuple(types),
         eps=rng.uniform(0.0, 0.4 / types[1] ** 2) if rng.random() < 0.8 else 0.0,
         cost=rng.uniform(0.05, 1.0) if grid else 0.0,
         minimum=rng.choice((0.0, 0.1)) if grid else 0.0,
     )
-    left = range(1, len(graph) + 1) if len(graph) <= MAX_AGENTS_WITH_DEPARTURES else (len(graph),)
-    if any(find_untruthful_case(setting, agents) is not None for agents in left):
+    agent_counts = range(1, len(graph) + 1) if len(graph) <= MAX_AGENTS_WITH_DEPARTURES else (len(graph),)
+    if any(find_untruthful_case(problem, agents) is not None for agents in agent_counts):
         # At the randomly chosen fairness parameter eps, no taxes make truthful reporting dominant for some
         # number of agents that can occur in this run. Turn fairness off (eps = 0) instead.
-        setting = setting.with_fairness(0.0)
-    own: Rules = {}
+        problem = problem.with_fairness(0.0)
+    mechanism_settings: Rules = {}
     if name == "fair":
-        own = {"eps": setting.eps, "taxes": rng.choice(("highest", "strict"))}
+        mechanism_settings = {"eps": problem.eps, "taxes": rng.choice(("highest", "strict"))}
     # Sample only independent types. Correlated types need SciPy, and an example scenario in the package
     # covers them.
     elif name == "fair-bayesian":
-        own = {"eps": setting.eps, "taxes": rng.choice(("balanced", "least")), "margin": 0.0, "nudge": 0.0}
+        mechanism_settings = {
+            "eps": problem.eps,
+            "taxes": rng.choice(("balanced", "least")),
+            "margin": 0.0,
+            "nudge": 0.0,
+        }
     rules: Rules = {
         "mechanism": name,
         "life": f"vicinal.mechanisms.fair._protocol.agent:{'buying' if name == 'peak-price' else 'sharing'}",
-        **own,
+        **mechanism_settings,
         "valuation": form,
         "types": types,
         "weather": [1.0],
         "priors": [[0.5, 0.5]],
-        "cost": setting.cost,
-        "minimum": setting.minimum,
+        "cost": problem.cost,
+        "minimum": problem.minimum,
         "capacity": 1.0,
         "stopping": {"tolerance": 1e-9},
     }

@@ -78,22 +78,24 @@ def sharing(
     kind = _reported_type_index(part, strategy)
     nudge = requested_nudge(strategy, int(fair_input(part)["kind"]), kind, rules.get("nudge", 0.0))
     solver = tax_table_solver(rules)
-    known = None
+    known_routes = None
     table = tuple[float, ...]()
     if solver is not None:  # agree on the tax table before any agent reveals its type
-        known = yield from survey(part.agent)
-        table = yield from agree_on_tax_table(part, known, solver)
-    routes, heard = yield from commit_and_reveal_type(part, known, kind, nudge)
-    terms = compute_shares_and_taxes(rules, heard.counts, table)
+        known_routes = yield from survey(part.agent)
+        table = yield from agree_on_tax_table(part, known_routes, solver)
+    routes, reports = yield from commit_and_reveal_type(part, known_routes, kind, nudge)
+    outcome = compute_shares_and_taxes(rules, reports.counts, table)
     rounds = (1 if solver is None else 3) * routes.diameter
-    more = (0.0, 0.0)
-    if heard.nudges:
-        more = _nudge_and_net_payment(part, heard, terms, len(routes.agents))
+    adjustment = (0.0, 0.0)
+    if reports.nudges:
+        adjustment = _nudge_and_net_payment(part, reports, outcome, len(routes.agents))
     elif solver is unique_taxes:
-        kinds, index = tuple(heard.kinds.values()), routes.agents.index(part.agent)
-        more = 0.0, table[unique_taxes.tax_index(len(terms.shares), kinds, index)]
+        kinds, index = tuple(reports.kinds.values()), routes.agents.index(part.agent)
+        adjustment = 0.0, table[unique_taxes.tax_index(len(outcome.shares), kinds, index)]
     return (
-        yield from _confirm_and_build_result(part, routes, kind, terms, heard.counts, rounds, table, more)
+        yield from _confirm_and_build_result(
+            part, routes, kind, outcome, reports.counts, rounds, table, adjustment
+        )
     )
 
 
@@ -108,25 +110,26 @@ def buying(
     rules = fair_rules(part)
     routes = yield from survey(part.agent)
     kind, nobody = _reported_type_index(part, strategy), [0] * (len(rules["types"]) - 1)
-    terms = posted_price_outcome(rules, (len(routes.agents), *nobody))
-    return (yield from _confirm_and_build_result(part, routes, kind, terms, (), 0))
+    outcome = posted_price_outcome(rules, (len(routes.agents), *nobody))
+    return (yield from _confirm_and_build_result(part, routes, kind, outcome, (), 0))
 
 
 def _nudge_and_net_payment(
-    part: AgentConfig, heard: ReportedTypes, terms: SharingRule, agents: int
+    config: AgentConfig, reports: ReportedTypes, outcome: SharingRule, agents: int
 ) -> tuple[float, float]:
     """Return the extra amount of the good that this agent requested, and its net payment for all agents'
     requests.
 
     The amount comes on top of its share. Each agent's payment is divided equally among the other agents.
     """
-    rules = fair_rules(part)
-    setting, most = build_problem_with_reserve(rules, agents), rules["nudge"]
-    paid = {
-        i: nudge_payment(setting, terms.shares[k], k, heard.nudges[i], most) for i, k in heard.kinds.items()
+    rules = fair_rules(config)
+    problem, max_nudge = build_problem_with_reserve(rules, agents), rules["nudge"]
+    payments = {
+        i: nudge_payment(problem, outcome.shares[k], k, reports.nudges[i], max_nudge)
+        for i, k in reports.kinds.items()
     }
-    own = paid.pop(part.agent)
-    return heard.nudges[part.agent], own - math.fsum(paid.values()) / (agents - 1)
+    payment = payments.pop(config.agent)
+    return reports.nudges[config.agent], payment - math.fsum(payments.values()) / (agents - 1)
 
 
 def agree_on_tax_table(
@@ -141,49 +144,55 @@ def agree_on_tax_table(
     rules = fair_rules(part)
     if len(routes.agents) < 2:
         raise ComponentTooSmall("1 left in its component; redistributing taxes needs at least 2 agents")
-    setting = build_sharing_problem(rules)
-    beliefs = build_common_prior(rules)
+    problem = build_sharing_problem(rules)
+    common_prior = build_common_prior(rules)
     agents = len(routes.agents)
-    first, size = routes.agents[0], solver.table_size(len(setting.types), agents)
+    first, size = routes.agents[0], solver.table_size(len(problem.types), agents)
     table: tuple[float, ...] | None = (
-        solver.solve_tax_table(setting, beliefs, agents) if part.agent == first else None
+        solver.solve_tax_table(problem, common_prior, agents) if part.agent == first else None
     )
 
     accepts = optional(reals(size))
 
     for _ in range(routes.diameter):
         heard = yield Say(table, kind="taxes", accepts=accepts)
-        table = table or next((theirs for theirs in heard.messages.values() if theirs is not None), None)
-    wrong: str | None = (
-        "no taxes" if table is None else solver.why_table_is_invalid(setting, beliefs, agents, table)
+        table = table or next(
+            (received for received in heard.messages.values() if received is not None), None
+        )
+    flaw: str | None = (
+        "no taxes" if table is None else solver.why_table_is_invalid(problem, common_prior, agents, table)
     )
-    if table is None or wrong is not None:
-        raise InvalidTaxTable(f"agent {first} solved for {wrong}")
+    if table is None or flaw is not None:
+        raise InvalidTaxTable(f"agent {first} solved for {flaw}")
     return table
 
 
-def _reported_type_index(part: AgentConfig, strategy: Strategy | None) -> int:
-    own: int = fair_input(part)["kind"]
-    return own if strategy is None else reported_type_index(strategy, own, fair_rules(part)["types"])
+def _reported_type_index(config: AgentConfig, strategy: Strategy | None) -> int:
+    true_type: int = fair_input(config)["kind"]
+    return (
+        true_type
+        if strategy is None
+        else reported_type_index(strategy, true_type, fair_rules(config)["types"])
+    )
 
 
 def _confirm_and_build_result(
-    part: AgentConfig,
+    config: AgentConfig,
     routes: Routes,
     kind: int,
-    terms: SharingRule,
+    outcome: SharingRule,
     counts: tuple[int, ...],
     rounds: int,
     table: tuple[float, ...] = (),
-    more: tuple[float, float] = (0.0, 0.0),
+    adjustment: tuple[float, float] = (0.0, 0.0),
 ) -> Generator[Say, Heard, FairSharingResult]:
     """Check that the neighbours computed the same shares and taxes, and return this agent's result.
 
-    ``more`` holds an amount and a tax to add to those of the agent's type.
+    ``adjustment`` holds an amount and a tax to add to those of the agent's type.
     """
-    amount, tax = terms.shares[kind] + more[0], terms.taxes[kind] + more[1]
+    amount, tax = outcome.shares[kind] + adjustment[0], outcome.taxes[kind] + adjustment[1]
     record = {"allocation": amount, "tax": tax} | ({"known": float(sum(counts))} if counts else {})
-    yield from confirm_outcome_hash(part, (*counts, *terms.shares, *terms.taxes, *table), record)
+    yield from confirm_outcome_hash(config, (*counts, *outcome.shares, *outcome.taxes, *table), record)
     return FairSharingResult(
         allocation=(amount,),
         tax=tax,

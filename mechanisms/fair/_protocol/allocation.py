@@ -102,18 +102,18 @@ def fair_shares_by_type(setting: SharingProblem, counts: tuple[int, ...]) -> tup
             return 2.0 * setting.cost * total - price
         return total - setting.capacity
 
-    dearest = max(form.slope(setting.minimum, theta) for theta in setting.types)
-    enough = CLEARING_TOLERANCE * setting.largest_share if setting.scaled else CLEARING_TOLERANCE
-    return tuple(demands(_find_clearing_price(excess, dearest, enough)))
+    max_price = max(form.slope(setting.minimum, theta) for theta in setting.types)
+    tolerance = CLEARING_TOLERANCE * setting.largest_share if setting.scaled else CLEARING_TOLERANCE
+    return tuple(demands(_find_clearing_price(excess, max_price, tolerance)))
 
 
-def _find_clearing_price(excess: Callable[[float], float], dearest: float, enough: float) -> float:
+def _find_clearing_price(excess: Callable[[float], float], max_price: float, tolerance: float) -> float:
     """Find the market-clearing price, at which the decreasing function ``excess`` is 0. If that price is not
-    between 0 and ``dearest``, return the nearer of these limits.
+    between 0 and ``max_price``, return the nearer of these limits.
 
     The method is regula falsi (Illinois), with a bisection every fourth step.
     """
-    low, high = 0.0, dearest
+    low, high = 0.0, max_price
     below = excess(low)
     if below <= 0.0:
         return low
@@ -125,35 +125,35 @@ def _find_clearing_price(excess: Callable[[float], float], dearest: float, enoug
         price = 0.5 * (low + high) if step % 4 == 0 else (low * above - high * below) / (above - below)
         if not low < price < high:
             break
-        found = excess(price)
-        if abs(found) <= enough:
+        excess_demand = excess(price)
+        if abs(excess_demand) <= tolerance:
             return price
-        if found > 0.0:
-            low, below = price, found
+        if excess_demand > 0.0:
+            low, below = price, excess_demand
             above *= 0.5 if last > 0 else 1.0
             last = 1
         else:
-            high, above = price, found
+            high, above = price, excess_demand
             below *= 0.5 if last < 0 else 1.0
             last = -1
     return high  # Return the upper end of the price interval, where demand does not exceed supply.
 
 
-def _linear_valuation_shares(setting: SharingProblem, counts: tuple[int, ...]) -> tuple[float, ...]:
+def _linear_valuation_shares(problem: SharingProblem, counts: tuple[int, ...]) -> tuple[float, ...]:
     """Return each type's share for linear valuations, in closed form.
 
     Types receive shares in descending order. The first type whose share would not be positive gets nothing,
     as do all lower types.
     """
-    types = setting.types
-    eps = setting.eps
-    capacity = setting.capacity
-    there = [k for k in reversed(range(len(types))) if counts[k]]
-    if 2.0 * eps * capacity >= math.fsum(counts[k] / types[k] for k in there):
+    types = problem.types
+    eps = problem.eps
+    capacity = problem.capacity
+    present_types = [k for k in reversed(range(len(types))) if counts[k]]
+    if 2.0 * eps * capacity >= math.fsum(counts[k] / types[k] for k in present_types):
         return tuple(0.5 / (eps * theta) for theta in types)  # the capacity does not bind
-    served = there[:1]
-    for k in there[1:]:
-        if _share_given_served_types(setting, counts, served, k) <= 0.0:
+    served = present_types[:1]
+    for k in present_types[1:]:
+        if _share_given_served_types(problem, counts, served, k) <= 0.0:
             break
         served.append(k)
     shares = [0.0] * len(types)
@@ -161,23 +161,23 @@ def _linear_valuation_shares(setting: SharingProblem, counts: tuple[int, ...]) -
         shares[k] = (
             capacity / counts[k]
             if len(served) == 1
-            else _share_given_served_types(setting, counts, served, k)
+            else _share_given_served_types(problem, counts, served, k)
         )
     return tuple(shares)
 
 
 def _share_given_served_types(
-    setting: SharingProblem, counts: Sequence[int], served: Sequence[int], kind: int
+    problem: SharingProblem, counts: Sequence[int], served: Sequence[int], kind: int
 ) -> float:
     """Return the share of an agent of type ``kind``. Assume that only this type and the types in
     ``served`` receive any of the good.
     """
-    types, eps = setting.types, setting.eps
-    among = [*dict.fromkeys((*served, kind))]
+    types, eps = problem.types, problem.eps
+    included = [*dict.fromkeys((*served, kind))]
     if eps == 0.0:
         # Without fairness (eps = 0), the whole capacity goes to the highest type, so lower types get nothing.
         return 0.0
     theta = types[kind]
-    apart = math.fsum(counts[k] * (theta - types[k]) / (types[k] * types[k]) for k in among)
-    size = theta * theta * math.fsum(counts[k] / (types[k] * types[k]) for k in among)
-    return (setting.capacity + apart / (2.0 * eps)) / size
+    type_differences = math.fsum(counts[k] * (theta - types[k]) / (types[k] * types[k]) for k in included)
+    size = theta * theta * math.fsum(counts[k] / (types[k] * types[k]) for k in included)
+    return (problem.capacity + type_differences / (2.0 * eps)) / size

@@ -42,35 +42,37 @@ def solve_balanced_taxes(setting: SharingProblem, beliefs: CommonPrior, counts: 
         NoTruthfulTaxes: if no truthful taxes exist.
     """
     agents = sum(counts)
-    own = _interim_taxes(setting, beliefs, agents)
-    pool = math.fsum(n * z for n, z in zip(counts, own, strict=True))
-    return tuple((agents * z - pool) / (agents - 1) for z in own)
+    interim_taxes = _interim_taxes(setting, beliefs, agents)
+    pool = math.fsum(n * z for n, z in zip(counts, interim_taxes, strict=True))
+    return tuple((agents * z - pool) / (agents - 1) for z in interim_taxes)
 
 
 @functools.lru_cache(maxsize=64)
-def _interim_taxes(setting: SharingProblem, beliefs: CommonPrior, agents: int) -> tuple[float, ...]:
-    bounds = truthful_advantages(setting, beliefs, agents)
+def _interim_taxes(problem: SharingProblem, common_prior: CommonPrior, agents: int) -> tuple[float, ...]:
+    bounds = truthful_advantages(problem, common_prior, agents)
     return difference_constraints.solve_difference_constraints(
-        bounds, _largest_truthful_margin(setting, beliefs, agents)
+        bounds, _largest_truthful_margin(problem, common_prior, agents)
     )
 
 
-def _largest_truthful_margin(setting: SharingProblem, beliefs: CommonPrior, agents: int) -> float:
+def _largest_truthful_margin(problem: SharingProblem, common_prior: CommonPrior, agents: int) -> float:
     """Return the largest margin by which taxes can make truthful reporting beat every misreport, in
     expectation.
 
     If some misreport stays profitable under any taxes, raise ``NoTruthfulTaxes`` naming the types involved.
     """
-    bounds = truthful_advantages(setting, beliefs, agents)
-    room = difference_constraints.largest_common_slack(bounds)
-    if room < -INCENTIVE_TOLERANCE * max(expected_share_values(setting, beliefs, agents)):
+    bounds = truthful_advantages(problem, common_prior, agents)
+    margin = difference_constraints.largest_common_slack(bounds)
+    if margin < -INCENTIVE_TOLERANCE * max(expected_share_values(problem, common_prior, agents)):
         pairs = [(bounds[k][j] + bounds[j][k], k, j) for k in range(len(bounds)) for j in range(k)]
         missing, k, j = min(pairs)
-        who = f"types {setting.types[j]:g} and {setting.types[k]:g}: one of them gains by reporting the other"
+        description = (
+            f"types {problem.types[j]:g} and {problem.types[k]:g}: one of them gains by reporting the other"
+        )
         if missing >= 0.0:
-            who = "a cycle of more than two types, each gaining by reporting the next"
-        raise NoTruthfulTaxes(f"no taxes make truthful reporting optimal in expectation for {who}")
-    return room
+            description = "a cycle of more than two types, each gaining by reporting the next"
+        raise NoTruthfulTaxes(f"no taxes make truthful reporting optimal in expectation for {description}")
+    return margin
 
 
 @functools.lru_cache(maxsize=64)
@@ -89,13 +91,13 @@ def lowest_truthful_taxes(
     bounds, p = truthful_advantages(setting, beliefs, agents), beliefs.prior[HIGH]
     # Both types are truthful if the high type's tax minus the low type's lies between these bounds.
     lowest, highest = -bounds[LOW][HIGH], bounds[HIGH][LOW]
-    more = lowest if lowest > 0.0 else min(0.0, highest)
+    surcharge = lowest if lowest > 0.0 else min(0.0, highest)
     needed = expected_supply_cost(setting, beliefs, agents) + margin
-    if more >= 0.0:
-        low = (max(needed, agents * p * more) - agents * p * more) / agents
-        return low, low + more
-    high = (max(needed, -agents * (1.0 - p) * more) + agents * (1.0 - p) * more) / agents
-    return high - more, high
+    if surcharge >= 0.0:
+        low = (max(needed, agents * p * surcharge) - agents * p * surcharge) / agents
+        return low, low + surcharge
+    high = (max(needed, -agents * (1.0 - p) * surcharge) + agents * (1.0 - p) * surcharge) / agents
+    return high - surcharge, high
 
 
 def highest_truthful_taxes(
@@ -119,17 +121,17 @@ def highest_truthful_taxes(
         return low, min(high, low + highest)
     rent = max(0.0, high - low - highest)
     shares = fair_shares_by_type(setting, counts)
-    if rent > (poorest := _lowest_high_type_value(setting, agents)):
+    if rent > (lowest_value := _lowest_high_type_value(setting, agents)):
         raise NoTruthfulTaxes(
             f"the high type's information rent, {rent:.6g}, exceeds the lowest value of its share, "
-            f"{poorest:.6g}, so taxes of this form would be negative"
+            f"{lowest_value:.6g}, so taxes of this form would be negative"
         )
     return setting.value(shares[LOW], LOW), setting.value(shares[HIGH], HIGH) - rent
 
 
 @functools.lru_cache(maxsize=64)
-def _lowest_high_type_value(setting: SharingProblem, agents: int) -> float:
+def _lowest_high_type_value(problem: SharingProblem, agents: int) -> float:
     """Return the lowest possible value of a high-type agent's share."""
     return min(
-        setting.value(fair_shares_by_type(setting, (agents - m, m))[HIGH], HIGH) for m in range(1, agents + 1)
+        problem.value(fair_shares_by_type(problem, (agents - m, m))[HIGH], HIGH) for m in range(1, agents + 1)
     )

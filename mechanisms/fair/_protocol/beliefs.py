@@ -52,15 +52,15 @@ def multinomial_type_counts(prior: tuple[float, ...], agents: int) -> Mapping[Co
 
     It is built one agent at a time, because library powers are not bit-identical across machines.
     """
-    found: dict[Counts, float] = {(0,) * len(prior): 1.0}
+    distribution: dict[Counts, float] = {(0,) * len(prior): 1.0}
     for _ in range(agents):
-        more: dict[Counts, float] = {}
-        for counts, p in found.items():
+        extended: dict[Counts, float] = {}
+        for counts, p in distribution.items():
             for k, q in enumerate(prior):
                 key = (*counts[:k], counts[k] + 1, *counts[k + 1 :])
-                more[key] = more.get(key, 0.0) + p * q
-        found = more
-    return dict(sorted(found.items()))
+                extended[key] = extended.get(key, 0.0) + p * q
+        distribution = extended
+    return dict(sorted(distribution.items()))
 
 
 @functools.lru_cache(maxsize=64)
@@ -68,13 +68,19 @@ def others_count_distribution(beliefs: CommonPrior, agents: int, kind: int) -> M
     """Return the probability distribution of how many other agents have each type, as seen by an agent whose
     own type is ``kind``.
     """
-    seen = [w * prior[kind] for w, prior in zip(beliefs.weather, beliefs.priors, strict=True)]
-    every = [multinomial_type_counts(prior, agents - 1) for prior in beliefs.priors]
-    total = math.fsum(seen)
-    return {n: math.fsum(s * one[n] for s, one in zip(seen, every, strict=True)) / total for n in every[0]}
+    posterior = [w * prior[kind] for w, prior in zip(beliefs.weather, beliefs.priors, strict=True)]
+    by_state = [multinomial_type_counts(prior, agents - 1) for prior in beliefs.priors]
+    total = math.fsum(posterior)
+    return {
+        n: math.fsum(s * distribution[n] for s, distribution in zip(posterior, by_state, strict=True)) / total
+        for n in by_state[0]
+    }
 
 
 def type_count_distribution(beliefs: CommonPrior, agents: int) -> Mapping[Counts, float]:
     """Return the probability distribution of how many agents have each type."""
-    every = [multinomial_type_counts(prior, agents) for prior in beliefs.priors]
-    return {n: math.fsum(w * one[n] for w, one in zip(beliefs.weather, every, strict=True)) for n in every[0]}
+    by_state = [multinomial_type_counts(prior, agents) for prior in beliefs.priors]
+    return {
+        n: math.fsum(w * distribution[n] for w, distribution in zip(beliefs.weather, by_state, strict=True))
+        for n in by_state[0]
+    }

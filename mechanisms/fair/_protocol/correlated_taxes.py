@@ -41,8 +41,8 @@ def tax_indices(types: int, agents: int) -> Mapping[tuple[Counts, int], int]:
     """Return the index of each entry in the flat tax table. An entry's key is (number of agents of each type,
     type of the paying agent).
     """
-    every = [(n, k) for n in multinomial_type_counts((1.0,) * types, agents) for k in range(types) if n[k]]
-    return {key: at for at, key in enumerate(every)}
+    keys = [(n, k) for n in multinomial_type_counts((1.0,) * types, agents) for k in range(types) if n[k]]
+    return {key: index for index, key in enumerate(keys)}
 
 
 def table_size(types: int, agents: int) -> int:
@@ -63,8 +63,8 @@ def tax_and_margin_limits(setting: SharingProblem, agents: int) -> tuple[float, 
 
     The tax limit is lowered slightly to allow for the solver's inaccuracy.
     """
-    most = largest_allowed_tax(setting, agents)
-    return most * (1.0 - SOLVER_TOLERANCE), SUFFICIENT_MARGIN * most
+    max_tax = largest_allowed_tax(setting, agents)
+    return max_tax * (1.0 - SOLVER_TOLERANCE), SUFFICIENT_MARGIN * max_tax
 
 
 def solve_tax_table(setting: SharingProblem, beliefs: CommonPrior, agents: int) -> TaxTable:
@@ -80,9 +80,9 @@ def solve_tax_table(setting: SharingProblem, beliefs: CommonPrior, agents: int) 
     """
     from vicinal.mechanisms.fair._protocol.tax_program import TaxProgram
 
-    types, at = len(setting.types), tax_indices(len(setting.types), agents)
+    types, indices = len(setting.types), tax_indices(len(setting.types), agents)
     program, bounds = (
-        TaxProgram(len(at), *tax_and_margin_limits(setting, agents)),
+        TaxProgram(len(indices), *tax_and_margin_limits(setting, agents)),
         truthful_advantages(setting, beliefs, agents),
     )
     for k in range(types):
@@ -90,18 +90,18 @@ def solve_tax_table(setting: SharingProblem, beliefs: CommonPrior, agents: int) 
             if j != k:
                 row: dict[int, float] = {}
                 for n, p in others_count_distribution(beliefs, agents, k).items():
-                    row[at[counts_with_agent(n, k), k]] = p
-                    row[at[counts_with_agent(n, j), j]] = -p
+                    row[indices[counts_with_agent(n, k), k]] = p
+                    row[indices[counts_with_agent(n, j), j]] = -p
                 program.rows.append((row, bounds[k][j]))
-    every = sorted({n for n, _ in at})
-    program.sums = [{at[n, k]: float(m) for k, m in enumerate(n) if m} for n in every]
+    all_counts = sorted({n for n, _ in indices})
+    program.sums = [{indices[n, k]: float(m) for k, m in enumerate(n) if m} for n in all_counts]
     taxes = program.smallest_optimal_taxes(largest_allowed_tax(setting, agents) if setting.scaled else None)
     # The solver's taxes sum to zero only approximately. Spread the remainder equally over the agents.
-    for n in every:
-        over = math.fsum(m * taxes[at[n, k]] for k, m in enumerate(n) if m) / agents
+    for n in all_counts:
+        remainder = math.fsum(m * taxes[indices[n, k]] for k, m in enumerate(n) if m) / agents
         for k, m in enumerate(n):
             if m:
-                taxes[at[n, k]] -= over
+                taxes[indices[n, k]] -= remainder
     return tuple(taxes)
 
 
@@ -110,19 +110,19 @@ def why_table_is_invalid(
 ) -> str | None:
     """Describe why a tax table is invalid; return None if it is valid."""
     _types = len(setting.types)
-    at = tax_indices(len(setting.types), agents)
-    most = largest_allowed_tax(setting, agents)
-    if len(table) != len(at):
-        return f"{len(table)} taxes; expected {len(at)}"
-    if (size := max(map(abs, table))) > most * (1.0 + BALANCE_TOLERANCE):
-        return f"a tax of {size:.6g}; expected at most {most:.6g}, the largest value of a share"
-    for n in {n for n, _ in at}:
-        total = math.fsum(m * table[at[n, k]] for k, m in enumerate(n) if m)
-        if abs(total) > BALANCE_TOLERANCE * most * agents:
+    indices = tax_indices(len(setting.types), agents)
+    max_tax = largest_allowed_tax(setting, agents)
+    if len(table) != len(indices):
+        return f"{len(table)} taxes; expected {len(indices)}"
+    if (size := max(map(abs, table))) > max_tax * (1.0 + BALANCE_TOLERANCE):
+        return f"a tax of {size:.6g}; expected at most {max_tax:.6g}, the largest value of a share"
+    for n in {n for n, _ in indices}:
+        total = math.fsum(m * table[indices[n, k]] for k, m in enumerate(n) if m)
+        if abs(total) > BALANCE_TOLERANCE * max_tax * agents:
             return f"taxes that add up to {total:.6g} where {n} report each type; expected 0"
 
-    if (left := smallest_misreport_loss(setting, beliefs, agents, table)) < -BALANCE_TOLERANCE * most:
-        return f"taxes under which a misreport pays {-left:.6g} more than the truth"
+    if (loss := smallest_misreport_loss(setting, beliefs, agents, table)) < -BALANCE_TOLERANCE * max_tax:
+        return f"taxes under which a misreport pays {-loss:.6g} more than the truth"
     return None
 
 
@@ -130,17 +130,17 @@ def smallest_misreport_loss(
     setting: SharingProblem, beliefs: CommonPrior, agents: int, table: TaxTable
 ) -> float:
     """Return the smallest expected loss from a misreport. It is negative if a misreport is profitable."""
-    types, at = range(len(setting.types)), tax_indices(len(setting.types), agents)
+    types, indices = range(len(setting.types)), tax_indices(len(setting.types), agents)
     bounds = truthful_advantages(setting, beliefs, agents)
 
     def expected_tax(k: int, j: int) -> float:
         """Return the expected tax of type k when it reports j."""
-        return interim_expectation(beliefs, agents, k, lambda n: table[at[counts_with_agent(n, j), j]])
+        return interim_expectation(beliefs, agents, k, lambda n: table[indices[counts_with_agent(n, j), j]])
 
     return min(bounds[k][j] - expected_tax(k, k) + expected_tax(k, j) for k in types for j in types if j != k)
 
 
 def look_up_taxes(table: TaxTable, counts: Counts) -> tuple[float, ...]:
     """Look up the tax of each type. A type that no agent reports gets 0."""
-    at = tax_indices(len(counts), sum(counts))
-    return tuple(table[at[counts, k]] if n else 0.0 for k, n in enumerate(counts))
+    indices = tax_indices(len(counts), sum(counts))
+    return tuple(table[indices[counts, k]] if n else 0.0 for k, n in enumerate(counts))

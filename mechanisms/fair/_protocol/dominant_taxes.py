@@ -74,9 +74,9 @@ class ReportOptions:
                 f"no taxes make truthful reporting optimal: Delta = {self.surcharge_range_width:.6g}, "
                 "expected >= 0"
             )
-        more = 0.5 * (self.min_surcharge + self.max_surcharge) if strict else self.max_surcharge
-        low = min(self.worth[LOW][LOW], self.worth[HIGH][HIGH] - more)
-        return low, low + more
+        surcharge = 0.5 * (self.min_surcharge + self.max_surcharge) if strict else self.max_surcharge
+        low = min(self.worth[LOW][LOW], self.worth[HIGH][HIGH] - surcharge)
+        return low, low + surcharge
 
 
 def report_options(setting: SharingProblem, agents: int, high: int) -> ReportOptions:
@@ -114,10 +114,10 @@ def largest_truthful_eps(setting: SharingProblem, agents: int) -> float | None:
     Return None if there is no limit. That can happen with a minimum share: for large eps all agents get the
     minimum, and reports no longer matter.
     """
-    same = _eps_forcing_minimum_shares(setting, agents)
+    saturating_eps = _eps_forcing_minimum_shares(setting, agents)
     end = 0.5 / setting.value(setting.largest_share, HIGH)
     while find_untruthful_case(setting.with_fairness(end), agents) is None:
-        if same is not None and end >= same:
+        if saturating_eps is not None and end >= saturating_eps:
             break
         end *= 2.0
     below = 0.0
@@ -136,17 +136,19 @@ def largest_truthful_eps(setting: SharingProblem, agents: int) -> float | None:
     return below
 
 
-def _eps_forcing_minimum_shares(setting: SharingProblem, agents: int) -> float | None:
+def _eps_forcing_minimum_shares(problem: SharingProblem, agents: int) -> float | None:
     """Return the fairness parameter eps above which every agent gets the minimum share, whatever types are
     reported. Return None if the minimum is 0.
     """
-    least = setting.minimum
-    if least == 0.0:
+    minimum = problem.minimum
+    if minimum == 0.0:
         return None
-    price = 2.0 * setting.cost * agents * least
+    price = 2.0 * problem.cost * agents * minimum
     limits = [
-        0.5 * (1.0 - price / marginal_value(setting.form, least, theta)) / value(setting.form, least, theta)
-        for theta in setting.types
-        if marginal_value(setting.form, least, theta) > 0.0
+        0.5
+        * (1.0 - price / marginal_value(problem.form, minimum, theta))
+        / value(problem.form, minimum, theta)
+        for theta in problem.types
+        if marginal_value(problem.form, minimum, theta) > 0.0
     ]
     return max(limits, default=0.0)

@@ -41,21 +41,23 @@ def truthful_advantages(
     """Return the expected advantage of truthful reporting, before taxes. Entry [k][j] is how much better off
     an agent of type k is by reporting k instead of j.
     """
-    numbers = range(len(setting.types))
+    type_indices = range(len(setting.types))
 
     def advantage(k: int, j: int) -> Callable[[Counts], float]:
         def of(n: Counts) -> float:
-            truth, lie = (
+            truthful_share, misreport_share = (
                 fair_shares_by_type(setting, counts_with_agent(n, k))[k],
                 fair_shares_by_type(setting, counts_with_agent(n, j))[j],
             )
-            return setting.value(truth, k) - setting.value(lie, k)
+            return setting.value(truthful_share, k) - setting.value(misreport_share, k)
 
         return of
 
     return tuple(
-        tuple(0.0 if j == k else interim_expectation(beliefs, agents, k, advantage(k, j)) for j in numbers)
-        for k in numbers
+        tuple(
+            0.0 if j == k else interim_expectation(beliefs, agents, k, advantage(k, j)) for j in type_indices
+        )
+        for k in type_indices
     )
 
 
@@ -67,8 +69,8 @@ def expected_share_values(setting: SharingProblem, beliefs: CommonPrior, agents:
     )
 
 
-def _share_value(setting: SharingProblem, kind: int, others: Counts) -> float:
-    return setting.value(fair_shares_by_type(setting, counts_with_agent(others, kind))[kind], kind)
+def _share_value(problem: SharingProblem, kind: int, others: Counts) -> float:
+    return problem.value(fair_shares_by_type(problem, counts_with_agent(others, kind))[kind], kind)
 
 
 def expected_supply_cost(setting: SharingProblem, beliefs: CommonPrior, agents: int) -> float:
@@ -94,25 +96,25 @@ def smallest_misreport_externality(
     Args:
         supplier: whether welfare includes the supply cost. The condition may be tested either way.
     """
-    least = math.inf
+    smallest_loss = math.inf
     for k in range(len(setting.types)):
         for j in range(len(setting.types)):
             if j != k:
-                least = min(
-                    least,
+                smallest_loss = min(
+                    smallest_loss,
                     interim_expectation(beliefs, agents, k, _welfare_loss(setting, k, j, supplier=supplier)),
                 )
-    return least
+    return smallest_loss
 
 
 def _welfare_loss(
-    setting: SharingProblem, true: int, said: int, *, supplier: bool
+    problem: SharingProblem, true: int, reported: int, *, supplier: bool
 ) -> Callable[[Counts], float]:
     def total_welfare(n: Counts, report: int) -> float:
-        shares = fair_shares_by_type(setting, counts_with_agent(n, report))
+        shares = fair_shares_by_type(problem, counts_with_agent(n, report))
         total = math.fsum((*(m * x for m, x in zip(n, shares, strict=True)), shares[report]))
-        own = setting.value(shares[report], true)
-        every = math.fsum(m * setting.value(shares[k], k) for k, m in enumerate(n) if m)
-        return every + own - (setting.supply_cost(total) if supplier else 0.0)
+        own_value = problem.value(shares[report], true)
+        others_value = math.fsum(m * problem.value(shares[k], k) for k, m in enumerate(n) if m)
+        return others_value + own_value - (problem.supply_cost(total) if supplier else 0.0)
 
-    return lambda n: total_welfare(n, true) - total_welfare(n, said)
+    return lambda n: total_welfare(n, true) - total_welfare(n, reported)

@@ -27,7 +27,7 @@ from vicinal.mechanisms.fair._protocol.valuations import QUADRATIC_VALUATIONS, m
 if TYPE_CHECKING:
     from vicinal.mechanisms.fair._protocol.beliefs import CommonPrior, Counts
 
-# The relative accuracy of the bisection in `bound`.
+# The relative accuracy of the bisection in ``largest_allowed_nudge``.
 BISECTION_TOLERANCE = 1e-9
 
 
@@ -62,52 +62,60 @@ def is_truth_unique_equilibrium(
     """Return whether truthful reporting is the unique equilibrium if each agent may request a change of up to
     ``most`` to its share.
     """
-    held = reserve_for_nudges(setting, agents, most)
-    if held.capacity <= agents * held.minimum and setting.form != "grid":
+    reserved = reserve_for_nudges(setting, agents, most)
+    if reserved.capacity <= agents * reserved.minimum and setting.form != "grid":
         return False
-    bounds = truthful_advantages(held, beliefs, agents)
-    room = difference_constraints.largest_common_slack(bounds)
-    paid = difference_constraints.solve_difference_constraints(bounds, room)
-    pairs = [(k, j) for k in range(len(paid)) for j in range(len(paid)) if j != k]
-    return room > 0.0 and all(
-        _best_nudge_gain(held, beliefs, agents, k, j, most) < bounds[k][j] - (paid[k] - paid[j])
+    bounds = truthful_advantages(reserved, beliefs, agents)
+    margin = difference_constraints.largest_common_slack(bounds)
+    taxes = difference_constraints.solve_difference_constraints(bounds, margin)
+    pairs = [(k, j) for k in range(len(taxes)) for j in range(len(taxes)) if j != k]
+    return margin > 0.0 and all(
+        _best_nudge_gain(reserved, beliefs, agents, k, j, most) < bounds[k][j] - (taxes[k] - taxes[j])
         for k, j in pairs
     )
 
 
 def _best_nudge_gain(
-    setting: SharingProblem, beliefs: CommonPrior, agents: int, true: int, said: int, most: float
+    problem: SharingProblem,
+    common_prior: CommonPrior,
+    agents: int,
+    true: int,
+    reported: int,
+    max_nudge: float,
 ) -> float:
     """Return the most that an agent can expect to gain by requesting a change to its share.
 
-    The agent has type ``true`` and reports ``said``. The result is the supremum over all changes smaller than
-    ``most``.
+    The agent has type ``true`` and reports ``reported``. The result is the supremum over all changes smaller
+    than ``max_nudge``.
 
     Return infinity unless the gain increases all the way to the bound, for all reports of the others.
     """
-    theta = setting.types[true]
+    theta = problem.types[true]
 
     def share(n: Counts) -> float:
-        return fair_shares_by_type(setting, counts_with_agent(n, said))[said]
+        return fair_shares_by_type(problem, counts_with_agent(n, reported))[reported]
 
     def wish(n: Counts, nudge: float) -> float:
-        return marginal_value(setting.form, share(n) + nudge, theta) - nudge_unit_price(
-            setting, share(n), said
+        return marginal_value(problem.form, share(n) + nudge, theta) - nudge_unit_price(
+            problem, share(n), reported
         )
 
-    up = true > said
-    edge = most if up else -most
-    for n in others_count_distribution(beliefs, agents, true):
-        if marginal_value(setting.form, share(n) + most, theta) <= 0.0 or (wish(n, edge) > 0.0) is not up:
+    up = true > reported
+    edge = max_nudge if up else -max_nudge
+    for n in others_count_distribution(common_prior, agents, true):
+        if (
+            marginal_value(problem.form, share(n) + max_nudge, theta) <= 0.0
+            or (wish(n, edge) > 0.0) is not up
+        ):
             return float("inf")
     return interim_expectation(
-        beliefs,
+        common_prior,
         agents,
         true,
         lambda n: (
-            setting.value(share(n) + edge, true)
-            - setting.value(share(n), true)
-            - edge * nudge_unit_price(setting, share(n), said)
+            problem.value(share(n) + edge, true)
+            - problem.value(share(n), true)
+            - edge * nudge_unit_price(problem, share(n), reported)
         ),
     )
 

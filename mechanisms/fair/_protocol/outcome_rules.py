@@ -76,32 +76,32 @@ def dominant_strategy_outcome(rules: FairSharingRules, counts: Counts) -> Sharin
     Raises:
         ComponentTooSmall: if too few agents remain for truthful taxes to exist at this eps.
     """
-    setting = build_sharing_problem(rules)
+    problem = build_sharing_problem(rules)
     agents = sum(counts)
     strict = rules["taxes"] == "strict"
-    if (high := find_untruthful_case(setting, agents)) is not None:
+    if (high := find_untruthful_case(problem, agents)) is not None:
         raise ComponentTooSmall(
-            f"{agents} left in its component: at eps = {setting.eps:g} no taxes make truthful reporting "
+            f"{agents} left in its component: at eps = {problem.eps:g} no taxes make truthful reporting "
             f"optimal when {high} others are of the high type"
         )
     taxes = [
-        report_options(setting, agents, counts[HIGH] - (k == HIGH)).highest_truthful_taxes(strict=strict)[k]
+        report_options(problem, agents, counts[HIGH] - (k == HIGH)).highest_truthful_taxes(strict=strict)[k]
         if counts[k]
         else 0.0
         for k in (LOW, HIGH)
     ]
-    return SharingRule(fair_shares_by_type(setting, counts), tuple(taxes))
+    return SharingRule(fair_shares_by_type(problem, counts), tuple(taxes))
 
 
 def clarke_outcome(rules: FairSharingRules, counts: Counts) -> SharingRule:
     """Return efficient shares with Clarke taxes. An agent's tax includes the cost of its minimum share."""
-    setting = build_sharing_problem(rules)
-    shares, best = fair_shares_by_type(setting, counts), setting.optimal_welfare(counts)
+    problem = build_sharing_problem(rules)
+    shares, optimal_welfare = fair_shares_by_type(problem, counts), problem.optimal_welfare(counts)
     taxes = [0.0] * len(counts)
     for k, n in enumerate(counts):
         if n:
             without = tuple(m - (j == k) for j, m in enumerate(counts))
-            taxes[k] = setting.optimal_welfare(without) - (best - setting.value(shares[k], k))
+            taxes[k] = problem.optimal_welfare(without) - (optimal_welfare - problem.value(shares[k], k))
     return SharingRule(shares, tuple(taxes))
 
 
@@ -109,10 +109,10 @@ def build_problem_with_reserve(rules: FairSharingRules, agents: int) -> SharingP
     """Build the sharing problem. If agents may request changes to their shares (nudges), reserve enough of
     the good to cover those requests.
     """
-    most = rules.get("nudge", 0.0)
+    max_nudge = rules.get("nudge", 0.0)
     return (
-        nudges.reserve_for_nudges(build_sharing_problem(rules), agents, most)
-        if most
+        nudges.reserve_for_nudges(build_sharing_problem(rules), agents, max_nudge)
+        if max_nudge
         else build_sharing_problem(rules)
     )
 
@@ -148,20 +148,20 @@ def bayesian_taxes_by_type(
     """Return each type's tax in the Bayesian mechanism. Raise ``NoTruthfulTaxes`` if no taxes make truthful
     reporting optimal in expectation.
     """
-    beliefs, agents = build_common_prior(rules), sum(counts)
-    setting = build_problem_with_reserve(rules, agents)
+    common_prior, agents = build_common_prior(rules), sum(counts)
+    problem = build_problem_with_reserve(rules, agents)
     if rules["taxes"] == "unique":
         # Return placeholders. With `taxes = "unique"`, agents of the same type pay different taxes, so
         # callers look up each agent's tax in the tax table.
         return (0.0,) * len(counts)
-    if not beliefs.are_types_independent:
+    if not common_prior.are_types_independent:
         return correlated_taxes.look_up_taxes(table, counts)
     if rules["taxes"] == "balanced":
-        return bayesian_taxes.solve_balanced_taxes(setting, beliefs, counts)
+        return bayesian_taxes.solve_balanced_taxes(problem, common_prior, counts)
     if rules["taxes"] == "least":
-        return bayesian_taxes.lowest_truthful_taxes(setting, beliefs, agents, rules["margin"])
+        return bayesian_taxes.lowest_truthful_taxes(problem, common_prior, agents, rules["margin"])
     return bayesian_taxes.highest_truthful_taxes(
-        setting, beliefs, counts, afterwards=rules["rationality"] == "ex-post"
+        problem, common_prior, counts, afterwards=rules["rationality"] == "ex-post"
     )
 
 
@@ -176,9 +176,9 @@ def tax_table_solver(rules: FairSharingRules) -> TaxTableSolver | None:
 
 def posted_price_outcome(rules: FairSharingRules, counts: Counts) -> SharingRule:
     """Return each type's demand and payment at the supplier's price."""
-    setting = build_sharing_problem(rules)
-    price = profit_maximising_price(setting, build_common_prior(rules).prior, sum(counts))
-    shares = tuple(setting.demand_at_price(price, k) for k in range(len(setting.types)))
+    problem = build_sharing_problem(rules)
+    price = profit_maximising_price(problem, build_common_prior(rules).prior, sum(counts))
+    shares = tuple(problem.demand_at_price(price, k) for k in range(len(problem.types)))
     return SharingRule(shares, tuple(price * x for x in shares))
 
 

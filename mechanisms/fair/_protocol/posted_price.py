@@ -27,19 +27,19 @@ def profit_maximising_price(setting: SharingProblem, prior: tuple[float, ...], a
     candidates = [*setting.types]
     for low, high in itertools.pairwise((0.0, *setting.types)):
         buyers = [(p, theta) for p, theta in zip(prior, setting.types, strict=True) if theta > low]
-        square, line = _profit_coefficients(buyers, setting.cost, agents)
-        if square < 0.0 and low < (top := -0.5 * line / square) < high:
-            candidates.append(top)
+        square, linear = _profit_coefficients(buyers, setting.cost, agents)
+        if square < 0.0 and low < (vertex := -0.5 * linear / square) < high:
+            candidates.append(vertex)
     return max(candidates, key=lambda price: (expected_profit(setting, prior, agents, price), -price))
 
 
 def expected_profit(setting: SharingProblem, prior: Sequence[float], agents: int, price: float) -> float:
     """Return the supplier's expected profit E[price X - cost X^2], where X is the total demand."""
-    wanted = [setting.demand_at_price(price, k) for k in range(len(prior))]
-    mean = math.fsum(p * x for p, x in zip(prior, wanted, strict=True))
-    square = math.fsum(p * x * x for p, x in zip(prior, wanted, strict=True))
-    spread = agents * (square - mean * mean)
-    return price * agents * mean - setting.cost * (spread + (agents * mean) ** 2)
+    demands = [setting.demand_at_price(price, k) for k in range(len(prior))]
+    mean = math.fsum(p * x for p, x in zip(prior, demands, strict=True))
+    square = math.fsum(p * x * x for p, x in zip(prior, demands, strict=True))
+    variance = agents * (square - mean * mean)
+    return price * agents * mean - setting.cost * (variance + (agents * mean) ** 2)
 
 
 def _profit_coefficients(
@@ -48,11 +48,13 @@ def _profit_coefficients(
     """Return the coefficients of price^2 and price in the supplier's expected profit. ``buyers`` holds
     (probability, theta) for each type that buys a positive amount.
     """
-    some = math.fsum(p for p, _ in buyers)
+    buying_probability = math.fsum(p for p, _ in buyers)
     mean = math.fsum(p * theta for p, theta in buyers)
     # Expand the expected profit in powers of the price q. A buyer of type theta demands x = 2 (theta - q).
-    # `some` is the probability that a household buys, and `mean` sums probability * theta over the buying
-    # types. So E[x] = 2 (mean - some q) and E[x^2] = 4 (constant - 2 mean q + some q^2).
-    square = -2.0 * agents * some - 4.0 * cost * agents * (some + (agents - 1) * some * some)
-    line = 2.0 * agents * mean + 8.0 * cost * agents * (mean + (agents - 1) * some * mean)
-    return square, line
+    # A household buys with probability b (`buying_probability`), and `mean` sums probability * theta over the
+    # buying types. So E[x] = 2 (mean - b q) and E[x^2] = 4 (constant - 2 mean q + b q^2).
+    square = -2.0 * agents * buying_probability - 4.0 * cost * agents * (
+        buying_probability + (agents - 1) * buying_probability * buying_probability
+    )
+    linear = 2.0 * agents * mean + 8.0 * cost * agents * (mean + (agents - 1) * buying_probability * mean)
+    return square, linear

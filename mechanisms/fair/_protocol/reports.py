@@ -19,8 +19,8 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.agent_config import AgentConfig, AgentId
     from vicinal.node.protocol.routes import Routes
 
-# Agents round shares and taxes to a resolution of 1 / GRAIN before comparing them, to ignore numerical noise
-# from solvers.
+# Agents multiply shares and taxes by this number and round them before comparing them, to ignore numerical
+# noise from solvers.
 HASH_ROUNDING_SCALE = 1e6
 
 
@@ -67,49 +67,50 @@ def commit_and_reveal_type(
         BrokenTypeCommitment: at every agent in the same round.
     """
     rules = fair_rules(part)
-    types, most = len(rules["types"]), float(rules.get("nudge", 0.0))
+    types, max_nudge = len(rules["types"]), float(rules.get("nudge", 0.0))
 
-    accepts = row(integer(0, types - 1), real(-most, most)) if most else integer(0, types - 1)
+    accepts = row(integer(0, types - 1), real(-max_nudge, max_nudge)) if max_nudge else integer(0, types - 1)
 
-    value, secret = (kind, nudge) if most else kind, fair_input(part)["secret"]
+    value, secret = (kind, nudge) if max_nudge else kind, fair_input(part)["secret"]
     context = part.context("types")
     if routes is None:
         routes, opening = yield from surveyed(part.agent, value, secret, context, accepts)
     else:
-        agents, far = routes.agents, routes.diameter
-        opening = sealed(part.agent, value, agents, far, secret, context, accepts)
-    facts = {"N": float(len(routes.agents)), "diameter": float(routes.diameter)}
-    opened = yield from _exchange_and_record_progress(opening, facts)
-    if opened.broken:
-        agent, fault = next(iter(opened.broken.items()))
-        more = (
-            f" (and {len(opened.broken) - 1} others also broke their commitments)"
-            if len(opened.broken) > 1
+        agents, diameter = routes.agents, routes.diameter
+        opening = sealed(part.agent, value, agents, diameter, secret, context, accepts)
+    measurements = {"N": float(len(routes.agents)), "diameter": float(routes.diameter)}
+    revealed = yield from _exchange_and_record_progress(opening, measurements)
+    if revealed.broken:
+        agent, fault = next(iter(revealed.broken.items()))
+        others_text = (
+            f" (and {len(revealed.broken) - 1} others also broke their commitments)"
+            if len(revealed.broken) > 1
             else ""
         )
-        asked = f" and a nudge of at most {most:g}" if most else ""
+        nudge_text = f" and a nudge of at most {max_nudge:g}" if max_nudge else ""
         raise BrokenTypeCommitment(
-            f"agent {agent} {fault}{more}; expected one type of {types}{asked}, committed and revealed"
+            f"agent {agent} {fault}{others_text}; expected one type of {types}{nudge_text}, "
+            "committed and revealed"
         )
-    kinds = {i: value[0] if most else value for i, value in opened.values.items()}
-    said = [*kinds.values()]
-    nudges = {i: value[1] for i, value in opened.values.items()} if most else {}
-    return routes, ReportedTypes(kinds, nudges, tuple(said.count(k) for k in range(types)))
+    kinds = {i: value[0] if max_nudge else value for i, value in revealed.values.items()}
+    reported_types = [*kinds.values()]
+    nudges = {i: value[1] for i, value in revealed.values.items()} if max_nudge else {}
+    return routes, ReportedTypes(kinds, nudges, tuple(reported_types.count(k) for k in range(types)))
 
 
 def _exchange_and_record_progress(
-    sealing: Generator[Say, Heard, RevealedValues], facts: dict[str, float]
+    exchange: Generator[Say, Heard, RevealedValues], measurements: dict[str, float]
 ) -> Generator[Say, Heard, RevealedValues]:
     """Run the commit-and-reveal exchange, recording in each round how many agents' types are known."""
     try:
-        say = next(sealing)
+        say = next(exchange)
         while True:
-            say.record = {**facts, "known": float(say.report if say.kind == "opening" else 0)}
-            facts = {}
-            say = sealing.send((yield say))
+            say.record = {**measurements, "known": float(say.report if say.kind == "opening" else 0)}
+            measurements = {}
+            say = exchange.send((yield say))
     except StopIteration as end:  # raised immediately if the agent is alone
-        opened: RevealedValues = end.value
-        return opened
+        revealed: RevealedValues = end.value
+        return revealed
 
 
 def confirm_outcome_hash(
@@ -125,14 +126,14 @@ def confirm_outcome_hash(
     Raises:
         OutcomeDisagreement: naming the neighbour.
     """
-    own = hashlib.sha256(repr([round(x * HASH_ROUNDING_SCALE) for x in computed]).encode()).digest()
+    digest = hashlib.sha256(repr([round(x * HASH_ROUNDING_SCALE) for x in computed]).encode()).digest()
 
     def accepts(body: object, src: AgentId) -> bool:
-        return type(body) is bytes and len(body) == len(own)
+        return type(body) is bytes and len(body) == len(digest)
 
-    heard = yield Say(own, kind="settling", accepts=accepts, record=dict(record))
-    for j, theirs in heard.messages.items():
-        if theirs != own:
+    heard = yield Say(digest, kind="settling", accepts=accepts, record=dict(record))
+    for j, received in heard.messages.items():
+        if received != digest:
             raise OutcomeDisagreement(
                 f"agent {part.agent} and its neighbour {j} computed different shares from the same "
                 "reports; expected agreement to six decimals"

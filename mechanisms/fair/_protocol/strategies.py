@@ -55,8 +55,8 @@ def reported_type_index(strategy: Strategy, kind: int, types: Sequence[float]) -
     """
     if isinstance(strategy, MisreportType):
         return min(max(kind + int(strategy.size), 0), len(types) - 1)
-    lie = strategy.lie(False)
-    claimed = lie.scale * types[kind] + lie.shift
+    misreport = strategy.lie(False)
+    claimed = misreport.scale * types[kind] + misreport.shift
     return min(range(len(types)), key=lambda k: (abs(types[k] - claimed), k))
 
 

@@ -54,13 +54,13 @@ class TaxProgram:
             TaxProgramUnsolved: with the solver's message.
         """
         limits = [(None if self.size is None else -self.size, self.size)] * self.variables
-        found = _solve_linear_program(
+        solution = _solve_linear_program(
             [*[0.0] * self.variables, -1.0],
             self._incentive_constraints(1.0),
             self.sums,
             [*limits, (None, self.most)],
         )
-        return found[-1], found[:-1]
+        return solution[-1], solution[:-1]
 
     def smallest_optimal_taxes(self, unit: float | None = None) -> list[float]:
         """Return the smallest taxes that deter misreports by the largest possible margin.
@@ -74,42 +74,47 @@ class TaxProgram:
         if unit is not None:
             # Make the solution independent of the unit of money. Divide all bounds by that unit and round off
             # the floating-point error, so that the solver always sees the same linear program.
-            size, most = (
+            max_tax, max_margin = (
                 None if limit is None else round(limit / unit, 12) for limit in (self.size, self.most)
             )
             scaled = [(row, round(bound / unit, 12)) for row, bound in self.rows]
             return [
                 unit * tax
-                for tax in TaxProgram(self.variables, size, most, scaled, self.sums).smallest_optimal_taxes()
+                for tax in TaxProgram(
+                    self.variables, max_tax, max_margin, scaled, self.sums
+                ).smallest_optimal_taxes()
             ]
-        room, _ = self.maximise_margin()
-        last, every = self.variables, range(self.variables)
-        rows = [(row, bound - room) for row, bound in self._incentive_constraints(0.0)]
-        rows += [({k: sign, last: -1.0}, 0.0) for k in every for sign in (1.0, -1.0)]
+        margin, _ = self.maximise_margin()
+        last, tax_indices = self.variables, range(self.variables)
+        rows = [(row, bound - margin) for row, bound in self._incentive_constraints(0.0)]
+        rows += [({k: sign, last: -1.0}, 0.0) for k in tax_indices for sign in (1.0, -1.0)]
         free: list[tuple[float | None, float | None]] = [(None, None)] * self.variables
         return _solve_linear_program([*[0.0] * self.variables, 1.0], rows, self.sums, [*free, (0.0, None)])[
             :-1
         ]
 
-    def _incentive_constraints(self, room: float) -> list[tuple[Mapping[int, float], float]]:
+    def _incentive_constraints(self, margin_coefficient: float) -> list[tuple[Mapping[int, float], float]]:
         """Return the linear constraints that make misreports unprofitable.
 
-        They include one extra variable, the margin by which truthful reporting must win. ``room`` is that
-        variable's coefficient.
+        They include one extra variable, the margin by which truthful reporting must win.
+        ``margin_coefficient`` is that variable's coefficient.
         """
-        return [({**row, self.variables: room} if room else row, bound) for row, bound in self.rows]
+        return [
+            ({**row, self.variables: margin_coefficient} if margin_coefficient else row, bound)
+            for row, bound in self.rows
+        ]
 
 
 def _solve_linear_program(
     costs: Sequence[float],
-    most: Sequence[tuple[Mapping[int, float], float]],
-    zero: Sequence[Mapping[int, float]],
+    inequalities: Sequence[tuple[Mapping[int, float], float]],
+    equalities: Sequence[Mapping[int, float]],
     limits: Sequence[tuple[float | None, float | None]],
 ) -> list[float]:
     """Solve a linear program, and return the values of its variables.
 
     The solution x lies within ``limits`` and minimises costs . x. The constraints are row . x <= bound for
-    each (row, bound) in ``most``, and row . x = 0 for each row in ``zero``.
+    each (row, bound) in ``inequalities``, and row . x = 0 for each row in ``equalities``.
     """
     from scipy.optimize import linprog
     from scipy.sparse import csr_array
@@ -119,18 +124,18 @@ def _solve_linear_program(
         r, c, v = zip(*entries, strict=True)
         return csr_array((v, (r, c)), shape=(len(rows), len(costs)))
 
-    found = linprog(
+    solution = linprog(
         costs,
-        A_ub=matrix([row for row, _ in most]),
-        b_ub=[bound for _, bound in most],
-        A_eq=matrix(zero),
-        b_eq=[0.0] * len(zero),
+        A_ub=matrix([row for row, _ in inequalities]),
+        b_ub=[bound for _, bound in inequalities],
+        A_eq=matrix(equalities),
+        b_eq=[0.0] * len(equalities),
         bounds=limits,
         method="highs",
     )
-    if found.status != 0:
-        raise TaxProgramUnsolved(f"the program for taxes was not solved: {found.message}")
-    return [float(x) for x in found.x]
+    if solution.status != 0:
+        raise TaxProgramUnsolved(f"the program for taxes was not solved: {solution.message}")
+    return [float(x) for x in solution.x]
 
 
 @dataclass(frozen=True, slots=True)
@@ -157,9 +162,9 @@ class TypeProfileGame:
         """Return the combinations of types in which ``agent`` has type ``kind``, each with its probability
         conditional on that type.
         """
-        those = [psi for psi in self.profiles if psi[agent] == kind]
-        total = math.fsum(self.priors[agent][psi] for psi in those)
-        return ((psi, self.priors[agent][psi] / total) for psi in those)
+        profiles = [psi for psi in self.profiles if psi[agent] == kind]
+        total = math.fsum(self.priors[agent][psi] for psi in profiles)
+        return ((psi, self.priors[agent][psi] / total) for psi in profiles)
 
     def misreports(self) -> Iterator[tuple[int, int, int]]:
         """Yield every possible misreport as (agent, true type, reported type)."""
@@ -179,19 +184,19 @@ class TypeProfileGame:
                 bets on the other reports can create unlimited slack.
         """
         profiles, n = self.profiles, len(self.types)
-        place = {psi: n * k for k, psi in enumerate(profiles)}
+        offsets = {psi: n * k for k, psi in enumerate(profiles)}
         program = TaxProgram(n * len(profiles), size, most)
         for i, k, j in self.misreports():
             row: dict[int, float] = {}
             bound = []
             for psi, p in self.conditional_profiles(i, k):
-                said = replace_agent_type(psi, i, j)
-                row[place[psi] + i], row[place[said] + i] = p, -p
-                bound.append(p * (self.worth[i][psi][k] - self.worth[i][said][k]))
+                reported = replace_agent_type(psi, i, j)
+                row[offsets[psi] + i], row[offsets[reported] + i] = p, -p
+                bound.append(p * (self.worth[i][psi][k] - self.worth[i][reported][k]))
             program.rows.append((row, math.fsum(bound)))
-        program.sums = [{place[psi] + i: 1.0 for i in range(n)} for psi in profiles]
-        room, taxes = program.maximise_margin()
-        return room, {psi: taxes[at : at + n] for psi, at in place.items()}
+        program.sums = [{offsets[psi] + i: 1.0 for i in range(n)} for psi in profiles]
+        margin, taxes = program.maximise_margin()
+        return margin, {psi: taxes[offset : offset + n] for psi, offset in offsets.items()}
 
     def satisfies_condition_b(self) -> bool:
         """Return whether the priors satisfy condition (B) of Sinha's thesis, one of two conditions for the
@@ -205,37 +210,37 @@ class TypeProfileGame:
         beliefs = [
             [dict(self.conditional_profiles(i, k)) for k in range(n)] for i, n in enumerate(self.types)
         ]
-        if all(_same(own, i) for i, own in enumerate(beliefs)):
+        if all(_same(agent_beliefs, i) for i, agent_beliefs in enumerate(beliefs)):
             return True
         import numpy as np
         from scipy.optimize import linprog
 
-        lies, every = list(self.misreports()), self.profiles
+        misreports, profiles = list(self.misreports()), self.profiles
         # An agent's belief about the others depends on its own type, so a misreport implies a different
         # belief. moved[i, profile, m] is how much misreport m changes the probability that agent i assigns to
         # a type profile.
-        moved = np.zeros((len(self.types), len(every), len(lies)))
-        for at, (i, theta, said) in enumerate(lies):
-            for row, psi in enumerate(every):
-                if psi[i] == said:
-                    moved[i, row, at] = (
-                        beliefs[i][said][psi] - beliefs[i][theta][replace_agent_type(psi, i, theta)]
+        shifts = np.zeros((len(self.types), len(profiles), len(misreports)))
+        for column, (i, theta, reported) in enumerate(misreports):
+            for row, psi in enumerate(profiles):
+                if psi[i] == reported:
+                    shifts[i, row, column] = (
+                        beliefs[i][reported][psi] - beliefs[i][theta][replace_agent_type(psi, i, theta)]
                     )
-        alike = (moved[1:] - moved[:1]).reshape(-1, len(lies))
+        differences = (shifts[1:] - shifts[:1]).reshape(-1, len(misreports))
         # Search for a counterexample: a mixture of misreports that shifts all agents' beliefs by the same
         # nonzero vector. A linear program cannot require a vector to be nonzero, so maximise and minimise a
         # random projection of it instead. A nonzero vector almost surely has a nonzero projection.
-        total = np.random.default_rng(0).normal(size=len(every)) @ moved[0]
+        total = np.random.default_rng(0).normal(size=len(profiles)) @ shifts[0]
         for sign in (1.0, -1.0):
-            found = linprog(
+            solution = linprog(
                 -sign * total,
-                A_eq=np.vstack([alike, np.ones(len(lies))]),
-                b_eq=[0.0] * len(alike) + [1.0],
+                A_eq=np.vstack([differences, np.ones(len(misreports))]),
+                b_eq=[0.0] * len(differences) + [1.0],
                 method="highs",
             )
-            if found.status not in (0, 2):
-                raise TaxProgramUnsolved(f"condition (B) was not decided: {found.message}")
-            if found.status == 0 and -found.fun > PROBABILITY_TOLERANCE:
+            if solution.status not in (0, 2):
+                raise TaxProgramUnsolved(f"condition (B) was not decided: {solution.message}")
+            if solution.status == 0 and -solution.fun > PROBABILITY_TOLERANCE:
                 return False
         return True
 
@@ -243,18 +248,21 @@ class TypeProfileGame:
 def tabulate_type_profiles(setting: SharingProblem, beliefs: CommonPrior, agents: int) -> TypeProfileGame:
     """Tabulate the valuations and the common prior for every combination of the agents' types."""
     types = len(setting.types)
-    every: dict[tuple[int, ...], tuple[float, ...]] = {}
+    shares_by_profile: dict[tuple[int, ...], tuple[float, ...]] = {}
     prior: dict[tuple[int, ...], float] = {}
     for psi in itertools.product(range(types), repeat=agents):
-        every[psi] = fair_shares_by_type(setting, tuple(psi.count(k) for k in range(types)))
+        shares_by_profile[psi] = fair_shares_by_type(setting, tuple(psi.count(k) for k in range(types)))
         prior[psi] = math.fsum(
             w * math.prod(p[k] for k in psi) for w, p in zip(beliefs.weather, beliefs.priors, strict=True)
         )
-    own = [
-        {psi: [setting.value(shares[psi[i]], k) for k in range(types)] for psi, shares in every.items()}
+    values = [
+        {
+            psi: [setting.value(shares[psi[i]], k) for k in range(types)]
+            for psi, shares in shares_by_profile.items()
+        }
         for i in range(agents)
     ]
-    return TypeProfileGame((types,) * agents, own, [prior] * agents)
+    return TypeProfileGame((types,) * agents, values, [prior] * agents)
 
 
 def replace_agent_type(psi: tuple[int, ...], agent: int, kind: int) -> tuple[int, ...]:
@@ -262,9 +270,9 @@ def replace_agent_type(psi: tuple[int, ...], agent: int, kind: int) -> tuple[int
     return (*psi[:agent], kind, *psi[agent + 1 :])
 
 
-def _same(own: Sequence[Mapping[tuple[int, ...], float]], agent: int) -> bool:
+def _same(beliefs: Sequence[Mapping[tuple[int, ...], float]], agent: int) -> bool:
     return all(
-        abs(p - own[0][replace_agent_type(psi, agent, 0)]) <= 1e-12
-        for given in own[1:]
-        for psi, p in given.items()
+        abs(p - beliefs[0][replace_agent_type(psi, agent, 0)]) <= 1e-12
+        for belief in beliefs[1:]
+        for psi, p in belief.items()
     )

@@ -40,7 +40,7 @@ def tax_index(types: int, kinds: Sequence[int], agent: int) -> int:
     """Return the index of one agent's tax in the flat tax table. ``kinds`` holds all agents' reported types
     in id order, and ``agent`` is a position in that order.
     """
-    profile = functools.reduce(lambda at, kind: at * types + kind, kinds, 0)
+    profile = functools.reduce(lambda index, kind: index * types + kind, kinds, 0)
     return profile * len(kinds) + agent
 
 
@@ -65,13 +65,13 @@ def expected_report_payoff(
 ) -> float:
     """Return the expected payoff of type ``own`` for reporting ``said`` when all others are truthful."""
     types = len(setting.types)
-    paid = []
+    weighted_payoffs = []
     for kinds in itertools.product(range(types), repeat=agents - 1):
         profile = (*kinds[:agent], said, *kinds[agent:])
         share = fair_shares_by_type(setting, tuple(profile.count(k) for k in range(types)))[said]
-        worth = setting.value(share, own) - table[tax_index(types, profile, agent)]
-        paid.append(math.prod(beliefs.prior[k] for k in kinds) * worth)
-    return math.fsum(paid)
+        payoff = setting.value(share, own) - table[tax_index(types, profile, agent)]
+        weighted_payoffs.append(math.prod(beliefs.prior[k] for k in kinds) * payoff)
+    return math.fsum(weighted_payoffs)
 
 
 @functools.lru_cache(maxsize=4)
@@ -85,26 +85,28 @@ def incentive_constraints(
 
 
 def _cached_incentive_constraints(
-    setting: SharingProblem, prior: Sequence[float], agents: int
+    problem: SharingProblem, prior: Sequence[float], agents: int
 ) -> Iterator[ConstraintRow]:
-    types = len(setting.types)
-    every = range(types)
+    types = len(problem.types)
+    type_indices = range(types)
 
     def worth(kinds: tuple[int, ...], agent: int, true: int) -> float:
-        shares = fair_shares_by_type(setting, tuple(kinds.count(k) for k in every))
-        return setting.value(shares[kinds[agent]], true)
+        shares = fair_shares_by_type(problem, tuple(kinds.count(k) for k in type_indices))
+        return problem.value(shares[kinds[agent]], true)
 
     for i in range(agents):
-        before = [(kinds, math.prod(prior[k] for k in kinds)) for kinds in itertools.product(every, repeat=i)]
-        for after in itertools.product(every, repeat=agents - i - 1):
-            for true, said in itertools.permutations(every, 2):
+        before = [
+            (kinds, math.prod(prior[k] for k in kinds)) for kinds in itertools.product(type_indices, repeat=i)
+        ]
+        for after in itertools.product(type_indices, repeat=agents - i - 1):
+            for true, reported in itertools.permutations(type_indices, 2):
                 row: dict[int, float] = {}
-                more = []
+                advantages = []
                 for kinds, p in before:
-                    honest, lie = (*kinds, true, *after), (*kinds, said, *after)
-                    row[tax_index(types, honest, i)], row[tax_index(types, lie, i)] = p, -p
-                    more.append(p * (worth(honest, i, true) - worth(lie, i, true)))
-                yield row, math.fsum(more)
+                    honest, misreport = (*kinds, true, *after), (*kinds, reported, *after)
+                    row[tax_index(types, honest, i)], row[tax_index(types, misreport, i)] = p, -p
+                    advantages.append(p * (worth(honest, i, true) - worth(misreport, i, true)))
+                yield row, math.fsum(advantages)
 
 
 def solve_tax_table(
@@ -123,15 +125,17 @@ def solve_tax_table(
     """
     from vicinal.mechanisms.fair._protocol.tax_program import TaxProgram
 
-    numbers = table_size(len(setting.types), agents)
-    program = TaxProgram(numbers, size=largest_allowed_tax(setting) * (1.0 - 1e-6) if most is None else most)
+    tax_count = table_size(len(setting.types), agents)
+    program = TaxProgram(
+        tax_count, size=largest_allowed_tax(setting) * (1.0 - 1e-6) if most is None else most
+    )
     program.rows = list(incentive_constraints(setting, beliefs, agents))
-    program.sums = [dict.fromkeys(range(at, at + agents), 1.0) for at in range(0, numbers, agents)]
+    program.sums = [dict.fromkeys(range(index, index + agents), 1.0) for index in range(0, tax_count, agents)]
     taxes = program.smallest_optimal_taxes(largest_allowed_tax(setting) if setting.scaled else None)
     # The solver's taxes sum to zero only approximately. Spread the remainder equally over the agents.
-    for at in range(0, numbers, agents):
-        over = math.fsum(taxes[at : at + agents]) / agents
-        taxes[at : at + agents] = [t - over for t in taxes[at : at + agents]]
+    for index in range(0, tax_count, agents):
+        remainder = math.fsum(taxes[index : index + agents]) / agents
+        taxes[index : index + agents] = [t - remainder for t in taxes[index : index + agents]]
     return tuple(taxes)
 
 
@@ -142,7 +146,7 @@ def smallest_misreport_loss(
     misreport is profitable.
     """
     return min(
-        bound - math.fsum(p * table[at] for at, p in row.items())
+        bound - math.fsum(p * table[index] for index, p in row.items())
         for row, bound in incentive_constraints(setting, beliefs, agents)
     )
 
@@ -151,14 +155,14 @@ def why_table_is_invalid(
     setting: SharingProblem, beliefs: CommonPrior, agents: int, table: TaxTable
 ) -> str | None:
     """Describe why a tax table is invalid; return None if it is valid."""
-    most = largest_allowed_tax(setting)
+    max_tax = largest_allowed_tax(setting)
     if len(table) != table_size(len(setting.types), agents):
         return f"{len(table)} taxes; expected {table_size(len(setting.types), agents)}"
-    if (highest := max(map(abs, table))) > most * (1.0 + BALANCE_TOLERANCE):
-        return f"a tax of {highest:.6g}; expected at most {most:.6g}"
-    off = max(abs(math.fsum(table[at : at + agents])) for at in range(0, len(table), agents))
-    if off > BALANCE_TOLERANCE * most * agents:
-        return f"taxes that add up to {off:.6g}; expected 0"
-    if (left := smallest_misreport_loss(setting, beliefs, agents, table)) <= 0.0:
-        return f"taxes under which a misreport pays {-left:.6g} more than the truth"
+    if (highest := max(map(abs, table))) > max_tax * (1.0 + BALANCE_TOLERANCE):
+        return f"a tax of {highest:.6g}; expected at most {max_tax:.6g}"
+    imbalance = max(abs(math.fsum(table[index : index + agents])) for index in range(0, len(table), agents))
+    if imbalance > BALANCE_TOLERANCE * max_tax * agents:
+        return f"taxes that add up to {imbalance:.6g}; expected 0"
+    if (loss := smallest_misreport_loss(setting, beliefs, agents, table)) <= 0.0:
+        return f"taxes under which a misreport pays {-loss:.6g} more than the truth"
     return None

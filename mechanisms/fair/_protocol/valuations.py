@@ -52,10 +52,10 @@ class SaturatingValuation:
         In the slope u the equation is a cubic, convex and increasing above its largest root. Newton's method
         therefore converges monotonically from the right, and stops when rounding prevents progress.
         """
-        bend, flat = 2.0 * eps * self.bend(theta), 1.0 - 2.0 * eps * self.highest(theta)
+        cubic, linear = 2.0 * eps * self.bend(theta), 1.0 - 2.0 * eps * self.highest(theta)
         u = start = self.slope(least, theta)
-        while (excess := (flat + bend * u * u) * u - price) > 0.0:
-            lower = u - excess / (flat + 3.0 * bend * u * u)
+        while (excess := (linear + cubic * u * u) * u - price) > 0.0:
+            lower = u - excess / (linear + 3.0 * cubic * u * u)
             if not 0.0 <= lower < u:
                 break
             u = lower

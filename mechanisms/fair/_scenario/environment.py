@@ -95,16 +95,21 @@ class PrivateTypesEnvironment(Environment):
 
     def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, object]:
         """Return the environment section with every agent's type listed explicitly."""
-        plain = spec.environment.model_dump(mode="json", exclude_none=True, exclude={"counts", "seed"})
-        return {"environment": {**plain, "values": {i: o["theta"] for i, o in own.items()}}}
+        section = spec.environment.model_dump(mode="json", exclude_none=True, exclude={"counts", "seed"})
+        return {
+            "environment": {
+                **section,
+                "values": {i: private_input["theta"] for i, private_input in own.items()},
+            }
+        }
 
     def optimum(self, game: Game) -> Amounts:
         """Return the shares that maximise the sum of valuations minus the supply cost."""
         from vicinal.mechanisms.fair._protocol.outcome_rules import build_sharing_problem
 
-        setting = build_sharing_problem(fair_rules(game)).with_fairness(0.0)
-        shares = fair_shares_by_type(setting, count_agents_by_type(game))
-        return {i: [shares[own["kind"]]] for i, own in fair_inputs(game).items()}
+        problem = build_sharing_problem(fair_rules(game)).with_fairness(0.0)
+        shares = fair_shares_by_type(problem, count_agents_by_type(game))
+        return {i: [shares[private_input["kind"]]] for i, private_input in fair_inputs(game).items()}
 
     def value(self, own: PrivateInput, amounts: Sequence[float]) -> float:
         """Return what the agent's share is worth to an agent of its type."""
@@ -137,7 +142,7 @@ def public_parameters(environment: TypesSection) -> Rules:
 
 def count_agents_by_type(game: Game) -> tuple[int, ...]:
     """Return the number of agents of each type."""
-    kinds = [own["kind"] for own in fair_inputs(game).values()]
+    kinds = [private_input["kind"] for private_input in fair_inputs(game).values()]
     return tuple(kinds.count(k) for k in range(len(fair_rules(game)["types"])))
 
 
@@ -151,9 +156,13 @@ def _type_indices(environment: TypesSection, agents: Sequence[str], seed: int) -
         return _listed_type_indices(environment.values, environment.types, agents)
     rng = np.random.default_rng(seed if environment.seed is None else environment.seed)
     if environment.counts is None:
-        weather, priors = environment.beliefs
-        now = int(np.searchsorted(np.cumsum(weather)[:-1], rng.random(), side="right")) if weather[1:] else 0
-        steps = np.cumsum(priors[now])[:-1]
+        state_probabilities, priors = environment.beliefs
+        state = (
+            int(np.searchsorted(np.cumsum(state_probabilities)[:-1], rng.random(), side="right"))
+            if state_probabilities[1:]
+            else 0
+        )
+        steps = np.cumsum(priors[state])[:-1]
         return [int(k) for k in np.searchsorted(steps, rng.random(len(agents)), side="right")]
     if sum(environment.counts) != len(agents):
         raise Invalid(
@@ -163,12 +172,12 @@ def _type_indices(environment: TypesSection, agents: Sequence[str], seed: int) -
                 f"{len(agents)} in all, as many as there are agents",
             )
         )
-    every = np.repeat(np.arange(len(environment.types)), environment.counts)
-    return [int(k) for k in rng.permutation(every)]
+    kinds = np.repeat(np.arange(len(environment.types)), environment.counts)
+    return [int(k) for k in rng.permutation(kinds)]
 
 
 def _listed_type_indices(
-    given: Mapping[str, float], types: Sequence[float], agents: Sequence[str]
+    listed: Mapping[str, float], types: Sequence[float], agents: Sequence[str]
 ) -> list[int]:
     problems = [
         Problem(
@@ -176,7 +185,7 @@ def _listed_type_indices(
             "no such agent in the topology",
             f"one of {format_name_list(agents)}{did_you_mean(i, agents)}",
         )
-        for i in sorted(set(given) - set(agents))
+        for i in sorted(set(listed) - set(agents))
     ]
     problems += [
         Problem(
@@ -184,10 +193,10 @@ def _listed_type_indices(
             f"got {format_for_error(theta)}",
             f"one of environment.types = {list(types)}",
         )
-        for i, theta in given.items()
+        for i, theta in listed.items()
         if theta not in types
     ]
-    if missing := [i for i in agents if i not in given]:
+    if missing := [i for i in agents if i not in listed]:
         problems.append(
             Problem(
                 "environment.values", f"no type for {format_name_list(missing)}", "a type for every agent"
@@ -195,4 +204,4 @@ def _listed_type_indices(
         )
     if problems:
         raise Invalid(*problems)
-    return [types.index(given[i]) for i in agents]
+    return [types.index(listed[i]) for i in agents]

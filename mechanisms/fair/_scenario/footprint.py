@@ -12,23 +12,23 @@ if TYPE_CHECKING:
     from vicinal.topologies.model import Scenario
 
 
-def estimate_peak_price_memory(spec: Scenario, size: ProblemSize) -> Footprint:
+def estimate_peak_price_memory(scenario: Scenario, size: ProblemSize) -> Footprint:
     """Estimate the memory use of peak-load pricing. Each agent stores routes to the other agents, but not
     their types.
     """
     return Footprint(agent=80 * size.agents, message=size.degree)
 
 
-def estimate_reports_memory(spec: Scenario, size: ProblemSize) -> Footprint:
+def estimate_reports_memory(scenario: Scenario, size: ProblemSize) -> Footprint:
     """Estimate the memory use of the mechanisms in which each agent stores every agent's reported type."""
     return Footprint(agent=180 * size.agents, message=size.degree)
 
 
-def estimate_bayesian_memory(spec: Scenario, size: ProblemSize) -> Footprint:
+def estimate_bayesian_memory(scenario: Scenario, size: ProblemSize) -> Footprint:
     """Estimate the memory needed to compute Bayesian taxes. For each type, the computation stores a
     probability for every way to distribute the other agents among the types.
     """
-    types = len(spec.environment.types)
+    types = len(scenario.environment.types)
     counts = math.comb(max(0, size.agents - 1) + types - 1, types - 1)
     return Footprint(
         agent=180 * size.agents,

@@ -109,21 +109,21 @@ class TypesSection(Section):
 
     @model_validator(mode="after")
     def _check_key_combinations(self) -> TypesSection:
-        for key, of in (("prior", self.prior), ("counts", self.counts)):
-            if of is not None and len(of) != len(self.types):
+        for key, entries in (("prior", self.prior), ("counts", self.counts)):
+            if entries is not None and len(entries) != len(self.types):
                 raise conflicting_key_error(
-                    key, list(of), f"{len(self.types)} numbers, one for each of environment.types"
+                    key, list(entries), f"{len(self.types)} numbers, one for each of environment.types"
                 )
         if self.weather is not None:
             if self.prior is not None:
                 raise conflicting_key_error(
                     "prior", list(self.prior), "no such key beside environment.weather"
                 )
-            if abs(math.fsum(w.likely for w in self.weather) - 1.0) > PROBABILITY_SUM_TOLERANCE:
+            if abs(math.fsum(state.likely for state in self.weather) - 1.0) > PROBABILITY_SUM_TOLERANCE:
                 raise conflicting_key_error(
-                    "weather", [w.likely for w in self.weather], "probabilities that sum to 1"
+                    "weather", [state.likely for state in self.weather], "probabilities that sum to 1"
                 )
-            if any(len(w.prior) != len(self.types) for w in self.weather):
+            if any(len(state.prior) != len(self.types) for state in self.weather):
                 raise conflicting_key_error(
                     "weather", "priors of other lengths", f"{len(self.types)} numbers in each prior"
                 )
@@ -148,7 +148,7 @@ class TypesSection(Section):
     def beliefs(self) -> tuple[tuple[float, ...], tuple[tuple[float, ...], ...]]:
         """The probability of each hidden state (``weather``), and the distribution of types in each state."""
         if self.weather is not None:
-            return tuple(w.likely for w in self.weather), tuple(w.prior for w in self.weather)
+            return tuple(state.likely for state in self.weather), tuple(state.prior for state in self.weather)
         return (1.0,), (self.prior or (1.0 / len(self.types),) * len(self.types),)
 
 

@@ -33,11 +33,11 @@ def find_monopolists(contracts: Mapping[str, NetworkContract], optimum: NetworkO
     """
     return [
         i
-        for i, c in sorted(contracts.items())
-        if c.corners
-        and not isinstance(c, LinearContract)
-        and len(c.channels) > 1
-        and optimum.allocation[i] >= (1.0 - MONOPOLY_REMAINDER) * c.highest
+        for i, contract in sorted(contracts.items())
+        if contract.corners
+        and not isinstance(contract, LinearContract)
+        and len(contract.channels) > 1
+        and optimum.allocation[i] >= (1.0 - MONOPOLY_REMAINDER) * contract.highest
     ]
 
 
@@ -45,26 +45,26 @@ def find_waived_guarantees(
     contracts: Mapping[str, NetworkContract], optimum: NetworkOptimum
 ) -> dict[str, str]:
     """Return the guarantees that do not apply to this problem, each with a one-line reason."""
-    if not all(c.corners for c in contracts.values()):
+    if not all(contract.corners for contract in contracts.values()):
         return {}
     x = optimum.allocation
     reasons = []
     waivers = {}
     zero = ZERO_AMOUNT_FRACTION * outcome_measures.allocation_error_scale(contracts, x)
-    linear = {i: c for i, c in contracts.items() if isinstance(c, LinearContract)}
-    single = {
+    linear = {i: contract for i, contract in contracts.items() if isinstance(contract, LinearContract)}
+    single_user_rows = {
         name
-        for c in linear.values()
-        for name, row in c.rows.items()
+        for contract in linear.values()
+        for name, row in contract.rows.items()
         if sum(a > 0.0 for a, _ in row.reduced) < 2
     }
-    if lonely := sorted({*single, *outcome_measures.uncontested_links(contracts, x, zero)}):
-        reasons.append(f"fewer than two users share {format_name_list(lonely)} (A4)")
+    if uncontested := sorted({*single_user_rows, *outcome_measures.uncontested_links(contracts, x, zero)}):
+        reasons.append(f"fewer than two users share {format_name_list(uncontested)} (A4)")
     if idle := [i for i in linear if x[i] <= zero]:
         reasons.append(f"the optimal share of {format_name_list(idle)} is 0 (A2)")
-    if steep := [i for i, c in contracts.items() if math.isinf(c.valuation.slope(0.0))]:
+    if steep := [i for i, contract in contracts.items() if math.isinf(contract.valuation.slope(0.0))]:
         reasons.append(f"the utility of {format_name_list(steep)} has an infinite slope at 0")
-    if flat := [i for i, c in contracts.items() if not c.valuation.curvature(0.0)]:
+    if flat := [i for i, contract in contracts.items() if not contract.valuation.curvature(0.0)]:
         reasons.append(f"the utility of {format_name_list(flat)} is constant")
     if reasons:
         waivers["full-implementation"] = f"other equilibria may be inefficient: {'; '.join(reasons)}"

@@ -51,8 +51,8 @@ class CapacityMonitor:
         return run_network_agent(part, resume, partial(self._record_usage, part.agent))
 
     def _record_usage(self, agent: AgentId, stamp: int, amount: float) -> None:
-        living = self._agents()
-        epoch = living[agent].epoch if agent in living else 0
+        drivers = self._agents()
+        epoch = drivers[agent].epoch if agent in drivers else 0
         if (epoch, stamp) <= self._stamps[agent]:
             return  # this call was already handled; a crashed agent repeats it during replay
         self._stamps[agent] = (epoch, stamp)
@@ -65,5 +65,5 @@ class CapacityMonitor:
     def _check_changed_usage(self, agent: AgentId, amount: float) -> None:
         self.amounts[agent] = amount
         self.changes += 1
-        part = max(outcome_measures.capacity_fractions_used(self._contracts, self.amounts).values())
-        self.fullest, self.over = max(self.fullest, part), self.over + (part > 1.0)
+        fraction = max(outcome_measures.capacity_fractions_used(self._contracts, self.amounts).values())
+        self.fullest, self.over = max(self.fullest, fraction), self.over + (fraction > 1.0)

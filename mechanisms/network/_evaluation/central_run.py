@@ -57,33 +57,36 @@ def run_centrally(
     """
     guess = 1.0
     agents = sorted(takers)
-    rule, known = takers[agents[0]].dynamics, NO_LIMIT
+    rule, previous_gap = takers[agents[0]].dynamics, NO_LIMIT
     while True:
         tables = group_quotes_by_link({i: takers[i].announce(guess) for i in agents})
-        seen = {i: takers[i].preprocess_tables(tables) for i in agents}
-        least = min(
-            (limit for i in agents for limit in takers[i].contract.limits(seen[i]).values()), default=NO_LIMIT
+        local_tables = {i: takers[i].preprocess_tables(tables) for i in agents}
+        min_limit = min(
+            (limit for i in agents for limit in takers[i].contract.limits(local_tables[i]).values()),
+            default=NO_LIMIT,
         )
-        factor = takers[agents[0]].contract.factor(least)
-        shares = {i: takers[i].contract.share(seen[i], factor) for i in agents}
-        claimed = {i: takers[i].gap_contribution(seen[i], least) for i in agents}
-        claims = {i: claim for i, (claim, _) in claimed.items()}
-        gap = len(agents) * max(part for _, part in claimed.values())
-        told = {name: summary for i in agents for name, summary in takers[i].newton_summaries(tables).items()}
+        factor = takers[agents[0]].contract.factor(min_limit)
+        shares = {i: takers[i].contract.share(local_tables[i], factor) for i in agents}
+        contributions = {i: takers[i].gap_contribution(local_tables[i], min_limit) for i in agents}
+        claims = {i: claim for i, (claim, _) in contributions.items()}
+        gap = len(agents) * max(gap_term for _, gap_term in contributions.values())
+        summaries = {
+            name: summary for i in agents for name, summary in takers[i].newton_summaries(tables).items()
+        }
         for i in agents:
-            takers[i].process_summaries({name: told[name] for name in sorted(told)})
-        residual = max(takers[i].update(seen[i]) for i in agents)
+            takers[i].process_summaries({name: summaries[name] for name in sorted(summaries)})
+        residual = max(takers[i].update(local_tables[i]) for i in agents)
         guess = factor
         for _ in range(moves - 1):
-            more = group_quotes_by_link({i: takers[i].announce(guess) for i in agents})
+            move_tables = group_quotes_by_link({i: takers[i].announce(guess) for i in agents})
             for i in agents:
-                takers[i].update(takers[i].preprocess_tables(more))
+                takers[i].update(takers[i].preprocess_tables(move_tables))
         # Choose the price rule from the previous iteration's duality gap. This matches the distributed
         # protocol, in which agents learn each gap one iteration late.
-        if fallback is not None and fallback.observe_gap(known, moves):
+        if fallback is not None and fallback.observe_gap(previous_gap, moves):
             for i in agents:
                 takers[i].switch_rule(rule.fallback_settings if fallback.calm else rule)
-        known = gap
+        previous_gap = gap
         yield CentralIteration(tables, factor, shares, gap, claims, residual)
 
 
@@ -99,15 +102,15 @@ def compute_final_taxes(
         step: the step to settle. Its allocations do not change.
     """
     agents, shares = sorted(takers), step.shares
-    said: dict[AgentId, Quotes] = {}
+    final_quotes: dict[AgentId, Quotes] = {}
     for i in agents:
         quotes = {name: step.tables[name][i] for name in takers[i].contract.channels}
-        said[i] = takers[i].settlement_quotes(
+        final_quotes[i] = takers[i].settlement_quotes(
             takers[i].contract.settled(quotes, shares[i].allocation, step.factor)
         )
-    tables, found = group_quotes_by_link(said), dict["AgentId", AllocationAndTax]()
+    tables, outcomes = group_quotes_by_link(final_quotes), dict["AgentId", AllocationAndTax]()
     for i in agents:
-        c = takers[i].contract
-        tax = c.share(takers[i].preprocess_tables(tables), c.closing(step.factor)).tax
-        found[i] = AllocationAndTax(shares[i].allocation, tax)
-    return tables, found
+        contract = takers[i].contract
+        tax = contract.share(takers[i].preprocess_tables(tables), contract.closing(step.factor)).tax
+        outcomes[i] = AllocationAndTax(shares[i].allocation, tax)
+    return tables, outcomes

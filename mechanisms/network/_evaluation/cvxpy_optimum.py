@@ -44,14 +44,14 @@ def solve_with_cvxpy(
     unit = {i: contracts[i].equal_share for i in agents}
     x = dict(zip(agents, cp.Variable(len(agents), nonneg=True), strict=True))
     constraints: list[Any] = []
-    seen: set[str] = set()
+    visited: set[str] = set()
     for i in agents:
         contract: Any = contracts[i]
         channels: Any = contract.rows if isinstance(contract, LinearContract) else contract.links
         for name, link in channels.items():
-            if name in seen:
+            if name in visited:
                 continue
-            seen.add(name)
+            visited.add(name)
             groups = getattr(link, "groups", None)
             if isinstance(contract, LinearContract) or groups is None:
                 load = sum(a * unit[j] / link.capacity * x[j] for j, a in link.coefficients.items())
@@ -71,9 +71,9 @@ def solve_with_cvxpy(
         if valuations[i].get("w") == 0.0:
             constraints.append(x[i] == 0.0)
     terms = [_valuation_expression(cp, valuations[i], x[i], unit[i]) for i in agents]
-    money = max(weight for weight, _ in terms) or 1.0
+    money_scale = max(weight for weight, _ in terms) or 1.0
     solve_with_clarabel(
-        cp.Problem(cp.Maximize(sum(weight / money * shape for weight, shape in terms)), constraints)
+        cp.Problem(cp.Maximize(sum(weight / money_scale * shape for weight, shape in terms)), constraints)
     )
     return {i: unit[i] * float(x[i].value) for i in agents}
 
@@ -84,20 +84,20 @@ def _exact_power(cp: Any, x: Any, exponent: float) -> Any:
     return cp.power(x, exponent, **exact)
 
 
-def _valuation_expression(cp: Any, spec: ValuationParameters, x: Any, unit: float) -> tuple[float, Any]:
+def _valuation_expression(cp: Any, parameters: ValuationParameters, x: Any, unit: float) -> tuple[float, Any]:
     """Express an agent's utility for the allocation ``unit * x`` in cvxpy, as a weight times an expression.
 
     Constant terms are omitted. The weight is in money, and the expression is of order 1 at x = 1.
     """
-    if spec["family"] == "quadratic":
-        linear, square = spec["sigma"] * unit, spec["theta"] * unit**2
+    if parameters["family"] == "quadratic":
+        linear, square = parameters["sigma"] * unit, parameters["theta"] * unit**2
         weight = abs(linear) - square
         return weight, linear / weight * x + square / weight * cp.square(x)
-    w, s = float(spec["w"]), float(spec["s"])
+    w, s = float(parameters["w"]), float(parameters["s"])
     if w == 0.0:
         return 0.0, x
     shifted = s / (s + unit) + unit / (s + unit) * x
-    match spec["family"]:
+    match parameters["family"]:
         case "log":
             return w, cp.log(shifted)
         case "exponential":
@@ -105,10 +105,10 @@ def _valuation_expression(cp: Any, spec: ValuationParameters, x: Any, unit: floa
         case "square-root":
             return w * math.sqrt(s + unit), cp.sqrt(shifted)
         case "alpha-fair":
-            power = 1.0 - float(spec["alpha"])
+            power = 1.0 - float(parameters["alpha"])
             # x^p / p is concave for 0 < p < 1, and also for p < 0, where the division flips a convex
             # function.
             return w * (s + unit) ** power, _exact_power(cp, shifted, power) / power if power else cp.log(
                 shifted
             )
-    raise OptimumNotFound(f"unknown valuation {spec['family']!r}")
+    raise OptimumNotFound(f"unknown valuation {parameters['family']!r}")

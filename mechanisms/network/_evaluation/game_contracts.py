@@ -24,15 +24,17 @@ def build_game_contracts(game: Game, agents: Collection[str] | None = None) -> d
     Raises:
         ValueError: if the restricted problem is invalid.
     """
-    there = frozenset(game.private if agents is None else agents)
+    present = frozenset(game.private if agents is None else agents)
     contracts = {
-        i: build_contract(i, network_rules(game), restrict_private_input(i, network_rules(game), own, there))
-        for i, own in network_inputs(game).items()
-        if i in there
+        i: build_contract(
+            i, network_rules(game), restrict_private_input(i, network_rules(game), private_input, present)
+        )
+        for i, private_input in network_inputs(game).items()
+        if i in present
     }
     if network_rules(game).get("corners"):
-        proposals = [c.propose_scales() for c in contracts.values()]
+        proposals = [contract.propose_scales() for contract in contracts.values()]
         agreed = [max(column) for column in zip(*proposals, strict=True)]
-        for c in contracts.values():
-            c.adopt_scales(agreed, network_rules(game)["relative"])
+        for contract in contracts.values():
+            contract.adopt_scales(agreed, network_rules(game)["relative"])
     return dict(contracts)

@@ -122,24 +122,24 @@ def measure_incentives(
         searched: the agents whose best responses are searched, at about 1 ms each; by default all.
     """
     tables = best_response.with_cached_totals(contracts, tables)
-    every = best_response.scaling_limits_by_link(contracts, tables)
-    at_stake = agent_stakes(contracts, shares)
-    found = {}
+    limits = best_response.scaling_limits_by_link(contracts, tables)
+    stakes = agent_stakes(contracts, shares)
+    incentives = {}
     for i in agents:
-        c = contracts[i]
-        own, rest = (
-            {name: tables[name] for name in c.channels},
-            best_response.scaling_limit_of_other_links(c, every),
+        contract = contracts[i]
+        local_tables, other_limit = (
+            {name: tables[name] for name in contract.channels},
+            best_response.scaling_limit_of_other_links(contract, limits),
         )
-        found[i] = AgentIncentives(
-            c.valuation.value(shares[i].allocation) - shares[i].tax - c.valuation.value(0.0),
-            best_response.search_best_response(c, own, rest).gain
+        incentives[i] = AgentIncentives(
+            contract.valuation.value(shares[i].allocation) - shares[i].tax - contract.valuation.value(0.0),
+            best_response.search_best_response(contract, local_tables, other_limit).gain
             if searched is None or i in searched
             else 0.0,
-            convergence_gain_bound(c, own, rest, shares[i].allocation),
-            at_stake[i],
+            convergence_gain_bound(contract, local_tables, other_limit, shares[i].allocation),
+            stakes[i],
         )
-    return found
+    return incentives
 
 
 def agent_stakes(
@@ -148,12 +148,12 @@ def agent_stakes(
     """Return each agent's stake: the size of its utility or of its tax, whichever is larger. Stakes are
     always positive, and serve to express gains and losses in relative terms.
     """
-    found = {
-        i: max(allocation_money_scale(c, shares[i].allocation), abs(shares[i].tax))
-        for i, c in contracts.items()
+    stakes = {
+        i: max(allocation_money_scale(contract, shares[i].allocation), abs(shares[i].tax))
+        for i, contract in contracts.items()
     }
-    least = max(MIN_STAKE_FRACTION * max(found.values()), sys.float_info.min)
-    return {i: max(stake, least) for i, stake in found.items()}
+    min_stake = max(MIN_STAKE_FRACTION * max(stakes.values()), sys.float_info.min)
+    return {i: max(stake, min_stake) for i, stake in stakes.items()}
 
 
 def convergence_gain_bound(contract: NetworkContract, tables: Tables, rest: float, amount: float) -> float:
@@ -167,19 +167,19 @@ def convergence_gain_bound(contract: NetworkContract, tables: Tables, rest: floa
     """
     v, price = contract.valuation, unit_price(contract, tables)
     ideal = demand_at_price(v, price, 0.0, contract.highest)
-    taking = max(0.0, v.value(ideal) - price * ideal - v.value(amount) + price * amount)
+    amount_gain = max(0.0, v.value(ideal) - price * ideal - v.value(amount) + price * amount)
     if isinstance(contract, LinearContract):
         share = contract.share(tables, best_response.demand_scaling_factor(contract, tables, rest))
-        on = [name for name, row in contract.rows.items() if row.is_agent_taxed(contract.me)]
+        taxed_rows = [name for name, row in contract.rows.items() if row.is_agent_taxed(contract.me)]
         weak = contract.balance == "weak"
-        returned = 0.0 if weak else math.fsum(contract.back(name, tables[name]) for name in on)
-        return taking + max(0.0, share.tax + returned - price * share.allocation)
+        refund = 0.0 if weak else math.fsum(contract.back(name, tables[name]) for name in taxed_rows)
+        return amount_gain + max(0.0, share.tax + refund - price * share.allocation)
     y = tables[contract.channels[0]][contract.me][0]
     best = best_response.payoff_given_quotes(
         contract, tables, rest, best_response.best_quotes_for_demand(contract, tables, rest, y)
     )
-    prices = max(0.0, best - best_response.payoff_given_quotes(contract, tables, rest))
-    return taking + (math.sqrt(prices) + math.sqrt(REGAINED_FRACTION * taking)) ** 2 / (
+    price_gain = max(0.0, best - best_response.payoff_given_quotes(contract, tables, rest))
+    return amount_gain + (math.sqrt(price_gain) + math.sqrt(REGAINED_FRACTION * amount_gain)) ** 2 / (
         1.0 - REGAINED_FRACTION
     )
 
@@ -240,22 +240,25 @@ def equilibrium_messages(
     """
     x, prices = optimum.allocation, optimum.prices
     quotes: dict[AgentId, Quotes] = {}
-    for i, c in contracts.items():
-        said: dict[str, tuple[float, ...]] = {}
-        match c:
+    for i, contract in contracts.items():
+        agent_quotes: dict[str, tuple[float, ...]] = {}
+        match contract:
             case UnicastContract():
-                said = {name: (x[i], max(0.0, prices[name]), 1.0) for name in c.links}
+                agent_quotes = {name: (x[i], max(0.0, prices[name]), 1.0) for name in contract.links}
             case MulticastContract():
-                for name, link in c.links.items():
-                    _, after = ring_neighbours(c.groups[name], link, i)
-                    mu = _optimal_receiver_prices(c, name, optimum)
-                    said[name] = (x[i], mu[i], mu[after] if after != i else 0.0, 1.0)
+                for name, link in contract.links.items():
+                    _, after = ring_neighbours(contract.groups[name], link, i)
+                    mu = _optimal_receiver_prices(contract, name, optimum)
+                    agent_quotes[name] = (x[i], mu[i], mu[after] if after != i else 0.0, 1.0)
             case LinearContract():
-                for name, row in c.rows.items():
-                    said[name] = (x[i], max(0.0, prices[name]) if i in row.coefficients else 0.0)
-                if c.group is not None:
-                    said[c.group.name] = (x[i], *_equilibrium_group_prices(contracts, c, optimum))
-        quotes[i] = said
+                for name, row in contract.rows.items():
+                    agent_quotes[name] = (x[i], max(0.0, prices[name]) if i in row.coefficients else 0.0)
+                if contract.group is not None:
+                    agent_quotes[contract.group.name] = (
+                        x[i],
+                        *_equilibrium_group_prices(contracts, contract, optimum),
+                    )
+        quotes[i] = agent_quotes
     return quotes
 
 
@@ -268,12 +271,12 @@ def _optimal_receiver_prices(
     At the planner's optimum, a group that gets nothing may have a smaller sum. Raising it is harmless,
     because its members demand nothing at the higher price either.
     """
-    total, found = max(0.0, optimum.prices[name]), dict["AgentId", float]()
+    total, prices = max(0.0, optimum.prices[name]), dict["AgentId", float]()
     for members in contract.groups[name].values():
         mu = {j: max(0.0, optimum.receivers[name][j]) for j in members}
-        short = (total - math.fsum(mu.values())) / len(members)
-        found |= {j: max(0.0, value + short) for j, value in mu.items()}
-    return found
+        shortfall = (total - math.fsum(mu.values())) / len(members)
+        prices |= {j: max(0.0, value + shortfall) for j, value in mu.items()}
+    return prices
 
 
 def _equilibrium_group_prices(
@@ -287,14 +290,14 @@ def _equilibrium_group_prices(
     assert contract.group is not None
     members = contract.group.members
     sums: dict[AgentId, float] = {}
-    passed = 0.0
+    running_sum = 0.0
     for j in members:
-        theirs = contracts[j]
-        assert isinstance(theirs, LinearContract)
-        slope = theirs.valuation.slope(optimum.allocation[j])
-        rows = [(n, row.coefficients[j]) for n, row in theirs.rows.items() if j in row.coefficients]
-        passed += slope - math.fsum(a * max(0.0, optimum.prices[n]) for n, a in rows)
-        sums[j] = passed
+        member_contract = contracts[j]
+        assert isinstance(member_contract, LinearContract)
+        slope = member_contract.valuation.slope(optimum.allocation[j])
+        rows = [(n, row.coefficients[j]) for n, row in member_contract.rows.items() if j in row.coefficients]
+        running_sum += slope - math.fsum(a * max(0.0, optimum.prices[n]) for n, a in rows)
+        sums[j] = running_sum
     last, after = group_neighbours(contract.group, contract.me)
     up = sums[contract.me] if after is not None else 0.0
     down = sums[last] if last is not None else 0.0

@@ -35,41 +35,45 @@ def result_fields_from_record(run: FinishedRun, found: Mapping[str, Any]) -> dic
     """
     assert run.record is not None
     record = run.record
-    parts = run.finished_components
-    everybody = build_game_contracts(run.game)
-    sides = [
-        everybody if part.size == len(everybody) else build_game_contracts(run.game, part.agents)
-        for part in parts
+    components = run.finished_components
+    all_contracts = build_game_contracts(run.game)
+    component_contracts = [
+        all_contracts
+        if component.size == len(all_contracts)
+        else build_game_contracts(run.game, component.agents)
+        for component in components
     ]
-    overshoot = max(found["overshoot"], worst_recorded_overload(record, everybody, record.epochs))
-    for part, contracts in zip(parts, sides, strict=True):
-        if contracts is not everybody:
-            overshoot = max(overshoot, worst_recorded_overload(record, contracts, (part.epoch,)))
-    chosen = parts[0]
+    overshoot = max(found["overshoot"], worst_recorded_overload(record, all_contracts, record.epochs))
+    for component, contracts in zip(components, component_contracts, strict=True):
+        if contracts is not all_contracts:
+            overshoot = max(overshoot, worst_recorded_overload(record, contracts, (component.epoch,)))
+    largest_component = components[0]
     unsatisfied = sum(not r["satisfied"] for r in run.results.values())
-    optimal = {i: x[0] for i, x in found["optimal_allocation"].items() if i in chosen.reported}
-    largest = outcome_measures.allocation_error_scale(sides[0], optimal)
+    optimal = {i: x[0] for i, x in found["optimal_allocation"].items() if i in largest_component.reported}
+    error_scale = outcome_measures.allocation_error_scale(component_contracts[0], optimal)
     # Ignore iterations recorded after the one that produced the final allocation. If the network has several
-    # components, keep all iterations: the result tells only when the slowest component finished.
-    last = final_iteration_index(found["steps"], unsatisfied) if len(parts) == 1 else None
-    rounds, allocations, agents = truncate_record(record, last).series("allocation", chosen.epoch)
+    # components, keep all iterations: the result shows only when the slowest component finished.
+    last = final_iteration_index(found["steps"], unsatisfied) if len(components) == 1 else None
+    rounds, allocations, agents = truncate_record(record, last).series("allocation", largest_component.epoch)
     errors: dict[int, float] = {}
     complete: list[int] = []
-    if set(chosen.reported) <= set(agents):
-        columns = [agents.index(i) for i in chosen.reported]
+    if set(largest_component.reported) <= set(agents):
+        columns = [agents.index(i) for i in largest_component.reported]
         for k, row in enumerate(allocations[:, columns]):
             if np.isnan(row).any():
                 continue  # some agent recorded no allocation in this round
-            amounts = zip(chosen.reported, row.tolist(), strict=True)
-            errors[len(complete)] = max(abs(x - optimal[i]) for i, x in amounts) / largest
+            amounts = zip(largest_component.reported, row.tolist(), strict=True)
+            errors[len(complete)] = max(abs(x - optimal[i]) for i, x in amounts) / error_scale
             complete.append(k)
     regrets: dict[int, float] = {}
-    if not chosen.unheard:
-        regrets = _sampled_regrets(sides[0], record, [int(rounds[k]) for k in complete], chosen.epoch)
+    if not largest_component.unheard:
+        regrets = _sampled_regrets(
+            component_contracts[0], record, [int(rounds[k]) for k in complete], largest_component.epoch
+        )
     if record.thinned_from is not None:  # the record omits some iterations, so look up each row's iteration
-        at, steps, _ = record.series("step", chosen.epoch)
-        step = np.nanmax(steps[np.searchsorted(at, rounds[complete])], axis=1).astype(int).tolist()
-        errors, regrets = ({step[k]: value for k, value in each.items()} for each in (errors, regrets))
+        step_rounds, steps, _ = record.series("step", largest_component.epoch)
+        step = np.nanmax(steps[np.searchsorted(step_rounds, rounds[complete])], axis=1).astype(int).tolist()
+        errors, regrets = ({step[k]: value for k, value in by_row.items()} for by_row in (errors, regrets))
     return {"overshoot": overshoot, "errors": errors, "regrets": regrets}
 
 
@@ -87,10 +91,10 @@ def worst_recorded_overload(
         contracts: the contracts of the agents to include.
         epochs: the epochs to check.
     """
-    most = 0.0
+    overload = 0.0
     for epoch in epochs:
         series = (
-            piece.series(what, epoch) for piece in record._scan(epoch) for what in ("allocation", "in_use")
+            piece.series(name, epoch) for piece in record._scan(epoch) for name in ("allocation", "in_use")
         )
         for _, values, agents in series:
             for row in values:
@@ -99,18 +103,18 @@ def worst_recorded_overload(
                     for i, v in zip(agents, row, strict=True)
                     if i in contracts and not math.isnan(v)
                 }
-                most = max(
+                overload = max(
                     [
-                        most,
+                        overload,
                         *(
-                            part - 1.0
-                            for part in outcome_measures.capacity_fractions_used_by(
+                            fraction - 1.0
+                            for fraction in outcome_measures.capacity_fractions_used_by(
                                 contracts, amounts
                             ).values()
                         ),
                     ]
                 )
-    return most
+    return overload
 
 
 def _sampled_regrets(
@@ -125,17 +129,19 @@ def _sampled_regrets(
         return {}
     stride = max(1, math.ceil(len(rounds) * len(contracts) / MAX_REGRET_SEARCHES))
     steps = sorted({*range(0, len(rounds), stride), len(rounds) - 1})
-    wanted = [rounds[k] for k in steps]
+    sampled_rounds = [rounds[k] for k in steps]
     # The recorded demands and prices, indexed by link or group name, then by sampled iteration, then by
     # agent.
     quotes: dict[str, list[dict[str, list[float]]]] = {}
     for name, members in _channel_members(contracts).items():
         tables: list[dict[str, list[float]]] = [{i: [] for i in members} for _ in steps]
         for field in itertools.count():
-            at, values, agents = record.series(f"quote.{name}.{field}", epoch)
-            if not len(at):
+            recorded_rounds, values, agents = record.series(f"quote.{name}.{field}", epoch)
+            if not len(recorded_rounds):
                 break
-            rows = values[np.searchsorted(at, wanted)][:, [agents.index(i) for i in members]].tolist()
+            rows = values[np.searchsorted(recorded_rounds, sampled_rounds)][
+                :, [agents.index(i) for i in members]
+            ].tolist()
             for table, row in zip(tables, rows, strict=True):
                 for i, value in zip(members, row, strict=True):
                     table[i].append(value)
@@ -151,11 +157,11 @@ def _sampled_regrets(
 
 
 def _channel_members(contracts: Mapping[str, NetworkContract]) -> dict[str, list[str]]:
-    found: dict[str, list[str]] = {}
+    members: dict[str, list[str]] = {}
     for i in sorted(contracts):
         for name in contracts[i].channels:
-            found.setdefault(name, []).append(i)
-    return {name: found[name] for name in sorted(found)}
+            members.setdefault(name, []).append(i)
+    return {name: members[name] for name in sorted(members)}
 
 
 def largest_regret(
@@ -165,12 +171,12 @@ def largest_regret(
     its message.
     """
     tables = best_response.with_cached_totals(contracts, tables)
-    every = best_response.scaling_limits_by_link(contracts, tables)
+    limits = best_response.scaling_limits_by_link(contracts, tables)
     return max(
         best_response.search_best_response(
             contracts[i],
             {name: tables[name] for name in contracts[i].channels},
-            best_response.scaling_limit_of_other_links(contracts[i], every),
+            best_response.scaling_limit_of_other_links(contracts[i], limits),
         ).gain
         for i in agents
     )
@@ -201,11 +207,11 @@ def truncate_record(record: Record, step: int | None) -> Record:
     """
     if step is None or "step" not in record.names:
         return record
-    of_steps = record.name == record.names.index("step")
+    is_step = record.name == record.names.index("step")
     newest = np.full(len(record.agents), -1, np.int64)
-    np.maximum.at(newest, record.agent[of_steps], record.epoch[of_steps])
+    np.maximum.at(newest, record.agent[is_step], record.epoch[is_step])
     latest = record.epoch == newest[record.agent]
-    late = of_steps & latest & (record.value > step)
+    late = is_step & latest & (record.value > step)
     first = np.full(len(record.agents), np.iinfo(np.int64).max)
     np.minimum.at(first, record.agent[late], record.round[late])
     keep = ~latest | (record.round < first[record.agent])

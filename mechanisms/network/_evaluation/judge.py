@@ -133,8 +133,8 @@ def count_price_rounds(found: Mapping[str, Any], diameter: int) -> int:
     """Return how many communication rounds the price iteration took, computed from the run's result."""
     # Between two iterations, agents make ``moves - 1`` extra price updates, each of which takes ``depth``
     # communication rounds. Count those rounds too.
-    more = (found["steps"] - 1) * (found["moves"] - 1) * found["depth"]
-    return int(found["steps"] * (found["depth"] + diameter) + more)
+    extra_rounds = (found["steps"] - 1) * (found["moves"] - 1) * found["depth"]
+    return int(found["steps"] * (found["depth"] + diameter) + extra_rounds)
 
 
 class _ComponentOutcome:
@@ -157,10 +157,10 @@ class _ComponentOutcome:
         self.amount_scale = outcome_measures.allocation_error_scale(self.contracts, self.optimum.allocation)
 
         self.results = {i: results[i] for i in component.reported}
-        # The agents of a component agree on its counts and its proof, so the first one speaks for all.
+        # The agents of a component agree on its counts and its proof, so the first result is enough.
         self.shared = results[component.reported[0]]
-        self.amounts = {i: float(own["allocation"]) for i, own in self.results.items()}
-        self.prices = {i: float(own["price"]) for i, own in self.results.items()}
+        self.amounts = {i: float(result["allocation"]) for i, result in self.results.items()}
+        self.prices = {i: float(result["price"]) for i, result in self.results.items()}
         self.shares = {i: AllocationAndTax(x, float(results[i]["tax"])) for i, x in self.amounts.items()}
         self.used = outcome_measures.capacity_fractions_used_by(self.contracts, self.amounts)
 
@@ -235,7 +235,7 @@ class _ComponentOutcome:
         """The links on which fewer than two agents (groups) have a positive final demand."""
         if not self.all_reported:
             return []
-        demands = {i: float(own["demand"]) for i, own in self.results.items()}
+        demands = {i: float(result["demand"]) for i, result in self.results.items()}
         return outcome_measures.uncontested_links(self.contracts, demands)
 
     @cached_property
@@ -267,5 +267,5 @@ def _meets_weak_balance(rules: NetworkRules, contracts: Mapping[str, NetworkCont
     if rules["balance"] != "weak":
         return False
     return total >= 0.0 or any(
-        isinstance(c, LinearContract) and c.group is not None for c in contracts.values()
+        isinstance(contract, LinearContract) and contract.group is not None for contract in contracts.values()
     )

@@ -45,14 +45,14 @@ def iterate_dual_prices(
         reports: the factor by which each deviating agent multiplies its true demand.
     """
     links: dict[str, LinkConstraint] = {
-        name: link for c in contracts.values() for name, link in c.links.items()
+        name: link for contract in contracts.values() for name, link in contract.links.items()
     }
     prices = dict.fromkeys(sorted(links), start)
     while True:
         demands = {
             i: (reports or {}).get(i, 1.0)
-            * demand_at_price(c.valuation, route_price(c, prices), 0.0, c.highest)
-            for i, c in sorted(contracts.items())
+            * demand_at_price(contract.valuation, route_price(contract, prices), 0.0, contract.highest)
+            for i, contract in sorted(contracts.items())
         }
         yield prices, demands
         prices = {
@@ -78,7 +78,7 @@ def scale_demands_to_fit(
     contracts: Mapping[AgentId, UnicastContract], demands: Mapping[AgentId, float]
 ) -> dict[AgentId, float]:
     """Scale the demands down to fit all capacities, which they may exceed before convergence."""
-    links = {name: link for c in contracts.values() for name, link in c.links.items()}
+    links = {name: link for contract in contracts.values() for name, link in contract.links.items()}
     factor = min(1.0, *(max_scaling_factor(link, demands) for link in links.values()))
     return {i: factor * y for i, y in demands.items()}
 
@@ -95,7 +95,7 @@ def can_model_case(game: Game, strategy: str = "scale") -> bool:
     strategy must be one that changes demands.
     """
     return strategy in SUPPORTED_STRATEGIES and all(
-        isinstance(c, UnicastContract) for c in build_game_contracts(game).values()
+        isinstance(contract, UnicastContract) for contract in build_game_contracts(game).values()
     )
 
 
@@ -108,27 +108,34 @@ def converged_payoffs(game: Game, deviators: Mapping[str, Strategy]) -> dict[str
     Raises:
         RunFailed: if the prices do not converge.
     """
-    true = {i: c for i, c in build_game_contracts(game).items() if isinstance(c, UnicastContract)}
-    said = dict(true)
+    true_contracts = {
+        i: contract
+        for i, contract in build_game_contracts(game).items()
+        if isinstance(contract, UnicastContract)
+    }
+    reported_contracts = dict(true_contracts)
     reports: dict[str, float] = {}
     for i, strategy in deviators.items():
-        lie = strategy.lie(False)
-        if not lie.truth:
-            said[i] = copy.copy(true[i])
-            said[i].valuation = ReportedValuation(true[i].valuation, lie)
+        misreport = strategy.lie(False)
+        if not misreport.truth:
+            reported_contracts[i] = copy.copy(true_contracts[i])
+            reported_contracts[i].valuation = ReportedValuation(true_contracts[i].valuation, misreport)
         elif strategy.size != strategy.honest:
             reports[i] = strategy.size
     rounds = itertools.pairwise(
         iterate_dual_prices(
-            said,
-            _lipschitz_step_size(said),
+            reported_contracts,
+            _lipschitz_step_size(reported_contracts),
             network_rules(game)["dynamics"]["start"] if network_rules(game).get("corners") else 1.0,
             reports,
         )
     )
-    for (before, _), (prices, demands) in itertools.islice(rounds, MAX_ROUNDS):
-        if all(abs(p - before[name]) <= PRICE_TOLERANCE * max(prices.values()) for name, p in prices.items()):
-            return {i: payoff_at_prices(c, prices, demands) for i, c in true.items()}
+    for (previous_prices, _), (prices, demands) in itertools.islice(rounds, MAX_ROUNDS):
+        if all(
+            abs(p - previous_prices[name]) <= PRICE_TOLERANCE * max(prices.values())
+            for name, p in prices.items()
+        ):
+            return {i: payoff_at_prices(contract, prices, demands) for i, contract in true_contracts.items()}
     raise RunFailed(f"the naive iteration does not converge within {MAX_ROUNDS} rounds")
 
 
@@ -137,10 +144,12 @@ def _lipschitz_step_size(contracts: Mapping[str, UnicastContract]) -> float:
 
     L uses each agent's smallest curvature, which occurs at its largest feasible amount.
     """
-    bend = {i: 1.0 / c.valuation.curvature(c.highest) for i, c in contracts.items()}
+    inverse_curvature = {
+        i: 1.0 / contract.valuation.curvature(contract.highest) for i, contract in contracts.items()
+    }
     rows: dict[str, float] = {}
-    for i, c in contracts.items():
-        whole = sum(link.coefficients[i] for link in c.links.values())
-        for name, link in c.links.items():
-            rows[name] = rows.get(name, 0.0) + link.coefficients[i] * whole * bend[i]
+    for i, contract in contracts.items():
+        coefficient_sum = sum(link.coefficients[i] for link in contract.links.values())
+        for name, link in contract.links.items():
+            rows[name] = rows.get(name, 0.0) + link.coefficients[i] * coefficient_sum * inverse_curvature[i]
     return 1.0 / max(rows.values())

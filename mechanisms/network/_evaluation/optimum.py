@@ -42,10 +42,11 @@ TARGET_RESIDUAL = 1e-13
 # An agent counts as nearly saturated if its marginal utility is below this fraction of the largest marginal
 # utility at the solver's starting point.
 SATURATION_FRACTION = 1e-3
-# Settings of the barrier method. The barrier weight is multiplied by FALL until it reaches END times the
-# problem's scale of money. At most STEPS Newton steps are taken for each weight.
+# The factor by which the barrier method reduces its weight.
 BARRIER_DECREASE = 0.1
+# The last barrier weight, relative to the problem's scale of money.
 FINAL_BARRIER_WEIGHT = 1e-16
+# The maximum number of Newton steps for each barrier weight.
 MAX_BARRIER_STEPS = 60
 
 
@@ -151,10 +152,12 @@ def _choose_starting_rate(agent: AgentId, contract: UnicastContract | MulticastC
 
 
 def _build_linear_program(contracts: Mapping[AgentId, LinearContract]) -> WelfareProgram:
-    sharing = sorted({c.group.members if c.group is not None else (i,) for i, c in contracts.items()})
-    at = {i: k for k, members in enumerate(sharing) for i in members}
-    rows = {name: row for c in contracts.values() for name, row in c.rows.items()}
-    entries = [{at[on[0]]: a for a, on in rows[name].reduced} for name in sorted(rows)]
+    sharing = sorted(
+        {contract.group.members if contract.group is not None else (i,) for i, contract in contracts.items()}
+    )
+    columns = {i: k for k, members in enumerate(sharing) for i in members}
+    rows = {name: row for contract in contracts.values() for name, row in contract.rows.items()}
+    entries = [{columns[carriers[0]]: a for a, carriers in rows[name].reduced} for name in sorted(rows)]
     # Give every allocation an upper bound. An allocation that appears in no constraint would otherwise be
     # unbounded.
     ceilings = [min(contracts[i].highest for i in members) for members in sharing]
@@ -208,28 +211,28 @@ def _solve_by_levels(
     deep.
     """
     scaled, utilities, amount, price_units = rescale_program(problem, valuations)
-    planner = _WelfareSolver(scaled, utilities)
-    best, residual = planner.better_of_polished(planner.run_predictor_corrector())
+    solver = _WelfareSolver(scaled, utilities)
+    best, residual = solver.better_of_polished(solver.run_predictor_corrector())
     if not residual <= TARGET_RESIDUAL:
         last = None
-        for point in planner.follow_central_path():
-            found, off = planner.better_of_polished(point, last)
+        for point in solver.follow_central_path():
+            candidate, other_residual = solver.better_of_polished(point, last)
             # Among solutions that are exact up to rounding, prefer the last one. It comes from the smallest
             # barrier weight, which separates active from inactive constraints most clearly.
-            if off <= TARGET_RESIDUAL or not residual <= off:
-                best, residual = found, off
+            if other_residual <= TARGET_RESIDUAL or not residual <= other_residual:
+                best, residual = candidate, other_residual
             last = point
     if not residual <= ACCEPTABLE_RESIDUAL:
         raise WelfareProgramNotSolved(f"the planner's KKT conditions are violated by {residual:.3g}")
     x, prices = np.maximum(best[0], 0.0) * amount, best[1] * price_units
-    negligible = ACCEPTABLE_RESIDUAL * planner._price_scale(planner.slope(best[0]))
-    saturated = np.array([bool(vs) and all(v.increasing for v in vs) for vs in planner._valuations])
-    saturated &= (planner.slope(best[0]) < negligible) & (x > 0.0)
-    if levels and (rest := restrict_to_saturated(problem, x, saturated)) is not None:
-        smaller, rows, columns = rest
-        x[columns], finer, off = _solve_by_levels(smaller, valuations, levels - 1)
+    negligible = ACCEPTABLE_RESIDUAL * solver._price_scale(solver.slope(best[0]))
+    saturated = np.array([bool(vs) and all(v.increasing for v in vs) for vs in solver._valuations])
+    saturated &= (solver.slope(best[0]) < negligible) & (x > 0.0)
+    if levels and (restricted := restrict_to_saturated(problem, x, saturated)) is not None:
+        smaller, rows, columns = restricted
+        x[columns], finer, other_residual = _solve_by_levels(smaller, valuations, levels - 1)
         prices[rows] = np.where(best[1][rows] < negligible, finer, prices[rows])
-        residual = max(residual, off)
+        residual = max(residual, other_residual)
     return x, prices, residual
 
 
@@ -237,7 +240,7 @@ Iterate = tuple["Vector", "Vector", "Vector"]
 
 
 class _WelfareSolver:
-    """An interior-point solver for one welfare maximisation problem. Each iterate (a ``Iterate``) holds the
+    """An interior-point solver for one welfare maximisation problem. Each iterate (``Iterate``) holds the
     amounts x, the constraints' prices, and the multipliers of x >= 0.
     """
 
@@ -268,11 +271,13 @@ class _WelfareSolver:
         scale = self._price_scale(slope)
         size = max(float(np.abs(x).max()), 1e-9 * float(self.problem.start.min()))
         slack = self.limits - self.rows @ x
-        free = np.abs(slope - self.rows.T @ prices + bounds).max() / scale
-        over = max(0.0, float((-slack).max()), float((-x).max())) / size
-        loose = max(float((prices * np.abs(slack)).max()), float((bounds * np.abs(x)).max())) / (scale * size)
+        stationarity = np.abs(slope - self.rows.T @ prices + bounds).max() / scale
+        infeasibility = max(0.0, float((-slack).max()), float((-x).max())) / size
+        complementarity = max(float((prices * np.abs(slack)).max()), float((bounds * np.abs(x)).max())) / (
+            scale * size
+        )
         signs = max(0.0, float((-prices).max()), float((-bounds).max())) / scale
-        return max(float(free), over, loose, signs)
+        return max(float(stationarity), infeasibility, complementarity, signs)
 
     # Suppress overflow warnings. An overflow ends the search, and the result's accuracy is checked later.
     @np.errstate(over="ignore", invalid="ignore", divide="ignore")
@@ -286,20 +291,20 @@ class _WelfareSolver:
         slack = limits - matrix @ x
         dual = scale * float(np.median(slack)) / slack
         best = (x, dual[: self.limits.size], dual[self.limits.size :])
-        least = math.inf
-        since = 0
+        best_residual = math.inf
+        stalled_steps = 0
         for _ in range(MAX_ITERATIONS):
             gradient = -self.slope(x) + matrix.T @ dual
             hessian = self.curvature(x)
-            missing = matrix @ x + slack - limits
+            primal_residual = matrix @ x + slack - limits
 
             def step(target: Vector) -> tuple[Vector, Vector, Vector]:
                 weights = dual / slack  # noqa: B023 - called within this iteration only
                 # The constraints x >= 0 contribute only to the diagonal of the Newton system.
                 system = (self.rows.T * weights[:m]) @ self.rows + np.diag(hessian + weights[m:])  # noqa: B023
-                right = -gradient - matrix.T @ (weights * missing + target / slack)  # noqa: B023
+                right = -gradient - matrix.T @ (weights * primal_residual + target / slack)  # noqa: B023
                 dx = np.linalg.solve(system, right)
-                ds = -missing - matrix @ dx  # noqa: B023
+                ds = -primal_residual - matrix @ dx  # noqa: B023
                 return dx, ds, (target - dual * ds) / slack  # noqa: B023
 
             try:
@@ -307,28 +312,28 @@ class _WelfareSolver:
                 mean = float(dual @ slack) / slack.size
                 if not mean > 0.0:
                     break  # the complementarity gap is 0, and the corrector would divide by it
-                reach = min(_max_step_length(slack, ds), _max_step_length(dual, dd))
-                then = float((dual + reach * dd) @ (slack + reach * ds)) / slack.size
-                target = (then / mean) ** 3 * mean - dual * slack - ds * dd
+                step_length = min(_max_step_length(slack, ds), _max_step_length(dual, dd))
+                predicted_mean = float((dual + step_length * dd) @ (slack + step_length * ds)) / slack.size
+                target = (predicted_mean / mean) ** 3 * mean - dual * slack - ds * dd
                 dx, ds, dd = step(target)
             except np.linalg.LinAlgError:
                 break  # the system is singular; the caller checks the residual
-            reach = 0.995 * min(_max_step_length(slack, ds), _max_step_length(dual, dd))
-            x, slack, dual = x + reach * dx, slack + reach * ds, dual + reach * dd
-            found = (x, dual[: self.limits.size], dual[self.limits.size :])
-            residual = self.residual(*found)
-            if residual < least:
-                best = found
-                least = residual
-                since = 0
+            step_length = 0.995 * min(_max_step_length(slack, ds), _max_step_length(dual, dd))
+            x, slack, dual = x + step_length * dx, slack + step_length * ds, dual + step_length * dd
+            iterate = (x, dual[: self.limits.size], dual[self.limits.size :])
+            residual = self.residual(*iterate)
+            if residual < best_residual:
+                best = iterate
+                best_residual = residual
+                stalled_steps = 0
             else:
-                since += 1
+                stalled_steps += 1
             # Stop once the error is small and no longer falls. Near the optimum the equations are
             # ill-conditioned, so further steps would only make the error fluctuate. ``polish_on_active_set``
             # refines the result later.
-            if least < 1e-9 and since >= 3:
+            if best_residual < 1e-9 and stalled_steps >= 3:
                 break
-            if residual < 1e-13 or not np.isfinite(residual) or residual > 1e3 * max(least, 1e-9):
+            if residual < 1e-13 or not np.isfinite(residual) or residual > 1e3 * max(best_residual, 1e-9):
                 break
         return best
 
@@ -342,50 +347,56 @@ class _WelfareSolver:
         matrix = np.vstack([self.rows, -np.eye(x.size)])
         limits = np.concatenate([self.limits, np.zeros(x.size)])
         m = self.limits.size
-        money = float(np.abs(self.slope(x)) @ np.abs(x))
-        weight, slack = money, limits - matrix @ x
-        while weight > FINAL_BARRIER_WEIGHT * money:
+        money_scale = float(np.abs(self.slope(x)) @ np.abs(x))
+        weight, slack = money_scale, limits - matrix @ x
+        while weight > FINAL_BARRIER_WEIGHT * money_scale:
             weight *= BARRIER_DECREASE
             for _ in range(MAX_BARRIER_STEPS):
                 gradient = -self.slope(x) + matrix.T @ (weight / slack)
-                bent = (matrix.T * (weight / slack**2)) @ matrix + np.diag(self.curvature(x))
-                size = 1.0 / np.sqrt(np.diag(bent))
+                hessian = (matrix.T * (weight / slack**2)) @ matrix + np.diag(self.curvature(x))
+                size = 1.0 / np.sqrt(np.diag(hessian))
                 try:
-                    step = -size * np.linalg.solve(size[:, None] * bent * size, size * gradient)
+                    step = -size * np.linalg.solve(size[:, None] * hessian * size, size * gradient)
                 except np.linalg.LinAlgError:
                     return  # the system has become singular
-                falls = -float(gradient @ step)
-                narrower = -matrix @ step
-                part = min(1.0, 0.99 * _max_step_length(slack, narrower, math.inf))
+                decrement = -float(gradient @ step)
+                slack_step = -matrix @ step
+                step_length = min(1.0, 0.99 * _max_step_length(slack, slack_step, math.inf))
                 value = self._barrier(x, slack, weight)
                 # Backtracking line search with the Armijo condition, allowing for rounding.
-                while part > 1e-12:
-                    found = self._barrier(x + part * step, slack + part * narrower, weight)
-                    if found <= value - 0.1 * part * falls + 1e-15 * (abs(value) + money):
+                while step_length > 1e-12:
+                    trial_value = self._barrier(
+                        x + step_length * step, slack + step_length * slack_step, weight
+                    )
+                    if trial_value <= value - 0.1 * step_length * decrement + 1e-15 * (
+                        abs(value) + money_scale
+                    ):
                         break
-                    part *= 0.5
+                    step_length *= 0.5
                 # Update each constraint's slack incrementally. Recomputing a slack near 0 as capacity minus
                 # load would give only rounding error.
-                x, slack = x + part * step, slack + part * narrower
-                if not falls > 1e-8 * weight:
+                x, slack = x + step_length * step, slack + step_length * slack_step
+                if not decrement > 1e-8 * weight:
                     break  # convergence is quadratic, so the remaining error is negligible
             yield x, weight / slack[:m], weight / slack[m:]
 
     def _barrier(self, x: Vector, slack: Vector, weight: float) -> float:
-        worth = math.fsum(v.value(t) for vs, t in zip(self._valuations, x.tolist(), strict=True) for v in vs)
-        return -worth - weight * float(np.log(slack).sum())
+        welfare = math.fsum(
+            v.value(t) for vs, t in zip(self._valuations, x.tolist(), strict=True) for v in vs
+        )
+        return -welfare - weight * float(np.log(slack).sum())
 
     @np.errstate(over="ignore", invalid="ignore")
-    def better_of_polished(self, found: Iterate, last: Iterate | None = None) -> tuple[Iterate, float]:
+    def better_of_polished(self, iterate: Iterate, last: Iterate | None = None) -> tuple[Iterate, float]:
         """Try to refine a solution with Newton's method. Return the more accurate of the original and the
         refined solution, and its KKT residual.
         """
-        residual, polished = self.residual(*found), self.polish_on_active_set(*found, last)
-        if polished is not None and (off := self.residual(*polished)) < max(
+        residual, polished = self.residual(*iterate), self.polish_on_active_set(*iterate, last)
+        if polished is not None and (polished_residual := self.residual(*polished)) < max(
             residual, TARGET_RESIDUAL * (last is not None)
         ):
-            return polished, off
-        return found, residual
+            return polished, polished_residual
+        return iterate, residual
 
     def polish_on_active_set(
         self, x: Vector, prices: Vector, bounds: Vector, last: Iterate | None = None
@@ -399,22 +410,25 @@ class _WelfareSolver:
         """
         slack = self.limits - self.rows @ x
         scale, size = self._price_scale(self.slope(x)), float(np.abs(x).max())
-        tight, gone = prices / scale > np.abs(slack) / size, bounds / scale > x / size
+        tight, at_zero = prices / scale > np.abs(slack) / size, bounds / scale > x / size
         if last is not None:
-            before = self.limits - self.rows @ last[0]
-            tight, gone = prices * np.abs(before) > np.abs(slack) * last[1], bounds * last[0] > x * last[2]
-        scarce, free = np.flatnonzero(tight), np.flatnonzero(~gone)
-        x, prices = np.where(gone, 0.0, x), np.where(tight, prices, 0.0)
-        rows = self.rows[np.ix_(scarce, free)]
+            previous_slack = self.limits - self.rows @ last[0]
+            tight, at_zero = (
+                prices * np.abs(previous_slack) > np.abs(slack) * last[1],
+                bounds * last[0] > x * last[2],
+            )
+        active, free = np.flatnonzero(tight), np.flatnonzero(~at_zero)
+        x, prices = np.where(at_zero, 0.0, x), np.where(tight, prices, 0.0)
+        rows = self.rows[np.ix_(active, free)]
         for _ in range(8):
             slope = self.slope(x)
             if not np.isfinite(slope).all():
                 return None  # Give up: an agent's allocation is 0, where its utility has infinite slope.
             errors = np.concatenate(
-                [slope[free] - rows.T @ prices[scarce], (self.limits - self.rows @ x)[scarce]]
+                [slope[free] - rows.T @ prices[active], (self.limits - self.rows @ x)[active]]
             )
             system = np.block(
-                [[-np.diag(self.curvature(x)[free]), -rows.T], [-rows, np.zeros((scarce.size, scarce.size))]]
+                [[-np.diag(self.curvature(x)[free]), -rows.T], [-rows, np.zeros((active.size, active.size))]]
             )
             try:
                 change = np.linalg.solve(system, -errors)
@@ -424,7 +438,7 @@ class _WelfareSolver:
                 change = np.linalg.lstsq(system, -errors, rcond=None)[0]
             x, prices = x.copy(), prices.copy()
             x[free] += change[: free.size]
-            prices[scarce] += change[free.size :]
+            prices[active] += change[free.size :]
             if not np.isfinite(x).all() or (x < -1e-6 * size).any():
                 return None
             if float(np.abs(change[: free.size]).max(initial=0.0)) <= 1e-16 * size:
@@ -432,7 +446,7 @@ class _WelfareSolver:
         return x, prices, np.maximum(0.0, self.rows.T @ prices - self.slope(x)) * (x <= 0.0)
 
 
-def _max_step_length(values: Vector, change: Vector, most: float = 1.0) -> float:
-    """Return the largest step length, capped at ``most``, for which ``values + step * change`` is >= 0."""
+def _max_step_length(values: Vector, change: Vector, max_length: float = 1.0) -> float:
+    """Return the largest step length up to ``max_length`` for which ``values + step * change`` is >= 0."""
     falling = change < 0.0
-    return min(most, float((-values[falling] / change[falling]).min())) if falling.any() else most
+    return min(max_length, float((-values[falling] / change[falling]).min())) if falling.any() else max_length

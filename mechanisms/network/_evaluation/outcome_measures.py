@@ -46,13 +46,13 @@ def capacity_fractions_used(
     """Return the fraction of each link's or constraint's capacity that the agents' allocations use. A
     fraction above 1 means an overload.
     """
-    found: dict[str, float] = {}
-    for c in contracts.values():
-        for name, channel in _constraints_of(c).items():
-            if name in found:
+    fractions: dict[str, float] = {}
+    for contract in contracts.values():
+        for name, channel in _constraints_of(contract).items():
+            if name in fractions:
                 continue
-            found[name] = _constraint_load(channel, amounts) / channel.capacity
-    return {name: found[name] for name in sorted(found)}
+            fractions[name] = _constraint_load(channel, amounts) / channel.capacity
+    return {name: fractions[name] for name in sorted(fractions)}
 
 
 def capacity_fractions_used_by(
@@ -63,14 +63,14 @@ def capacity_fractions_used_by(
     A row is omitted if only some members of one of its groups have an amount, because its load depends on
     whether the others are still in the group.
     """
-    found: dict[str, float] = {}
-    for c in contracts.values():
-        for name, channel in _constraints_of(c).items():
-            if name not in found and not _torn(channel, amounts):
+    fractions: dict[str, float] = {}
+    for contract in contracts.values():
+        for name, channel in _constraints_of(contract).items():
+            if name not in fractions and not _torn(channel, amounts):
                 members = channel.members if isinstance(channel, LinkConstraint) else channel.carriers
                 load = _constraint_load(channel, {j: amounts.get(j, 0.0) for j in members})
-                found[name] = load / channel.capacity
-    return {name: found[name] for name in sorted(found)}
+                fractions[name] = load / channel.capacity
+    return {name: fractions[name] for name in sorted(fractions)}
 
 
 def _torn(channel: LinkConstraint | RowConstraint, amounts: Mapping[AgentId, float]) -> bool:
@@ -96,7 +96,7 @@ def _constraint_load(channel: LinkConstraint | RowConstraint, amounts: Mapping[A
 
 def worst_overload(contracts: Mapping[AgentId, NetworkContract], amounts: Mapping[AgentId, float]) -> float:
     """Return the worst overload of any link as a fraction of its capacity, or 0 if none is overloaded."""
-    return max([0.0, *(part - 1.0 for part in capacity_fractions_used(contracts, amounts).values())])
+    return max([0.0, *(fraction - 1.0 for fraction in capacity_fractions_used(contracts, amounts).values())])
 
 
 def largest_public_good_mismatch(
@@ -106,9 +106,9 @@ def largest_public_good_mismatch(
     mechanism, and so should get equal amounts.
     """
     spans = [
-        max(amounts[j] for j in c.group.members) - min(amounts[j] for j in c.group.members)
-        for c in contracts.values()
-        if isinstance(c, LinearContract) and c.group is not None
+        max(amounts[j] for j in contract.group.members) - min(amounts[j] for j in contract.group.members)
+        for contract in contracts.values()
+        if isinstance(contract, LinearContract) and contract.group is not None
     ]
     return max(spans, default=0.0)
 
@@ -135,7 +135,7 @@ def relative_budget_imbalance(
 
 
 def allocation_money_scale(contract: NetworkContract, x: float) -> float:
-    """Return the rough worth in money of the allocation x, as a denominator for relative errors.
+    """Return the rough value in money of the allocation x, as a denominator for relative errors.
 
     It is max(|v(x)|, x v'(x)) for the valuation v. |v(x)| alone would not do, because w log x is 0 at x = 1.
     """
@@ -161,7 +161,7 @@ def allocation_error_scale(
 
     If that is 0 up to rounding, the scale is the smallest share under an equal split of the links.
     """
-    largest, share = max(optimal.values()), min(c.equal_share for c in contracts.values())
+    largest, share = max(optimal.values()), min(contract.equal_share for contract in contracts.values())
     return largest if largest > 1e-14 * share else share
 
 
@@ -172,8 +172,8 @@ def participation_gains(
     nothing.
     """
     return {
-        i: c.valuation.value(shares[i].allocation) - shares[i].tax - c.valuation.value(0.0)
-        for i, c in sorted(contracts.items())
+        i: contract.valuation.value(shares[i].allocation) - shares[i].tax - contract.valuation.value(0.0)
+        for i, contract in sorted(contracts.items())
     }
 
 
@@ -194,17 +194,17 @@ def uncontested_links(
 
     If such a link remains at convergence, (A4) fails and the published mechanism misses the optimum.
     """
-    found = set()
-    for c in contracts.values():
-        if not isinstance(c, UnicastContract | MulticastContract):
+    uncontested = set()
+    for contract in contracts.values():
+        if not isinstance(contract, UnicastContract | MulticastContract):
             continue
-        for name, link in c.links.items():
-            asking = {
+        for name, link in contract.links.items():
+            demanding = {
                 link.groups[j] if link.groups is not None else j for j in link.members if demands[j] > least
             }
-            if len(asking) < 2:
-                found.add(name)
-    return sorted(found)
+            if len(demanding) < 2:
+                uncontested.add(name)
+    return sorted(uncontested)
 
 
 def unicast_equilibrium_messages(
@@ -216,8 +216,11 @@ def unicast_equilibrium_messages(
     scaling factor is 1 / ``scale``.
     """
     return {
-        i: {name: (scale * optimum.allocation[i], optimum.prices[name], 1.0 / scale) for name in c.channels}
-        for i, c in contracts.items()
+        i: {
+            name: (scale * optimum.allocation[i], optimum.prices[name], 1.0 / scale)
+            for name in contract.channels
+        }
+        for i, contract in contracts.items()
     }
 
 
@@ -229,24 +232,33 @@ def largest_deviation_gains(
     The random messages cover quotes that ``NetworkContract.reply`` would not produce. They change demand,
     prices and guess together, by small steps and by factors from 1e-3 to 1e3.
     """
-    every, gains = (
+    limits, gains = (
         best_response.scaling_limits_by_link(contracts, tables),
         best_response.one_shot_regrets(contracts, tables),
     )
     for k, i in enumerate(sorted(contracts)):
-        c = contracts[i]
-        own = {name: tables[name] for name in c.channels}
-        rest, rng = best_response.scaling_limit_of_other_links(c, every), np.random.default_rng([seed, k])
-        now = best_response.payoff_given_quotes(c, own, rest)
+        contract = contracts[i]
+        local_tables = {name: tables[name] for name in contract.channels}
+        other_limit, rng = (
+            best_response.scaling_limit_of_other_links(contract, limits),
+            np.random.default_rng([seed, k]),
+        )
+        current_payoff = best_response.payoff_given_quotes(contract, local_tables, other_limit)
         for n in range(tries):
             width = 3.0 if n % 2 else 0.02
-            said = {name: own[name][i] for name in c.channels}
-            y = max(c.lowest, next(iter(said.values()))[0] * 10.0 ** float(rng.uniform(-width, width)))
-            tried = {
+            quotes = {name: local_tables[name][i] for name in contract.channels}
+            y = max(
+                contract.lowest, next(iter(quotes.values()))[0] * 10.0 ** float(rng.uniform(-width, width))
+            )
+            trial_quotes = {
                 name: (y, *(q * 10.0 ** float(rng.uniform(-width, width)) for q in quote[1:]))
-                for name, quote in said.items()
+                for name, quote in quotes.items()
             }
-            gains[i] = max(gains[i], best_response.payoff_given_quotes(c, own, rest, tried) - now)
+            gains[i] = max(
+                gains[i],
+                best_response.payoff_given_quotes(contract, local_tables, other_limit, trial_quotes)
+                - current_payoff,
+            )
     return gains
 
 
@@ -259,16 +271,16 @@ def safe_eta_limit(contracts: Mapping[AgentId, UnicastContract], optimum: Networ
     """
     x, prices = optimum.allocation, optimum.prices
     bound = math.inf
-    for i, c in contracts.items():
-        loads = {name: link.load(x) for name, link in c.links.items()}
+    for i, contract in contracts.items():
+        loads = {name: link.load(x) for name, link in contract.links.items()}
         ratios = []
-        for name, link in c.links.items():
+        for name, link in contract.links.items():
             others = loads[name] - link.coefficients[i] * x[i]
-            own = link.coefficients[i]
+            coefficient = link.coefficients[i]
             if others > 0.0:
-                ratios.append(own * max(0.0, link.capacity - own * x[i]) / others)
-        kappa = {name: max([link.coefficients[i], *ratios]) for name, link in c.links.items()}
-        steep = math.fsum((prices[name] * kappa[name]) ** 2 for name in c.links)
-        if steep > 0.0:
-            bound = min(bound, math.sqrt(2.0 * c.valuation.curvature(c.highest) / steep))
+                ratios.append(coefficient * max(0.0, link.capacity - coefficient * x[i]) / others)
+        kappa = {name: max([link.coefficients[i], *ratios]) for name, link in contract.links.items()}
+        sensitivity = math.fsum((prices[name] * kappa[name]) ** 2 for name in contract.links)
+        if sensitivity > 0.0:
+            bound = min(bound, math.sqrt(2.0 * contract.valuation.curvature(contract.highest) / sensitivity))
     return bound

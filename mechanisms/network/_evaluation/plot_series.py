@@ -38,20 +38,20 @@ def link_load_series(record: Record, game: Game, part: Component | None) -> Plot
 
     ``part`` is the largest component with a result, or None for the whole network.
     """
-    there = part.agents if part is not None else tuple(game.private)
+    present = part.agents if part is not None else tuple(game.private)
     rounds, values, recorded = record.series("allocation", part.epoch if part is not None else None)
-    if not set(there) <= set(recorded):
+    if not set(present) <= set(recorded):
         return None  # loads can be computed only if every agent was recorded
-    values = values[:, [recorded.index(i) for i in there]]
+    values = values[:, [recorded.index(i) for i in present]]
     complete = np.flatnonzero(~np.isnan(values).any(axis=1))
     if not complete.size:
         return None
     steps = complete[
         np.unique(np.linspace(0, len(complete) - 1, min(len(complete), MAX_PLOTTED_STEPS)).astype(int))
     ]
-    contracts = build_game_contracts(game, there)
+    contracts = build_game_contracts(game, present)
     used = [
-        outcome_measures.capacity_fractions_used(contracts, dict(zip(there, row, strict=True)))
+        outcome_measures.capacity_fractions_used(contracts, dict(zip(present, row, strict=True)))
         for row in values[steps].tolist()
     ]
     names = tuple(used[0])
@@ -66,24 +66,24 @@ def link_price_series(record: Record, game: Game, part: Component | None) -> Plo
     quoted: dict[str, Any] = {}
     for name, (members, groups) in _link_users_and_groups(game).items():
         rounds, values, agents = record.series(f"quote.{name}.1")
-        at = [agents.index(agent) for agent in members if agent in agents]
-        if not rounds.size or len(at) < len(members):
+        columns = [agents.index(agent) for agent in members if agent in agents]
+        if not rounds.size or len(columns) < len(members):
             continue
         if groups:
-            together = [
+            group_sums = [
                 values[:, [agents.index(i) for i in members if groups[i] == group]].sum(axis=1)
                 for group in sorted(set(groups.values()))
             ]
-            quoted[name] = rounds, np.mean(together, axis=0)
+            quoted[name] = rounds, np.mean(group_sums, axis=0)
         else:
-            quoted[name] = rounds, values[:, at].mean(axis=1)
+            quoted[name] = rounds, values[:, columns].mean(axis=1)
     if not quoted:
         return None
-    every = np.unique(np.concatenate([rounds for rounds, _ in quoted.values()]))
-    values = np.full((every.size, len(quoted)), math.nan)
-    for k, (rounds, own) in enumerate(quoted.values()):
-        values[np.searchsorted(every, rounds), k] = own
-    return every, values, tuple(quoted)
+    all_rounds = np.unique(np.concatenate([rounds for rounds, _ in quoted.values()]))
+    values = np.full((all_rounds.size, len(quoted)), math.nan)
+    for k, (rounds, link_prices) in enumerate(quoted.values()):
+        values[np.searchsorted(all_rounds, rounds), k] = link_prices
+    return all_rounds, values, tuple(quoted)
 
 
 def final_link_prices(game: Game, results: Mapping[str, RecordedNetworkResult]) -> dict[str, float]:
@@ -102,19 +102,19 @@ def final_link_prices(game: Game, results: Mapping[str, RecordedNetworkResult]) 
 
 def _link_users_and_groups(game: Game) -> dict[str, tuple[list[str], dict[str, str]]]:
     """Return, for each link, the sorted ids of its users and the multicast group of each user."""
-    found: dict[str, tuple[list[str], dict[str, str]]] = {}
-    for own in network_inputs(game).values():
-        for name, facts in capacity_constraints(own).items():
-            grouped = own["links"][name].get("groups", {}) if "links" in own else {}
-            found[name] = sorted(facts["coefficients"]), dict(grouped)
-    return {name: found[name] for name in sorted(found)}
+    users_and_groups: dict[str, tuple[list[str], dict[str, str]]] = {}
+    for private_input in network_inputs(game).values():
+        for name, constraint in capacity_constraints(private_input).items():
+            grouped = private_input["links"][name].get("groups", {}) if "links" in private_input else {}
+            users_and_groups[name] = sorted(constraint["coefficients"]), dict(grouped)
+    return {name: users_and_groups[name] for name in sorted(users_and_groups)}
 
 
 def relative_gap_series(record: Record, welfare: float) -> PlotLines:
     """Return each round's duality gap, which bounds the welfare loss, divided by the optimal welfare."""
-    rounds, parts, _ = record.series("gap_part")
+    rounds, contributions, _ = record.series("gap_part")
     if not rounds.size:
         return None
-    parts = parts[:, ~np.isnan(parts).all(axis=0)]
-    every = parts.max(axis=1, initial=0.0) * parts.shape[1] / welfare
-    return rounds, np.where(every < _UNKNOWN_GAP, every, np.nan)[:, None], ("all",)
+    contributions = contributions[:, ~np.isnan(contributions).all(axis=0)]
+    gaps = contributions.max(axis=1, initial=0.0) * contributions.shape[1] / welfare
+    return rounds, np.where(gaps < _UNKNOWN_GAP, gaps, np.nan)[:, None], ("all",)

@@ -45,26 +45,28 @@ def find_precheck_problem(game: Game) -> Problem | None:
     contracts = build_game_contracts(game)
     try:
         optimum = solve_welfare_program(
-            build_welfare_program(contracts), {i: c.valuation for i, c in contracts.items()}
+            build_welfare_program(contracts), {i: contract.valuation for i, contract in contracts.items()}
         )
     except WelfareProgramNotSolved as error:
         return Problem(
             "environment", str(error), "a problem whose optimum can be computed, so that runs can be verified"
         )
     largest = allocation_error_scale(contracts, optimum.allocation)
-    for i, c in contracts.items():
+    for i, contract in contracts.items():
         if (
-            c.corners
-            and c.lowest - optimum.allocation[i]
+            contract.corners
+            and contract.lowest - optimum.allocation[i]
             > max(DEFAULT_TOLERANCE, network_rules(game)["stopping"]["tolerance"]) * largest
         ):
-            got = f"is {c.lowest:g}, above agent {i}'s optimal amount {optimum.allocation[i]:.6g}"
-            return Problem("environment.floor", got, "at most that, or no such key")
-    seen = find_excessive_weights(contracts, optimum)
-    if seen is not None and "eta" in network_rules(game).get("relative", ()):
-        return _suggest_weights(game, optimum, seen)
-    if seen is not None:
-        return _describe_excessive_weights(game.rules, seen)
+            description = (
+                f"is {contract.lowest:g}, above agent {i}'s optimal amount {optimum.allocation[i]:.6g}"
+            )
+            return Problem("environment.floor", description, "at most that, or no such key")
+    excessive = find_excessive_weights(contracts, optimum)
+    if excessive is not None and "eta" in network_rules(game).get("relative", ()):
+        return _suggest_weights(game, optimum, excessive)
+    if excessive is not None:
+        return _describe_excessive_weights(game.rules, excessive)
     stopping = network_rules(game)["stopping"]
     if (
         stopping["rule"] != "proof"
@@ -84,7 +86,7 @@ def find_precheck_problem(game: Game) -> Problem | None:
     return Problem("stopping.tolerance", value, expected)
 
 
-def _suggest_weights(game: Game, optimum: NetworkOptimum, seen: ExcessiveWeights) -> Problem:
+def _suggest_weights(game: Game, optimum: NetworkOptimum, excessive: ExcessiveWeights) -> Problem:
     """Return an error that suggests explicit tax weights, for a scenario whose default weights are so large
     that an agent would deviate.
     """
@@ -95,26 +97,26 @@ def _suggest_weights(game: Game, optimum: NetworkOptimum, seen: ExcessiveWeights
     names = ("eta", "xi") if network_rules(game)["mechanism"] == "multicast" else ("eta",)
     return Problem(
         "mechanism.eta",
-        f"is not set, and with the derived weight agent {seen.agent} would deviate from the equilibrium",
+        f"is not set, and with the derived weight agent {excessive.agent} would deviate from the equilibrium",
         " and ".join(f"mechanism.{name} = {weights[name]}" for name in names),
     )
 
 
-def _describe_excessive_weights(rules: Mapping[str, object], seen: ExcessiveWeights) -> Problem:
-    first = seen.weights[0]
+def _describe_excessive_weights(rules: Mapping[str, object], excessive: ExcessiveWeights) -> Problem:
+    first = excessive.weights[0]
     value = f"is {rules[first]}"
-    beside = "".join(f" and mechanism.{name} = {rules[name]}" for name in seen.weights[1:])
-    what = f"gains {seen.gain:.3g} by deviating from the equilibrium"
-    if not seen.gain:
-        what = f"loses {seen.loss:.3g} by taking part in the equilibrium"
-    most = " and ".join(
+    other_weights = "".join(f" and mechanism.{name} = {rules[name]}" for name in excessive.weights[1:])
+    incentive = f"gains {excessive.gain:.3g} by deviating from the equilibrium"
+    if not excessive.gain:
+        incentive = f"loses {excessive.loss:.3g} by taking part in the equilibrium"
+    limits = " and ".join(
         [
-            f"at most {seen.largest[first]}",
-            *(f"mechanism.{name} at most {seen.largest[name]}" for name in seen.weights[1:]),
+            f"at most {excessive.largest[first]}",
+            *(f"mechanism.{name} at most {excessive.largest[name]}" for name in excessive.weights[1:]),
         ]
     )
     return Problem(
         f"mechanism.{first}",
-        f"{value}{beside}, with which agent {seen.agent} {what}",
-        f"{most}, found by a search; the limit depends on the unit of money",
+        f"{value}{other_weights}, with which agent {excessive.agent} {incentive}",
+        f"{limits}, found by a search; the limit depends on the unit of money",
     )

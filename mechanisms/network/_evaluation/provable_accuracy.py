@@ -31,21 +31,23 @@ def smallest_provable_error(
 
     This is a lower bound, because no run has a smaller duality gap than the one assumed here.
     """
-    shares, worth = optimum.allocation, {i: c.valuation for i, c in contracts.items()}
+    shares, valuations = optimum.allocation, {i: contract.valuation for i, contract in contracts.items()}
     largest = max(shares.values())
-    prices = {i: worth[i].slope(x) for i, x in shares.items()}
+    prices = {i: valuations[i].slope(x) for i, x in shares.items()}
     claims = {
-        i: GapContribution(worth[i], prices[i], x, contracts[i].highest, x, contracts[i].corners)
+        i: GapContribution(valuations[i], prices[i], x, contracts[i].highest, x, contracts[i].corners)
         for i, x in shares.items()
     }
-    gap, found = len(shares) * max(claim.rounding_bound for claim in claims.values()), (0.0, min(shares))
+    gap, hardest = len(shares) * max(claim.rounding_bound for claim in claims.values()), (0.0, min(shares))
     for i, x in shares.items():
         high = contracts[i].highest
         if not NEGLIGIBLE_ALLOCATION * largest < x < (1.0 - NEGLIGIBLE_ALLOCATION) * high:
             continue
-        no, yes = 1e-16 * largest, high
-        while yes > 1.01 * no:
-            middle = math.sqrt(no * yes)
-            no, yes = (no, middle) if claims[i].proves_accuracy(gap, middle) else (middle, yes)
-        found = max(found, (no / largest, i))
-    return found
+        unprovable, provable = 1e-16 * largest, high
+        while provable > 1.01 * unprovable:
+            middle = math.sqrt(unprovable * provable)
+            unprovable, provable = (
+                (unprovable, middle) if claims[i].proves_accuracy(gap, middle) else (middle, provable)
+            )
+        hardest = max(hardest, (unprovable / largest, i))
+    return hardest

@@ -61,15 +61,17 @@ def check_reported_results(
     """Compare each agent's reported allocation, tax and other result fields with the values that the
     mechanism's rules give for the agents' final messages.
     """
-    least = min(best_response.scaling_limits_by_link(contracts, tables).values(), default=NO_LIMIT)
+    min_limit = min(best_response.scaling_limits_by_link(contracts, tables).values(), default=NO_LIMIT)
     proofs = Counter(result["proved"] for result in results.values())
     worst, flaws = 0.0, []
     for i, result in results.items():
-        for field, got, due, scale in _recompute_result_fields(rules, contracts[i], result, tables, least):
-            error = relative_difference(got, due, scale)
+        for field, reported, expected, scale in _recompute_result_fields(
+            rules, contracts[i], result, tables, min_limit
+        ):
+            error = relative_difference(reported, expected, scale)
             worst = max(worst, error)
             if error > RECOMPUTE_TOLERANCE:
-                flaws.append(f"agent {i} reports {field} {got}, but the quotes give {due}")
+                flaws.append(f"agent {i} reports {field} {reported}, but the quotes give {expected}")
         # All agents must agree on whether the result was proved accurate. Flag an agent unless more than half
         # of all agents report the same as it does.
         if 2 * proofs[result["proved"]] <= len(results):
@@ -83,31 +85,46 @@ def check_reported_results(
 
 
 def _recompute_result_fields(
-    rules: NetworkRules, c: NetworkContract, result: RecordedNetworkResult, tables: Tables, least: float
+    rules: NetworkRules,
+    contract: NetworkContract,
+    result: RecordedNetworkResult,
+    tables: Tables,
+    min_limit: float,
 ) -> Iterator[tuple[str, float, float, float]]:
     """Yield (name, reported value, recomputed value, error scale) for each field of one agent's result."""
-    assert isinstance(c, UnicastContract | MulticastContract | LinearContract)
-    rule, factor = rules["dynamics"]["rule"], c.closing(c.factor(least))
-    share, own = c.share(tables, factor), {name: tables[name][c.me] for name in c.channels}
-    price = create_best_responder(c, PriceDynamics())._unit_price(tables)
+    assert isinstance(contract, UnicastContract | MulticastContract | LinearContract)
+    rule, factor = rules["dynamics"]["rule"], contract.closing(contract.factor(min_limit))
+    share, quotes = (
+        contract.share(tables, factor),
+        {name: tables[name][contract.me] for name in contract.channels},
+    )
+    price = create_best_responder(contract, PriceDynamics())._unit_price(tables)
     # An agent that shares a public good both pays and receives prices, so its net price can be near 0.
     # Measure errors relative to the sum of the prices' magnitudes instead.
-    group = own[c.group.name][1:] if isinstance(c, LinearContract) and c.group is not None else ()
+    group = (
+        quotes[contract.group.name][1:]
+        if isinstance(contract, LinearContract) and contract.group is not None
+        else ()
+    )
     price_scale = math.fsum((abs(price), *group))
     yield "allocation", result["allocation"], share.allocation, 0.0
     yield "tax", result["tax"], share.tax, price_scale * share.allocation
     yield "factor", result["factor"], factor, 0.0
-    if not isinstance(c, MulticastContract) or c.corners or rule == "strategic":
+    if not isinstance(contract, MulticastContract) or contract.corners or rule == "strategic":
         # In other multicast runs, which use the unscaled taxes (defaults = 1), the reported price is from an
         # earlier iteration than the agent's final messages.
         yield "price", result["price"], price, price_scale
-    for name, quote in c.settled(own, share.allocation, factor).items():
-        yield "demand", result["demand"], own[name][0], 0.0
-        due = list(quote)
-        if isinstance(c, MulticastContract) and rule != "strategic":
-            _, after = ring_neighbours(c.groups[name], c.links[name], c.me)
-            due[Q2] = tables[name][after][Q1] if after != c.me else 0.0
-        if isinstance(c, LinearContract) and name in c.rows and c.me not in c.rows[name].coefficients:
-            due[1] = 0.0
-        for k, (got, expected) in enumerate(zip(own[name], due, strict=True)):
-            yield f"quotes.{name}[{k}]", got, expected, 0.0
+    for name, quote in contract.settled(quotes, share.allocation, factor).items():
+        yield "demand", result["demand"], quotes[name][0], 0.0
+        expected_quote = list(quote)
+        if isinstance(contract, MulticastContract) and rule != "strategic":
+            _, after = ring_neighbours(contract.groups[name], contract.links[name], contract.me)
+            expected_quote[Q2] = tables[name][after][Q1] if after != contract.me else 0.0
+        if (
+            isinstance(contract, LinearContract)
+            and name in contract.rows
+            and contract.me not in contract.rows[name].coefficients
+        ):
+            expected_quote[1] = 0.0
+        for k, (reported, expected) in enumerate(zip(quotes[name], expected_quote, strict=True)):
+            yield f"quotes.{name}[{k}]", reported, expected, 0.0

@@ -55,71 +55,69 @@ def check_network_run(evidence: RecordedRun) -> list[Check]:
     return list(generate_checks(evidence))
 
 
-def generate_checks(evidence: RecordedRun) -> Iterator[Check]:
+def generate_checks(run: RecordedRun) -> Iterator[Check]:
     """Yield the checks of a network run, the cheapest first.
 
     Raises:
         UserError: if the agents' reports are not from a network run, or cvxpy is missing.
     """
-    _check_all_reported(evidence)
+    _check_all_reported(run)
     try:
-        contracts = build_game_contracts(evidence.loaded.game())
+        contracts = build_game_contracts(run.loaded.game())
     except ValueError as error:
         raise UserError(
-            f"{evidence.directory}: the agents with a result do not form a valid game: {error}"
+            f"{run.directory}: the agents with a result do not form a valid game: {error}"
         ) from None
     try:
-        shares, tables, gap = _collect_final_state(evidence, contracts)
-        accounts = check_reported_results(
-            _rules(evidence), contracts, network_results(evidence.results), tables
-        )
+        shares, tables, gap = _collect_final_state(run, contracts)
+        outcome_check = check_reported_results(_rules(run), contracts, network_results(run.results), tables)
     except (LookupError, TypeError, ValueError, AttributeError) as error:
         raise UserError(
-            f"{evidence.directory}: the agents' reports are not from a network mechanism: {error!r}"
+            f"{run.directory}: the agents' reports are not from a network mechanism: {error!r}"
         ) from None
-    yield accounts
+    yield outcome_check
     optimum = solve_welfare_program(
-        build_welfare_program(contracts), {i: c.valuation for i, c in contracts.items()}
+        build_welfare_program(contracts), {i: contract.valuation for i, contract in contracts.items()}
     )
-    promised = _guaranteed_accuracy(
-        evidence, outcome_measures.allocation_error_scale(contracts, optimum.allocation)
+    tolerance = _guaranteed_accuracy(
+        run, outcome_measures.allocation_error_scale(contracts, optimum.allocation)
     )
-    prices = {i: float(result["price"]) for i, result in network_results(evidence.results).items()}
+    prices = {i: float(result["price"]) for i, result in network_results(run.results).items()}
     yield from [
-        _check_efficiency(evidence, contracts, shares, optimum, gap),
+        _check_efficiency(run, contracts, shares, optimum, gap),
         _check_no_deviation_gain(contracts, shares, tables, find_monopolists(contracts, optimum)),
-        _check_feasibility(evidence, contracts, shares),
+        _check_feasibility(run, contracts, shares),
         _check_budget_balance(
-            evidence,
-            _outcomes_to_check(evidence, shares),
+            run,
+            _outcomes_to_check(run, shares),
             outcome_measures.unit_values(contracts, optimum, prices),
-            promised,
+            tolerance,
         ),
-        _check_rationality(contracts, _outcomes_to_check(evidence, shares), promised),
+        _check_rationality(contracts, _outcomes_to_check(run, shares), tolerance),
         *(inapplicable(name, reason) for name, reason in find_waived_guarantees(contracts, optimum).items()),
     ]
 
 
-def _rules(evidence: RecordedRun) -> NetworkRules:
-    return cast("NetworkRules", evidence.rules)
+def _rules(run: RecordedRun) -> NetworkRules:
+    return cast("NetworkRules", run.rules)
 
 
-def _check_all_reported(evidence: RecordedRun) -> None:
+def _check_all_reported(run: RecordedRun) -> None:
     """Check that every participant reported a result.
 
     Raises:
         UserError: if a result is missing, because the others cannot be verified without it.
     """
-    for i, result in network_results(evidence.results).items():
-        if result.get("agents") != len(evidence.agents):
+    for i, result in network_results(run.results).items():
+        if result.get("agents") != len(run.agents):
             raise UserError(
-                f"{evidence.directory}: agent {i} counted {result.get('agents')} participants, but "
-                f"{len(evidence.agents)} have a result; the check needs a result from every participant"
+                f"{run.directory}: agent {i} counted {result.get('agents')} participants, but "
+                f"{len(run.agents)} have a result; the check needs a result from every participant"
             )
 
 
 def _collect_final_state(
-    evidence: RecordedRun, contracts: Mapping[str, NetworkContract]
+    run: RecordedRun, contracts: Mapping[str, NetworkContract]
 ) -> tuple[dict[str, AllocationAndTax], Tables, float]:
     """Collect the final state of a run from the agents' results. Return the allocations and taxes, the
     demands and prices by link, and the largest reported duality gap.
@@ -127,7 +125,7 @@ def _collect_final_state(
     Raises:
         KeyError, TypeError, ValueError: if an agent's report is incomplete.
     """
-    results = network_results(evidence.results)
+    results = network_results(run.results)
     shares = {}
     for i, result in results.items():
         shares[i] = AllocationAndTax(float(result["allocation"]), float(result["tax"]))
@@ -138,63 +136,66 @@ def _collect_final_state(
 
 
 def _outcomes_to_check(
-    evidence: RecordedRun, shares: dict[str, AllocationAndTax]
+    run: RecordedRun, shares: dict[str, AllocationAndTax]
 ) -> list[dict[str, AllocationAndTax]]:
     """Return the allocations and taxes to check: those in the agents' results and, if the run was fully
     recorded, also those of the last recorded round.
     """
     finals = [shares]
-    if evidence.missing_rounds() is None:
-        at, amounts = evidence.complete("allocation")
-        _, taxes = evidence.complete("tax")
-        if len(at):
-            last = zip(evidence.agents, amounts[-1, :, 0].tolist(), taxes[-1, :, 0].tolist(), strict=True)
+    if run.missing_rounds() is None:
+        rounds, amounts = run.complete("allocation")
+        _, taxes = run.complete("tax")
+        if len(rounds):
+            last = zip(run.agents, amounts[-1, :, 0].tolist(), taxes[-1, :, 0].tolist(), strict=True)
             finals.append({i: AllocationAndTax(x, tax) for i, x, tax in last})
     return finals
 
 
-def _guaranteed_accuracy(evidence: RecordedRun, largest: float) -> float:
-    stopping = _rules(evidence)["stopping"]
+def _guaranteed_accuracy(run: RecordedRun, largest: float) -> float:
+    stopping = _rules(run)["stopping"]
     return float(stopping["tolerance"]) * max(1.0, (stopping["scale"] or 0.0) / largest)
 
 
 def _check_efficiency(
-    evidence: RecordedRun,
+    run: RecordedRun,
     contracts: Mapping[str, NetworkContract],
     shares: Mapping[str, AllocationAndTax],
     optimum: NetworkOptimum,
     gap: float,
 ) -> Check:
     """Compare the allocation with the optimum, and the welfare loss with the bound that the agents proved."""
-    valuations = {i: own["valuation"] for i, own in evidence.loaded.utilities.items()}
-    largest, best = outcome_measures.allocation_error_scale(contracts, optimum.allocation), optimum.allocation
+    valuations = {i: private_input["valuation"] for i, private_input in run.loaded.utilities.items()}
+    largest, optimal = (
+        outcome_measures.allocation_error_scale(contracts, optimum.allocation),
+        optimum.allocation,
+    )
     try:
-        second = cvxpy_optimum.solve_with_cvxpy(contracts, valuations)
+        cvxpy_allocation = cvxpy_optimum.solve_with_cvxpy(contracts, valuations)
     except convex_planner.OptimumNotFound as error:
-        opinion = f"not confirmed by cvxpy ({error})"
+        confirmation = f"not confirmed by cvxpy ({error})"
     else:
-        apart = max(abs(second[i] - best[i]) for i in best) / largest
-        verb = "confirmed" if apart <= OPTIMA_TOLERANCE else "reproduced only"
-        opinion = f"{verb} to {apart:.1e} by cvxpy and Clarabel"
-    missed = max(abs(shares[i].allocation - best[i]) for i in best) / largest
+        difference = max(abs(cvxpy_allocation[i] - optimal[i]) for i in optimal) / largest
+        verb = "confirmed" if difference <= OPTIMA_TOLERANCE else "reproduced only"
+        confirmation = f"{verb} to {difference:.1e} by cvxpy and Clarabel"
+    allocation_error = max(abs(shares[i].allocation - optimal[i]) for i in optimal) / largest
     welfare = math.fsum(contracts[i].valuation.value(shares[i].allocation) for i in shares)
-    missing = optimum.welfare - welfare
+    welfare_loss = optimum.welfare - welfare
     # The welfare loss may exceed the duality gap slightly, because agents shrink every allocation by a
     # relative 1e-12 to guard against rounding. With concave utilities, this shrinking costs at most the same
     # fraction of the welfare.
-    proved = all(result.get("proved") for result in network_results(evidence.results).values())
+    proved = all(result.get("proved") for result in network_results(run.results).values())
     flaw = None
-    if missing > gap + 2e-12 * math.fsum(
-        outcome_measures.allocation_money_scale(c, best[i]) for i, c in contracts.items()
+    if welfare_loss > gap + 2e-12 * math.fsum(
+        outcome_measures.allocation_money_scale(contract, optimal[i]) for i, contract in contracts.items()
     ):
-        flaw = f"the agents bounded the welfare loss by {gap:.2e}, but it is {missing:.2e}"
-    promised = _guaranteed_accuracy(evidence, largest)
+        flaw = f"the agents bounded the welfare loss by {gap:.2e}, but it is {welfare_loss:.2e}"
+    tolerance = _guaranteed_accuracy(run, largest)
     return measured(
         EFFICIENCY,
-        missed,
-        promised,
+        allocation_error,
+        tolerance,
         f"largest |x - x*| relative to the largest x*; x* meets the KKT conditions to {optimum.residual:.1e} "
-        f"and is {opinion}; tolerance {promised:.3g}; welfare loss {missing:.1e}, "
+        f"and is {confirmation}; tolerance {tolerance:.3g}; welfare loss {welfare_loss:.1e}, "
         f"{'proved' if proved else 'claimed'} bound {gap:.1e} plus a safety margin of 1e-12 of each share",
         flaw,
     )
@@ -220,86 +221,91 @@ def _check_no_deviation_gain(
         agents[k * len(agents) // min(len(agents), MAX_SEARCHED_AGENTS)]
         for k in range(min(len(agents), MAX_SEARCHED_AGENTS))
     }
-    every = best_response.scaling_limits_by_link(contracts, tables)
+    limits = best_response.scaling_limits_by_link(contracts, tables)
     worst = -math.inf
-    words = ""
+    description = ""
     flaw = None
-    left = 0.0
-    stand = measure_incentives(contracts, tables, shares, agents, frozenset(searched))
+    max_explained = 0.0
+    incentives = measure_incentives(contracts, tables, shares, agents, frozenset(searched))
     for k, i in enumerate(i for i in agents if i in searched):
-        c, standing = contracts[i], stand[i]
-        own, rest = (
-            {name: tables[name] for name in c.channels},
-            best_response.scaling_limit_of_other_links(c, every),
+        contract, incentive = contracts[i], incentives[i]
+        local_tables, other_limit = (
+            {name: tables[name] for name in contract.channels},
+            best_response.scaling_limit_of_other_links(contract, limits),
         )
-        best = best_response.payoff_given_quotes(c, own, rest) + standing.regret
-        best = max(best, _best_random_payoff(c, own, rest, k))
-        has = c.valuation.value(shares[i].allocation) - shares[i].tax
-        left = max(left, standing.explained / standing.stake)
-        gain = (best - has - standing.explained) / standing.stake
+        best = best_response.payoff_given_quotes(contract, local_tables, other_limit) + incentive.regret
+        best = max(best, _best_random_payoff(contract, local_tables, other_limit, k))
+        payoff = contract.valuation.value(shares[i].allocation) - shares[i].tax
+        max_explained = max(max_explained, incentive.explained / incentive.stake)
+        gain = (best - payoff - incentive.explained) / incentive.stake
         if gain > worst:
-            worst, words = gain, f"{i} has payoff {has:.9g} and could gain {best - has:.1e}"
-        if flaw is None and has - best > standing.explained + NEGLIGIBLE_GAIN * standing.stake:
+            worst, description = gain, f"{i} has payoff {payoff:.9g} and could gain {best - payoff:.1e}"
+        if flaw is None and payoff - best > incentive.explained + NEGLIGIBLE_GAIN * incentive.stake:
             flaw = (
-                f"agent {i} reports a payoff of {has:.9g}, {has - best:.1e} more than any message found gives"
+                f"agent {i} reports a payoff of {payoff:.9g}, "
+                f"{payoff - best:.1e} more than any message found gives"
             )
-    whom = "every agent" if len(searched) == len(contracts) else f"{len(searched)} of {len(contracts)} agents"
+    searched_text = (
+        "every agent" if len(searched) == len(contracts) else f"{len(searched)} of {len(contracts)} agents"
+    )
     return measured(
         DEVIATION,
         max(0.0, worst),
         NEGLIGIBLE_GAIN,
         "largest gain from a unilateral deviation that is not explained by the distance from the "
-        f"equilibrium, relative to the agent's stake: {words}; the distance explains "
-        f"at most {left:.1e}; searched a refined grid of demands with optimal prices, "
+        f"equilibrium, relative to the agent's stake: {description}; the distance explains "
+        f"at most {max_explained:.1e}; searched a refined grid of demands with optimal prices, "
         f"and {RANDOM_MESSAGE_TRIES} "
-        f"random messages, for {whom}",
+        f"random messages, for {searched_text}",
         flaw,
     )
 
 
-def _best_random_payoff(contract: NetworkContract, own: Tables, rest: float, salt: int) -> float:
+def _best_random_payoff(
+    contract: NetworkContract, local_tables: Tables, other_limit: float, salt: int
+) -> float:
     """Return the highest payoff that the agent reaches by randomly changing all numbers in its messages."""
-    rng, best = np.random.default_rng([len(own), salt]), -math.inf
-    said = {name: own[name][contract.me] for name in contract.channels}
+    rng, best = np.random.default_rng([len(local_tables), salt]), -math.inf
+    quotes = {name: local_tables[name][contract.me] for name in contract.channels}
     for n in range(RANDOM_MESSAGE_TRIES):
         width = 3.0 if n % 2 else 0.02
 
         def factor(width: float = width) -> float:
             return float(10.0 ** rng.uniform(-width, width))
 
-        y = max(contract.lowest, next(iter(said.values()))[0] * factor())
+        y = max(contract.lowest, next(iter(quotes.values()))[0] * factor())
         y = min(y, best_response.max_demand(contract))
-        tried = {name: (y, *(q * factor() for q in quote[1:])) for name, quote in said.items()}
-        best = max(best, best_response.payoff_given_quotes(contract, own, rest, tried))
+        trial_quotes = {name: (y, *(q * factor() for q in quote[1:])) for name, quote in quotes.items()}
+        best = max(best, best_response.payoff_given_quotes(contract, local_tables, other_limit, trial_quotes))
     return best
 
 
 def _check_feasibility(
-    evidence: RecordedRun, contracts: Mapping[str, NetworkContract], shares: Mapping[str, AllocationAndTax]
+    run: RecordedRun, contracts: Mapping[str, NetworkContract], shares: Mapping[str, AllocationAndTax]
 ) -> Check:
     """Check that in every recorded round, both the allocations and the agents' actual usage fit all
     capacities.
     """
     profiles: list[tuple[str, dict[str, float]]] = [("end", {i: s.allocation for i, s in shares.items()})]
-    where, before = "at the end", 0.0
-    if (missing := evidence.missing_rounds()) is None:
+    scope, earlier_overload = "at the end", 0.0
+    if (missing := run.missing_rounds()) is None:
         for name in ("allocation", "in_use"):
-            rounds, values = evidence.complete(name)
+            rounds, values = run.complete(name)
             profiles += [
-                (f"round {r}", dict(zip(evidence.agents, row[:, 0].tolist(), strict=True)))
+                (f"round {r}", dict(zip(run.agents, row[:, 0].tolist(), strict=True)))
                 for r, row in zip(rounds.tolist(), values, strict=True)
             ]
-        where = (
+        scope = (
             f"at the end and in all {len(profiles) - 1} recorded profiles of allocations and amounts in use"
         )
-        if earlier := evidence.record.epochs[:-1]:
-            before = worst_recorded_overload(
-                evidence.record, build_game_contracts(evidence.whole.game()), earlier
+        if earlier := run.record.epochs[:-1]:
+            earlier_overload = worst_recorded_overload(
+                run.record, build_game_contracts(run.whole.game()), earlier
             )
-            where += f", and in the {len(earlier)} earlier epochs"
+            scope += f", and in the {len(earlier)} earlier epochs"
     else:
-        where = f"at the end; {missing}"
-    over, when = max(
+        scope = f"at the end; {missing}"
+    overload, worst_index = max(
         (max(outcome_measures.worst_overload(contracts, x), _below(x)), k)
         for k, (_, x) in enumerate(profiles)
     )
@@ -307,14 +313,14 @@ def _check_feasibility(
     flaw = (
         f"members of a group differ by {unequal:.2e}, but must get the same amount" if unequal > 0.0 else None
     )
-    told = f", {profiles[when][0]}" if over > 0.0 else ""
-    if before > over:
-        over, told = before, ", in an earlier epoch"
+    worst_text = f", {profiles[worst_index][0]}" if overload > 0.0 else ""
+    if earlier_overload > overload:
+        overload, worst_text = earlier_overload, ", in an earlier epoch"
     return measured(
         FEASIBILITY,
-        over,
+        overload,
         0.0,
-        f"largest excess over a capacity, relative to it{told}, {where}; every allocation is scaled to "
+        f"largest excess over a capacity, relative to it{worst_text}, {scope}; every allocation is scaled to "
         "fit, so no excess is allowed",
         flaw,
     )
@@ -325,10 +331,10 @@ def _below(amounts: Mapping[str, float]) -> float:
 
 
 def _check_budget_balance(
-    evidence: RecordedRun,
+    run: RecordedRun,
     finals: list[dict[str, AllocationAndTax]],
     prices: Mapping[str, float],
-    promised: float,
+    tolerance: float,
 ) -> Check:
     """Check that the taxes sum to zero. If the run asks only for weak budget balance, a surplus also passes.
 
@@ -336,59 +342,59 @@ def _check_budget_balance(
     guess, so its imbalance may be as large as the run's tolerance.
     """
     weak, sums = (
-        _rules(evidence)["balance"] == "weak",
+        _rules(run)["balance"] == "weak",
         [outcome_measures.tax_sums(shares) for shares in finals],
     )
-    if weak and _rules(evidence)["mechanism"] == "linear" and _has_groups(evidence):
+    if weak and _rules(run)["mechanism"] == "linear" and _has_groups(run):
         return inapplicable(TAXES, "weak balance is claimed for linear constraints without groups only")
-    parts = [
+    imbalances = [
         0.0 if weak and total >= 0.0 else outcome_measures.relative_budget_imbalance(shares, prices)
         for (total, _), shares in zip(sums, finals, strict=True)
     ]
-    flaw, before = None, max(outcome_measures.BALANCE_TOLERANCE, promised)
+    flaw, step_tolerance = None, max(outcome_measures.BALANCE_TOLERANCE, tolerance)
     # The taxes of the last recorded iteration do not balance exactly, because its refunds use the previous
     # iteration's factor for scaling demands. The imbalance is proportional to the payments before refunds. So
     # accept an imbalance that is small relative to those payments, even if it is large relative to the net
     # taxes.
     paid = math.fsum(prices[i] * share.allocation for i, share in finals[-1].items())
-    if min(parts[-1], relative_error(sums[-1][0], paid)) > before:
+    if min(imbalances[-1], relative_error(sums[-1][0], paid)) > step_tolerance:
         flaw = (
             f"in the last recorded step taxes sum to {sums[-1][0]:.2e}, a relative imbalance of "
-            f"{parts[-1]:.1e}; the tolerance is {before:.1e}"
+            f"{imbalances[-1]:.1e}; the tolerance is {step_tolerance:.1e}"
         )
-    what = "weak balance: the deficit" if weak else "|sum|"
+    quantity = "weak balance: the deficit" if weak else "|sum|"
     return measured(
         TAXES,
-        parts[0],
+        imbalances[0],
         outcome_measures.BALANCE_TOLERANCE,
-        f"sum of taxes {sums[0][0]:.2e}, {what} relative to the sum of |taxes|; after the settlement "
+        f"sum of taxes {sums[0][0]:.2e}, {quantity} relative to the sum of |taxes|; after the settlement "
         "only rounding error is allowed",
         flaw,
     )
 
 
-def _has_groups(evidence: RecordedRun) -> bool:
-    return any(own.get("group") is not None for own in evidence.loaded.utilities.values())
+def _has_groups(run: RecordedRun) -> bool:
+    return any(private_input.get("group") is not None for private_input in run.loaded.utilities.values())
 
 
 def _check_rationality(
-    contracts: Mapping[str, NetworkContract], finals: list[dict[str, AllocationAndTax]], promised: float
+    contracts: Mapping[str, NetworkContract], finals: list[dict[str, AllocationAndTax]], tolerance: float
 ) -> Check:
     """Check that no agent is worse off than with no allocation and no tax."""
     worst = -math.inf
     gain = 0.0
-    who = ""
+    worst_agent = ""
     for shares in finals:
-        at_stake = agent_stakes(contracts, shares)
+        stakes = agent_stakes(contracts, shares)
         for i, gained in outcome_measures.participation_gains(contracts, shares).items():
-            if (loss := -gained / at_stake[i]) > worst:
-                worst, gain, who = loss, gained, i
-    if not who:
+            if (loss := -gained / stakes[i]) > worst:
+                worst, gain, worst_agent = loss, gained, i
+    if not worst_agent:
         return inapplicable(RATIONALITY, "the utility of not participating is minus infinity")
     return measured(
         RATIONALITY,
         worst,
-        promised,
-        f"largest loss from participating, relative to the agent's stake ({who} gains {gain:.4g}); "
+        tolerance,
+        f"largest loss from participating, relative to the agent's stake ({worst_agent} gains {gain:.4g}); "
         "no agent loses at the exact equilibrium, so the run's tolerance applies",
     )

@@ -60,7 +60,9 @@ def rescale_program(
     Units are powers of two, so the conversion is exact. Indifferent agents are given a falling utility, which
     selects the optimum at which they get nothing.
     """
-    start = {i: x for on, x in zip(problem.sharing, problem.start.tolist(), strict=True) for i in on}
+    start = {
+        i: x for members, x in zip(problem.sharing, problem.start.tolist(), strict=True) for i in members
+    }
     amount = _nearby_power_of_two(max(start.values()))
     price = _nearby_power_of_two(
         max(abs(valuations[i].slope(x)) + valuations[i].curvature(x) * x for i, x in start.items())
@@ -98,10 +100,10 @@ def restrict_to_saturated(
     streams = np.array([not members for members in problem.sharing])
     loads = matrix[:, ~streams] @ start[~streams] - problem.limits
     for row, capacity in zip(matrix, problem.limits, strict=True):
-        on = np.flatnonzero(streams & (row > 0.0))
-        rates = np.array([loads[matrix[:, k] < 0.0].max() for k in on])
-        if on.size and (room := capacity - rates.sum()) > 1e-9 * capacity:
-            start[on], free[on] = rates + 0.5 * room / on.size, True
+        stream_columns = np.flatnonzero(streams & (row > 0.0))
+        rates = np.array([loads[matrix[:, k] < 0.0].max() for k in stream_columns])
+        if stream_columns.size and (room := capacity - rates.sum()) > 1e-9 * capacity:
+            start[stream_columns], free[stream_columns] = rates + 0.5 * room / stream_columns.size, True
     rows, columns = np.flatnonzero(matrix[:, free].any(axis=1)), np.flatnonzero(free)
     if not (matrix @ start < problem.limits)[rows].all():
         return None

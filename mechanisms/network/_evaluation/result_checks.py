@@ -25,18 +25,20 @@ if TYPE_CHECKING:
 
     from vicinal.runner._judge.result import Result
 
-# A duality gap counts as rounding error if it is below ROUNDED * welfare * the number of agents.
+# A duality gap counts as rounding error if it is below this * welfare * the number of agents.
 GAP_ROUNDING = 4.0 * RELATIVE_ROUNDING
 
 
 def optimum_comparison_rows(found: Result) -> Iterator[Check]:
     """Yield the table rows that compare the outcome with the planner's optimum."""
     group = "outcome against the planner's optimum"
-    off, missing = found.allocation_error, found.optimal_welfare - found.welfare
+    allocation_error, welfare_loss = found.allocation_error, found.optimal_welfare - found.welfare
     text = f"relative to the largest; tolerance {found.tolerance:.1e}"
-    if found.lonely and off > found.tolerance and not found.numbers.get("waivers"):
+    if found.lonely and allocation_error > found.tolerance and not found.numbers.get("waivers"):
         text += f"; fewer than two agents demand {', '.join(found.lonely)}: (A4) may fail"
-    yield measured(EFFICIENCY, off, found.tolerance, text, value=f"{off:.1e} off", group=group)
+    yield measured(
+        EFFICIENCY, allocation_error, found.tolerance, text, value=f"{allocation_error:.1e} off", group=group
+    )
     yield shown(
         "price",
         found.price_error,
@@ -44,20 +46,20 @@ def optimum_comparison_rows(found: Result) -> Iterator[Check]:
         value=f"{found.price_error:.1e} off",
         group=group,
     )
-    text = f"{abs(missing):.1e} {'below' if missing >= 0 else 'above'} the optimum, in money"
+    text = f"{abs(welfare_loss):.1e} {'below' if welfare_loss >= 0 else 'above'} the optimum, in money"
     yield shown("welfare", found.welfare, text, group=group, statement="the sum of all utilities")
     # Check the welfare loss against the duality gap only if all agents have a result, because the gap bounds
     # their total loss. Allow a tiny extra loss, because agents shrink every allocation by a relative 1e-12 to
     # guard against rounding.
-    known = not any(part.unheard for part in found.components)
+    all_reported = not any(component.unheard for component in found.components)
     scale = found.numbers.get("welfare_scale", abs(found.optimal_welfare))
-    most = found.gap + 2e-12 * scale
+    max_loss = found.gap + 2e-12 * scale
     text = "the agents' bound on the welfare loss, excluding a safety margin of 1e-12"
-    if known:
+    if all_reported:
         yield measured(
             "proved gap",
-            missing,
-            most,
+            welfare_loss,
+            max_loss,
             text,
             value=f"{found.gap:.1e}",
             group=group,
@@ -93,7 +95,7 @@ def guarantee_checks(found: Result) -> Iterator[Check]:
     # If taxes must also balance away from equilibrium (balance = "everywhere"), allow each agent a loss as
     # large as the run's tolerance. Refunds then depend on all demands and prices, which are only that
     # accurate.
-    most = max(NEGLIGIBLE_GAIN, found.tolerance if found.balance == "everywhere" else 0.0)
+    max_loss = max(NEGLIGIBLE_GAIN, found.tolerance if found.balance == "everywhere" else 0.0)
     value, text = f"{found.worst_payoff or 0.0:.3g}", "smallest gain of any agent from participating"
     for name, reason in found.numbers.get("waivers", {}).items():
         yield replace(inapplicable(name, reason), group=group)
@@ -104,10 +106,12 @@ def guarantee_checks(found: Result) -> Iterator[Check]:
     elif found.loss is None:
         yield shown(RATIONALITY, found.worst_payoff, text, value=value, group=group)
     else:
-        yield measured(RATIONALITY, found.loss, most, text, value=value, group=group)
-    whole, value = len(found.allocation), f"{found.regret:.1e}"
+        yield measured(RATIONALITY, found.loss, max_loss, text, value=value, group=group)
+    agent_count, value = len(found.allocation), f"{found.regret:.1e}"
     searched = (
-        f"{whole} agents" if found.regret_agents == whole else f"{found.regret_agents} of {whole} agents"
+        f"{agent_count} agents"
+        if found.regret_agents == agent_count
+        else f"{found.regret_agents} of {agent_count} agents"
     )
     text = f"best one-shot deviation found, {searched}; {_kind(found)}"
     # A run that did not converge would pass the deviation check trivially, because the allowed gain grows
@@ -117,22 +121,22 @@ def guarantee_checks(found: Result) -> Iterator[Check]:
     if found.temptation is None or not found.regret_agents or (steady and found.stopped_unsatisfied):
         yield shown(DEVIATION, found.regret, text, value=value, group=group)
     else:
-        said = "" if found.regret_agents == whole else f"no better reply found for {searched}"
+        statement = "" if found.regret_agents == agent_count else f"no better reply found for {searched}"
         yield measured(
-            DEVIATION, found.temptation, NEGLIGIBLE_GAIN, text, value=value, group=group, statement=said
+            DEVIATION, found.temptation, NEGLIGIBLE_GAIN, text, value=value, group=group, statement=statement
         )
 
 
-def _accuracy_label(found: Result) -> str:
+def _accuracy_label(result: Result) -> str:
     # A run that stalled or hit ``max_rounds`` is labelled "not reached". It is not "proved", because it has
     # no proof of accuracy. It is not "observed", because its demands were never seen to match the capacities.
-    if found.proved:
+    if result.proved:
         return "proved"
-    return "not reached" if found.stopped_unsatisfied else "observed"
+    return "not reached" if result.stopped_unsatisfied else "observed"
 
 
-def _kind(found: Result) -> str:
-    if found.price_rule == "strategic":
+def _kind(result: Result) -> str:
+    if result.price_rule == "strategic":
         return "best responses: they do not converge"
     return "price-taking dynamics"
 

@@ -45,8 +45,8 @@ class UnicastWithVcg(VcgMechanism):
         super().check(spec)
 
     def explain_refusal(self, game: Game) -> str | None:
-        for agent, own in network_inputs(game).items():
-            if isinstance(build_valuation(own["valuation"]), IsoelasticValuation):
+        for agent, private_input in network_inputs(game).items():
+            if isinstance(build_valuation(private_input["valuation"]), IsoelasticValuation):
                 return (
                     f"environment.valuations: agent {agent} has s = 0; expected s > 0 with VCG payments, "
                     "which need a finite utility and slope at the rate 0"
@@ -54,7 +54,9 @@ class UnicastWithVcg(VcgMechanism):
         return None
 
     def solve_welfare_without(self, run: FinishedRun, absent: str) -> float | None:
-        reduced = {i: remove_flow(i, own, absent) for i, own in network_inputs(run.game).items()}
+        reduced = {
+            i: remove_flow(i, private_input, absent) for i, private_input in network_inputs(run.game).items()
+        }
         contracts = build_game_contracts(replace(run.game, own=cast("dict[str, PrivateInput]", reduced)))
         try:
             valuations = {i: contract.valuation for i, contract in contracts.items()}
@@ -64,7 +66,7 @@ class UnicastWithVcg(VcgMechanism):
 
     def measure_stakes(self, run: FinishedRun, numbers: Mapping[str, Any]) -> Stakes:
         utilities = {
-            i: build_valuation(own["valuation"]).value(numbers["allocation"][i][0])
-            for i, own in network_inputs(run.game).items()
+            i: build_valuation(private_input["valuation"]).value(numbers["allocation"][i][0])
+            for i, private_input in network_inputs(run.game).items()
         }
         return Stakes(utilities, math.fsum(utilities.values()) or 1.0)

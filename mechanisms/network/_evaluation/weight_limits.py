@@ -74,29 +74,35 @@ def find_excessive_weights(
     The best-response search gives only a lower bound on gains. Agents that gain at any weight, as when (A4)
     fails, are ignored.
     """
-    found = _incentives_with_weights(
+    incentives = _incentives_with_weights(
         contracts, optimum, {}, sorted(set(contracts) - set(find_monopolists(contracts, optimum)))
     )
-    suspects = sorted(i for i, standing in found.items() if not _has_no_incentive_to_deviate(standing))
+    suspects = sorted(i for i, incentive in incentives.items() if not _has_no_incentive_to_deviate(incentive))
     if not suspects:
         return None
-    every = ("eta", "xi") if any(isinstance(c, MulticastContract) for c in contracts.values()) else ("eta",)
-    least = _incentives_with_weights(contracts, optimum, dict.fromkeys(every, NEGLIGIBLE_WEIGHT), suspects)
-    suspects = [i for i in suspects if _has_no_incentive_to_deviate(least[i])]
+    weight_names = (
+        ("eta", "xi")
+        if any(isinstance(contract, MulticastContract) for contract in contracts.values())
+        else ("eta",)
+    )
+    control = _incentives_with_weights(
+        contracts, optimum, dict.fromkeys(weight_names, NEGLIGIBLE_WEIGHT), suspects
+    )
+    suspects = [i for i in suspects if _has_no_incentive_to_deviate(control[i])]
     if not suspects:
         return None
     first = next(iter(contracts.values()))
-    now = {name: float(getattr(first, name)) for name in every}
+    current_weights = {name: float(getattr(first, name)) for name in weight_names}
 
     def is_small_enough(names: Iterable[str], factor: float) -> bool:
-        chosen = {name: max(NEGLIGIBLE_WEIGHT, factor * now[name]) for name in names}
+        chosen = {name: max(NEGLIGIBLE_WEIGHT, factor * current_weights[name]) for name in names}
         return all(
-            _has_no_incentive_to_deviate(standing)
-            for standing in _incentives_with_weights(contracts, optimum, chosen, suspects).values()
+            _has_no_incentive_to_deviate(incentive)
+            for incentive in _incentives_with_weights(contracts, optimum, chosen, suspects).values()
         )
 
-    alone = [(name,) for name in every if is_small_enough((name,), 0.0)]
-    blamed = alone[0] if alone else every
+    alone = [(name,) for name in weight_names if is_small_enough((name,), 0.0)]
+    blamed = alone[0] if alone else weight_names
     # Search for the largest weights at which no agent would deviate or opt out. Recheck only the agents that
     # would do so now, because smaller weights only reduce the incentive.
     exponent = 0.0
@@ -107,15 +113,19 @@ def find_excessive_weights(
         middle = 0.5 * (low + high)
         low, high = (middle, high) if is_small_enough(blamed, 10.0**middle) else (low, middle)
     agent = max(
-        suspects, key=lambda i: max(found[i].relative_deviation_gain, found[i].relative_participation_loss)
+        suspects,
+        key=lambda i: max(incentives[i].relative_deviation_gain, incentives[i].relative_participation_loss),
     )
-    tempted = found[agent].relative_deviation_gain > NEGLIGIBLE_GAIN
+    tempted = incentives[agent].relative_deviation_gain > NEGLIGIBLE_GAIN
     return ExcessiveWeights(
         agent,
-        found[agent].regret if tempted else 0.0,
-        0.0 if tempted else -found[agent].payoff,
+        incentives[agent].regret if tempted else 0.0,
+        0.0 if tempted else -incentives[agent].payoff,
         blamed,
-        {name: _floor_to_two_digits(10.0**low * now[name] * math.sqrt(REGAINED_FRACTION)) for name in blamed},
+        {
+            name: _floor_to_two_digits(10.0**low * current_weights[name] * math.sqrt(REGAINED_FRACTION))
+            for name in blamed
+        },
     )
 
 
@@ -128,13 +138,17 @@ def _incentives_with_weights(
     """Return the agents' incentives to deviate or opt out at the theoretical equilibrium, using the tax
     weights in ``weights`` instead of the configured ones.
     """
-    sides = {i: _contract_with_weights(c, weights) for i, c in contracts.items()} if weights else contracts
-    tables = best_response.with_cached_totals(
-        sides, group_quotes_by_link(equilibrium_messages(sides, optimum))
+    reweighted = (
+        {i: _contract_with_weights(contract, weights) for i, contract in contracts.items()}
+        if weights
+        else contracts
     )
-    least = min(best_response.scaling_limits_by_link(sides, tables).values(), default=1.0)
-    shares = {i: c.share(tables, c.factor(least)) for i, c in sides.items()}
-    return measure_incentives(sides, tables, shares, agents)
+    tables = best_response.with_cached_totals(
+        reweighted, group_quotes_by_link(equilibrium_messages(reweighted, optimum))
+    )
+    min_limit = min(best_response.scaling_limits_by_link(reweighted, tables).values(), default=1.0)
+    shares = {i: contract.share(tables, contract.factor(min_limit)) for i, contract in reweighted.items()}
+    return measure_incentives(reweighted, tables, shares, agents)
 
 
 def _contract_with_weights(contract: NetworkContract, weights: Mapping[str, float]) -> NetworkContract:
@@ -144,10 +158,10 @@ def _contract_with_weights(contract: NetworkContract, weights: Mapping[str, floa
     return changed
 
 
-def _has_no_incentive_to_deviate(standing: AgentIncentives) -> bool:
+def _has_no_incentive_to_deviate(incentive: AgentIncentives) -> bool:
     return (
-        standing.relative_deviation_gain <= NEGLIGIBLE_GAIN
-        and standing.relative_participation_loss <= NEGLIGIBLE_GAIN
+        incentive.relative_deviation_gain <= NEGLIGIBLE_GAIN
+        and incentive.relative_participation_loss <= NEGLIGIBLE_GAIN
     )
 
 

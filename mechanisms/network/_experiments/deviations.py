@@ -58,23 +58,26 @@ class NetworkDeviations(DeviationModel):
         tables = group_quotes_by_link(
             {i: {n: tuple(q) for n, q in r["quotes"].items()} for i, r in network_results(results).items()}
         )
-        every = best_response.scaling_limits_by_link(contracts, tables)
+        limits = best_response.scaling_limits_by_link(contracts, tables)
 
         def held(agent: str) -> Payoff:
             contract = contracts[agent]
-            own = {name: tables[name] for name in contract.channels}
-            rest, price = (
-                best_response.scaling_limit_of_other_links(contract, every),
+            local_tables = {name: tables[name] for name in contract.channels}
+            other_limit, price = (
+                best_response.scaling_limit_of_other_links(contract, limits),
                 float(network_results(results)[agent]["price"]),
             )
 
             def payoff(strategy: Strategy, round_: int) -> float:
-                seen = StrategyContext(agent, round_, np.array([price]), contract.valuation)
-                y = _deviating_demand(contract, strategy, price, seen)
+                context = StrategyContext(agent, round_, np.array([price]), contract.valuation)
+                y = _deviating_demand(contract, strategy, price, context)
                 quotes = _deviating_quotes(
-                    contract, best_response.best_quotes_for_demand(contract, own, rest, y), strategy, seen
+                    contract,
+                    best_response.best_quotes_for_demand(contract, local_tables, other_limit, y),
+                    strategy,
+                    context,
                 )
-                return best_response.payoff_given_quotes(contract, own, rest, quotes)
+                return best_response.payoff_given_quotes(contract, local_tables, other_limit, quotes)
 
             return payoff
 
@@ -93,23 +96,27 @@ class NetworkDeviations(DeviationModel):
 
 
 def _deviating_demand(
-    contract: NetworkContract, strategy: Strategy, price: float, seen: StrategyContext
+    contract: NetworkContract, strategy: Strategy, price: float, context: StrategyContext
 ) -> float:
-    lie = strategy.lie(False)
-    valuation = contract.valuation if lie.truth else ReportedValuation(contract.valuation, lie)
-    wanted = np.array([max(demand_at_price(valuation, price, 0.0, contract.highest), contract.lowest)])
+    misreport = strategy.lie(False)
+    valuation = contract.valuation if misreport.truth else ReportedValuation(contract.valuation, misreport)
+    demand = np.array([max(demand_at_price(valuation, price, 0.0, contract.highest), contract.lowest)])
     return max(
-        float(validate_strategy_output(strategy.ask(wanted.copy(), seen), wanted, "ask")[0]), contract.lowest
+        float(validate_strategy_output(strategy.ask(demand.copy(), context), demand, "ask")[0]),
+        contract.lowest,
     )
 
 
 def _deviating_quotes(
-    contract: NetworkContract, quotes: Quotes, strategy: Strategy, seen: StrategyContext
+    contract: NetworkContract, quotes: Quotes, strategy: Strategy, context: StrategyContext
 ) -> Quotes:
-    bent = {}
+    altered = {}
     for name, quote in quotes.items():
         last = 1 + count_quoted_prices(contract, quote)
-        owed = np.array(quote[1:last])
-        said = np.maximum(validate_strategy_output(strategy.repeat(owed.copy(), seen), owed, "repeat"), 0.0)
-        bent[name] = (quote[0], *said.tolist(), *quote[last:])
-    return bent
+        honest_prices = np.array(quote[1:last])
+        quoted_prices = np.maximum(
+            validate_strategy_output(strategy.repeat(honest_prices.copy(), context), honest_prices, "repeat"),
+            0.0,
+        )
+        altered[name] = (quote[0], *quoted_prices.tolist(), *quote[last:])
+    return altered

@@ -194,8 +194,8 @@ def _random_connected_set(graph: nx.DiGraph, start: str, size: int, rng: random.
 
 
 def _sample_valuation(family: str, rng: random.Random) -> ValuationParameters:
-    own: ValuationParameters = {"family": family, "w": round(rng.uniform(2.0, 6.0), 3), "s": 1.0}
-    return {**own, "alpha": 2.0} if family == "alpha-fair" else own
+    parameters: ValuationParameters = {"family": family, "w": round(rng.uniform(2.0, 6.0), 3), "s": 1.0}
+    return {**parameters, "alpha": 2.0} if family == "alpha-fair" else parameters
 
 
 def find_violated_guarantees(
@@ -208,13 +208,13 @@ def find_violated_guarantees(
     """
     rules = network_rules(next(iter(parts.values())))
     contracts = {
-        i: build_contract(i, rules, restrict_private_input(i, rules, network_input(part), parts))
-        for i, part in parts.items()
+        i: build_contract(i, rules, restrict_private_input(i, rules, network_input(config), parts))
+        for i, config in parts.items()
     }
     first = next(iter(results.values()))
-    for fact in ("agents", "diameter", "depth", "steps", "factor", "gap", "satisfied"):
-        if any(getattr(result, fact) != getattr(first, fact) for result in results.values()):
-            yield f"the agents disagree on {fact}"
+    for field in ("agents", "diameter", "depth", "steps", "factor", "gap", "satisfied"):
+        if any(getattr(result, field) != getattr(first, field) for result in results.values()):
+            yield f"the agents disagree on {field}"
     amounts = {i: result.allocation for i, result in results.items()}
     yield from _find_overloaded_rounds(contracts, records)
     if (overload := outcome_measures.worst_overload(contracts, amounts)) > 0.0:
@@ -227,12 +227,14 @@ def find_violated_guarantees(
 
 def _find_overloaded_rounds(contracts: Contracts, records: MeasurementRounds) -> Iterator[str]:
     """Yield a message for each round in which the allocations or the amounts in use exceed a capacity."""
-    for what in ("allocation", "in_use"):
+    for quantity in ("allocation", "in_use"):
         for k, rows in enumerate(records):
-            if len(rows) == len(contracts) and all(what in row for row in rows.values()):
-                over = outcome_measures.worst_overload(contracts, {i: row[what] for i, row in rows.items()})
-                if over > 0.0:
-                    yield f"round {k}: {what} exceeds a capacity by {over:.3g}"
+            if len(rows) == len(contracts) and all(quantity in row for row in rows.values()):
+                overload = outcome_measures.worst_overload(
+                    contracts, {i: row[quantity] for i, row in rows.items()}
+                )
+                if overload > 0.0:
+                    yield f"round {k}: {quantity} exceeds a capacity by {overload:.3g}"
 
 
 def _find_false_claims_of_accuracy(
@@ -240,11 +242,13 @@ def _find_false_claims_of_accuracy(
 ) -> Iterator[str]:
     """Yield a message if the outcome is further from the optimum than an agent's result claims."""
     optimum = solve_welfare_program(
-        build_welfare_program(contracts), {i: c.valuation for i, c in contracts.items()}
+        build_welfare_program(contracts), {i: contract.valuation for i, contract in contracts.items()}
     )
-    missing = optimum.welfare - math.fsum(c.valuation.value(amounts[i]) for i, c in contracts.items())
-    if missing > claimed.gap + 1e-11 * abs(optimum.welfare):
-        yield f"welfare {missing:.3g} below the optimum, but the proved bound is {claimed.gap:.3g}"
+    welfare_loss = optimum.welfare - math.fsum(
+        contract.valuation.value(amounts[i]) for i, contract in contracts.items()
+    )
+    if welfare_loss > claimed.gap + 1e-11 * abs(optimum.welfare):
+        yield f"welfare {welfare_loss:.3g} below the optimum, but the proved bound is {claimed.gap:.3g}"
     if claimed.satisfied:
         largest = max(optimum.allocation.values())
         error = max(abs(x - optimum.allocation[i]) for i, x in amounts.items()) / largest
@@ -266,11 +270,14 @@ def _find_tax_imbalance(rules: NetworkRules, results: Mapping[AgentId, NetworkAg
     if rules["dynamics"]["rule"] == "strategic":
         return  # skip the check, because strategic agents propose different prices for the same link
     shares = {i: AllocationAndTax(result.allocation, result.tax) for i, result in results.items()}
-    off = outcome_measures.relative_budget_imbalance(
+    imbalance = outcome_measures.relative_budget_imbalance(
         shares, {i: result.price for i, result in results.items()}
     )
-    if off > outcome_measures.BALANCE_TOLERANCE:
-        yield f"taxes add up to {outcome_measures.tax_sums(shares)[0]:.3g}, a relative imbalance of {off:.3g}"
+    if imbalance > outcome_measures.BALANCE_TOLERANCE:
+        yield (
+            f"taxes add up to {outcome_measures.tax_sums(shares)[0]:.3g}, "
+            f"a relative imbalance of {imbalance:.3g}"
+        )
 
 
 def workloads_for(name: str) -> Mapping[str, Workload]:

@@ -162,6 +162,6 @@ def network_results(results: Results) -> Mapping[str, RecordedNetworkResult]:
     return cast("Mapping[str, RecordedNetworkResult]", results)
 
 
-def capacity_constraints(own: NetworkInput) -> Mapping[str, CapacityParameters]:
+def capacity_constraints(private_input: NetworkInput) -> Mapping[str, CapacityParameters]:
     """Return an agent's links or, in the linear mechanism, its constraints."""
-    return own["rows"] if "rows" in own else own["links"]
+    return private_input["rows"] if "rows" in private_input else private_input["links"]

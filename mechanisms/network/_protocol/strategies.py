@@ -66,14 +66,14 @@ class DeviatingTaker(PriceTaker):
         super().__init__(honest.dynamics)
         self.strategy, self.true = strategy, honest.contract.valuation
         self.inner = honest
-        lie = strategy.lie(False)
-        if not lie.truth:
-            side: Any = copy.copy(honest.contract)
-            side.valuation = ReportedValuation(self.true, lie)
+        misreport = strategy.lie(False)
+        if not misreport.truth:
+            reported_contract: Any = copy.copy(honest.contract)
+            reported_contract.valuation = ReportedValuation(self.true, misreport)
             # Copy the honest agent and give the copy the false utility. A shallow copy is enough, because the
             # stored link prices do not depend on the utility.
             self.inner = copy.copy(honest)
-            self.inner.contract = side
+            self.inner.contract = reported_contract
         self.contract = self.inner.contract
         self.round = 0
         self._tail = _STEP_SIZE_FIELDS + (self.dynamics.rule == "newton")
@@ -84,19 +84,23 @@ class DeviatingTaker(PriceTaker):
         """
         self.round += 1
         entries = self.inner.announce(guess)
-        seen = StrategyContext(self.contract.me, self.round, np.array([self.inner.price]), self.true)
-        wanted = np.array([self.inner.demand])
-        asked = float(validate_strategy_output(self.strategy.ask(wanted.copy(), seen), wanted, "ask")[0])
-        asked = max(asked, self.contract.lowest)
+        context = StrategyContext(self.contract.me, self.round, np.array([self.inner.price]), self.true)
+        honest_demand = np.array([self.inner.demand])
+        demand = float(
+            validate_strategy_output(self.strategy.ask(honest_demand.copy(), context), honest_demand, "ask")[
+                0
+            ]
+        )
+        demand = max(demand, self.contract.lowest)
         self.price = self.inner.price
         self.ideal = self.inner.ideal
         self.spread = self.inner.spread
-        self.demand = asked
-        bent: dict[str, Quote] = {}
+        self.demand = demand
+        altered: dict[str, Quote] = {}
         for name, entry in entries.items():
             last = 1 + count_quoted_prices(self.contract, entry[: -self._tail])
-            bent[name] = (asked, *self._repeated(entry[1:last], seen), *entry[last:])
-        return bent
+            altered[name] = (demand, *self._repeated(entry[1:last], context), *entry[last:])
+        return altered
 
     def settlement_quotes(self, quotes: Quotes) -> Quotes:
         """Return the cheating agent's messages for the final tax calculation.
@@ -107,17 +111,19 @@ class DeviatingTaker(PriceTaker):
         honest = self.inner.settlement_quotes(quotes)
         if honest == quotes:
             return quotes
-        seen = StrategyContext(self.contract.me, self.round, np.array([self.inner.price]), self.true)
-        bent: dict[str, Quote] = {}
+        context = StrategyContext(self.contract.me, self.round, np.array([self.inner.price]), self.true)
+        altered: dict[str, Quote] = {}
         for name, quote in honest.items():
             last = 1 + count_quoted_prices(self.contract, quote)
-            bent[name] = (quote[0], *self._repeated(quote[1:last], seen), *quote[last:])
-        return bent
+            altered[name] = (quote[0], *self._repeated(quote[1:last], context), *quote[last:])
+        return altered
 
-    def _repeated(self, prices: Quote, seen: StrategyContext) -> list[float]:
-        owed = np.array(prices)
-        said = validate_strategy_output(self.strategy.repeat(owed.copy(), seen), owed, "repeat")
-        return list(np.maximum(said, 0.0).tolist())
+    def _repeated(self, prices: Quote, context: StrategyContext) -> list[float]:
+        honest_prices = np.array(prices)
+        quoted_prices = validate_strategy_output(
+            self.strategy.repeat(honest_prices.copy(), context), honest_prices, "repeat"
+        )
+        return list(np.maximum(quoted_prices, 0.0).tolist())
 
     def switch_rule(self, dynamics: PriceDynamics) -> None:
         """Switch to another price rule together with the honest agents."""

@@ -42,19 +42,23 @@ def run_unicast_with_vcg(config: AgentConfig, resume: None = None) -> Protocol:
     return replace_tax(market, (yield from settle_taxes(tree, config.agent, tax, config.rules["payments"])))
 
 
-def remove_flow(me: AgentId, own: NetworkInput, absent: AgentId) -> NetworkInput:
+def remove_flow(me: AgentId, private_input: NetworkInput, absent: AgentId) -> NetworkInput:
     """Return an agent's input for the market without the flow ``absent``.
 
     That flow values nothing, and each of its links shrinks by its endowment. A link with one user does not
     shrink, because its price concerns nobody else and a capacity must be positive.
     """
     links = {}
-    for name, link in own["links"].items():
+    for name, link in private_input["links"].items():
         users = link["coefficients"]
         links[name] = link.copy()
         if absent in users and len(users) > 1:
             links[name]["capacity"] = link["capacity"] * (len(users) - 1) / len(users)
-    return {**own, "links": links, "valuation": IDLE_VALUATION if absent == me else own["valuation"]}
+    return {
+        **private_input,
+        "links": links,
+        "valuation": IDLE_VALUATION if absent == me else private_input["valuation"],
+    }
 
 
 def compute_surplus(valuation: Valuation, price: float, ceiling: float) -> float:
@@ -75,12 +79,14 @@ def _trade_without(config: AgentConfig, absent: AgentId) -> Generator[Say, Heard
     """Return this flow's payoff from trading its endowment at the prices without ``absent``, or None if the
     search for them fails.
     """
-    me, own = config.agent, network_input(config)
-    reduced = remove_flow(me, own, absent)
-    found = yield from run_network_agent(replace(config, utility=reduced))
-    if not found.satisfied:
+    me, private_input = config.agent, network_input(config)
+    reduced = remove_flow(me, private_input, absent)
+    result = yield from run_network_agent(replace(config, utility=reduced))
+    if not result.satisfied:
         return None
-    prices = [(max(found.quotes[name][P], 0.0), link) for name, link in sorted(own["links"].items())]
+    prices = [
+        (max(result.quotes[name][P], 0.0), link) for name, link in sorted(private_input["links"].items())
+    ]
     price = math.fsum(p * link["coefficients"][me] for p, link in prices)
     income = math.fsum(p * link["capacity"] / len(link["coefficients"]) for p, link in prices)
     # The price search leaves a link's price low if one flow fills it, so the claim must respect the

@@ -37,11 +37,11 @@ def build_backbone(section: BackboneSection, folder: Path) -> nx.Graph:
     if (section.file is None) == (not section.edges):
         raise invalid("environment.backbone", "has both or neither of edges and file", "exactly one of them")
     key = "environment.backbone.edges" if section.file is None else "environment.backbone.file"
-    edges, more = (section.edges, {}) if section.file is None else _read_backbone_file(section, folder)
-    graph: nx.Graph = nx.DiGraph(**more) if section.directed else nx.Graph(**more)
-    for k, (a, b, own) in enumerate(edges):
+    edges, attributes = (section.edges, {}) if section.file is None else _read_backbone_file(section, folder)
+    graph: nx.Graph = nx.DiGraph(**attributes) if section.directed else nx.Graph(**attributes)
+    for k, (a, b, edge_capacity) in enumerate(edges):
         where = f"{key}[{k}]" if section.file is None else key
-        capacity = section.capacity if own is None else own
+        capacity = section.capacity if edge_capacity is None else edge_capacity
         if a == b:
             raise invalid(where, f"the edge {format_for_error([a, b])} is a self-loop", "two different nodes")
         if graph.has_edge(a, b):
@@ -66,7 +66,7 @@ def _read_backbone_file(section: BackboneSection, folder: Path) -> tuple[Backbon
     An edge is (node, node, capacity or None). The capacities of parallel links are added.
     """
     assert section.file is not None
-    sheet = read_graph_file(
+    graph_data = read_graph_file(
         "environment.backbone",
         section.file,
         folder,
@@ -75,43 +75,49 @@ def _read_backbone_file(section: BackboneSection, folder: Path) -> tuple[Backbon
         columns=section.columns,
         worksheet=section.sheet,
     )
-    if section.directed and not sheet.directed:
-        sheet.directed = None  # treat each edge as directed, in the order in which its ends are written
-    pairs, _, notes = group_edges_by_pair(sheet, section.directed)
-    names = unique_node_names(sheet, section.names)
-    decimal_mark = section.decimal or _detect_decimal_mark(sheet, section.file)
-    unstated = sum(link.capacity is None for link in sheet.links)
+    if section.directed and not graph_data.directed:
+        graph_data.directed = None  # treat each edge as directed, in the order in which its ends are written
+    pairs, _, notes = group_edges_by_pair(graph_data, section.directed)
+    names = unique_node_names(graph_data, section.names)
+    decimal_mark = section.decimal or _detect_decimal_mark(graph_data, section.file)
+    unstated = sum(link.capacity is None for link in graph_data.links)
     if section.capacity is not None and unstated:
         notes.append(
             f"the default capacity {section.capacity:g} is used for {format_count(unstated, 'edge')}"
         )
 
     # Links of opposite orientation are the two directions of one edge, unless the file says it has none.
-    may_be_opposite = not section.directed and sheet.directed is not False
+    may_be_opposite = not section.directed and graph_data.directed is not False
     edges: BackboneEdges = []
     for (a, b), links in pairs.items():
         ends = names[a], names[b]
         if all(link.capacity is None for link in links):
             edges.append((*ends, None))
             continue
-        read_capacity = partial(_read_link_capacity, section, ends=ends, point=decimal_mark)
-        there = math.fsum(read_capacity(link) for link in links if link.a == a)
-        back = math.fsum(read_capacity(link) for link in links if link.a != a)
-        edges.append((*ends, _common_capacity(ends, there, back) if may_be_opposite else there + back))
+        read_capacity = partial(_read_link_capacity, section, ends=ends, decimal_mark=decimal_mark)
+        forward = math.fsum(read_capacity(link) for link in links if link.a == a)
+        backward = math.fsum(read_capacity(link) for link in links if link.a != a)
+        edges.append(
+            (*ends, _common_capacity(ends, forward, backward) if may_be_opposite else forward + backward)
+        )
 
     demands = {
         name: demand._replace(source=names[demand.source], target=names[demand.target])
-        for name, demand in sheet.demands.items()
+        for name, demand in graph_data.demands.items()
     }
-    all_notes = tuple(f"{section.file}: {note}" for note in (*sheet.notes, *sheet.capacity_notes, *notes))
+    all_notes = tuple(
+        f"{section.file}: {note}" for note in (*graph_data.notes, *graph_data.capacity_notes, *notes)
+    )
     return edges, {"notes": all_notes, "demands": demands}
 
 
-def _detect_decimal_mark(sheet: GraphData, file: str) -> str:
+def _detect_decimal_mark(graph_data: GraphData, file: str) -> str:
     """Return the decimal mark of a file's capacities, or raise ``Invalid`` if they show no single one."""
-    stated = [(f"line {e.line}" if e.line else "", e.capacity) for e in sheet.links if e.capacity is not None]
+    stated = [
+        (f"line {e.line}" if e.line else "", e.capacity) for e in graph_data.links if e.capacity is not None
+    ]
     try:
-        return detect_table_decimal_mark(stated, sheet.separator)
+        return detect_table_decimal_mark(stated, graph_data.separator)
     except ValueError as error:
         expected = 'one decimal mark, which environment.backbone.decimal = "." or "," can state'
         raise invalid(
@@ -119,12 +125,14 @@ def _detect_decimal_mark(sheet: GraphData, file: str) -> str:
         ) from None
 
 
-def _common_capacity(ends: tuple[str, str], there: float, back: float) -> float:
+def _common_capacity(ends: tuple[str, str], forward: float, backward: float) -> float:
     """Return an undirected edge's capacity, given that of each direction, or 0 for one that is not listed."""
-    if there and back and there != back:
-        got = f"the edge {format_for_error(list(ends))} carries {there:g} one way and {back:g} the other"
-        raise invalid("environment.backbone.file", got, "environment.backbone.directed = true")
-    return there or back
+    if forward and backward and forward != backward:
+        description = (
+            f"the edge {format_for_error(list(ends))} carries {forward:g} one way and {backward:g} the other"
+        )
+        raise invalid("environment.backbone.file", description, "environment.backbone.directed = true")
+    return forward or backward
 
 
 def flows_from_traffic_demands(
@@ -136,23 +144,27 @@ def flows_from_traffic_demands(
     Raises:
         Invalid: if the file has fewer demands than requested.
     """
-    every: dict[str, TrafficDemand] = graph.graph.get("demands", {})
-    if len(every) < section.demands:
-        expected = f"{len(every)} at most, as the file has" if every else "no such key: the file has none"
+    demands: dict[str, TrafficDemand] = graph.graph.get("demands", {})
+    if len(demands) < section.demands:
+        expected = f"{len(demands)} at most, as the file has" if demands else "no such key: the file has none"
         raise invalid("environment.backbone.demands", f"got {section.demands}", expected)
-    largest = sorted(every, key=lambda name: (-every[name].value * every[name].unit, name))[: section.demands]
+    largest = sorted(demands, key=lambda name: (-demands[name].value * demands[name].unit, name))[
+        : section.demands
+    ]
     ids = assign_agent_ids(largest)
     flows = {
         ids[name]: FlowSection.model_validate(
-            {"from": every[name].source, "to": every[name].target, "coefficient": every[name].unit}
+            {"from": demands[name].source, "to": demands[name].target, "coefficient": demands[name].unit}
         )
         for name in largest
     }
-    mean = math.fsum(every[name].value for name in largest) / max(1, len(largest))
-    return flows, {ids[name]: every[name].value / mean for name in largest}
+    mean = math.fsum(demands[name].value for name in largest) / max(1, len(largest))
+    return flows, {ids[name]: demands[name].value / mean for name in largest}
 
 
-def _read_link_capacity(section: BackboneSection, link: FileEdge, ends: tuple[str, str], point: str) -> float:
+def _read_link_capacity(
+    section: BackboneSection, link: FileEdge, ends: tuple[str, str], decimal_mark: str
+) -> float:
     """Return the capacity of one link in a backbone file.
 
     Raises:
@@ -161,15 +173,19 @@ def _read_link_capacity(section: BackboneSection, link: FileEdge, ends: tuple[st
     if link.capacity is None and section.capacity is not None:
         return section.capacity
     try:
-        value = parse_number(link.capacity or "", point)
+        value = parse_number(link.capacity or "", decimal_mark)
         if value > 0.0:
             return value
     except ValueError:
         pass
     line = f"line {link.line}: " if link.line else ""
-    got = f"the edge {format_for_error(list(ends))} has capacity {format_for_error(link.capacity or 'none')}"
+    description = (
+        f"the edge {format_for_error(list(ends))} has capacity {format_for_error(link.capacity or 'none')}"
+    )
     raise invalid(
-        "environment.backbone.file", f"got {format_for_error(section.file)}; {line}{got}", "a number > 0"
+        "environment.backbone.file",
+        f"got {format_for_error(section.file)}; {line}{description}",
+        "a number > 0",
     )
 
 
@@ -191,14 +207,14 @@ def find_flow_path(graph: nx.Graph, name: str, flow: FlowSection) -> list[tuple[
         raise invalid(f"{key}.to", f"got {format_for_error(flow.target)}", "a node other than the source")
     try:
         paths = nx.shortest_simple_paths(graph, flow.source, flow.target)
-        found: list[list[str]] = []
+        shortest: list[list[str]] = []
         for path in paths:
             # The flow asks for the k-th shortest path. Collect all paths of that length, so that the choice
             # does not depend on the order in which networkx yields them.
-            if len(found) >= flow.path and len(path) > len(found[-1]):
+            if len(shortest) >= flow.path and len(path) > len(shortest[-1]):
                 break
-            found.append(path)
-            if len(found) > 1000:
+            shortest.append(path)
+            if len(shortest) > 1000:
                 break
     except nx.NetworkXNoPath:
         raise invalid(
@@ -206,11 +222,11 @@ def find_flow_path(graph: nx.Graph, name: str, flow: FlowSection) -> list[tuple[
             f"agent {name}: no path from {flow.source} to {flow.target}",
             "end points that the backbone connects",
         ) from None
-    if len(found) < flow.path:
+    if len(shortest) < flow.path:
         raise invalid(
-            f"{key}.path", f"got {flow.path}, but there are {len(found)} paths", f"at most {len(found)}"
+            f"{key}.path", f"got {flow.path}, but there are {len(shortest)} paths", f"at most {len(shortest)}"
         )
-    chosen = sorted(found, key=lambda path: (len(path), path))[flow.path - 1]
+    chosen = sorted(shortest, key=lambda path: (len(path), path))[flow.path - 1]
     return list(itertools.pairwise(chosen))
 
 

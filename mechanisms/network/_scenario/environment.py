@@ -44,7 +44,11 @@ class SharedLinks(Environment):
         self, capacities: Mapping[str, float], agents: Sequence[str]
     ) -> dict[str, Any]:
         """Return environment settings with one link per good, each used by all agents."""
-        return {"links": {name: {"capacity": c, "agents": list(agents)} for name, c in capacities.items()}}
+        return {
+            "links": {
+                name: {"capacity": capacity, "agents": list(agents)} for name, capacity in capacities.items()
+            }
+        }
 
     def graph(self, spec: Scenario, folder: Path) -> tuple[nx.DiGraph, bool]:
         """Return the communication graph, as given in [topology] or derived from the links."""
@@ -79,10 +83,10 @@ class SharedLinks(Environment):
         )
 
         contracts = build_game_contracts(game)
-        best = solve_welfare_program(
-            build_welfare_program(contracts), {i: c.valuation for i, c in contracts.items()}
+        optimum = solve_welfare_program(
+            build_welfare_program(contracts), {i: contract.valuation for i, contract in contracts.items()}
         )
-        return {i: [x] for i, x in best.allocation.items()}
+        return {i: [x] for i, x in optimum.allocation.items()}
 
     def value(self, own: PrivateInput, amounts: Sequence[float]) -> float:
         """Return the value, in money, that the agent assigns to its allocation."""
@@ -99,11 +103,12 @@ class SharedLinks(Environment):
         """Return the links (or linear constraints) with their capacities and users, for display."""
         from vicinal.interface.legend import Legend, Link, link_endpoints
 
-        told: dict[str, CapacityParameters] = {}
-        for own in network_inputs(game).values():
-            told.update(capacity_constraints(own))
+        constraints: dict[str, CapacityParameters] = {}
+        for private_input in network_inputs(game).values():
+            constraints.update(capacity_constraints(private_input))
         return Legend(
             links=[
-                Link(j, told[j]["capacity"], told[j]["coefficients"], link_endpoints(j)) for j in sorted(told)
+                Link(j, constraints[j]["capacity"], constraints[j]["coefficients"], link_endpoints(j))
+                for j in sorted(constraints)
             ]
         )

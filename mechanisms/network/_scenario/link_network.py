@@ -71,8 +71,8 @@ def resolve_link_network(
     Raises:
         Invalid: naming link, agent or flow.
     """
-    for name, given in sorted(environment.groups.items()):
-        _check_no_duplicates(f"environment.groups.{name}", given)
+    for name, listed in sorted(environment.groups.items()):
+        _check_no_duplicates(f"environment.groups.{name}", listed)
     groups = {name: tuple(sorted(members)) for name, members in sorted(environment.groups.items())}
     has_demands = environment.backbone is not None and environment.backbone.demands > 0
     has_flows = bool(environment.flows) or has_demands
@@ -158,9 +158,11 @@ def _check_groups(groups: Mapping[str, Sequence[str]], agents: set[str]) -> None
                 f"agent {unknown[0]} is on no link",
                 "only agents that use a link",
             )
-    for one, two in itertools.combinations(sorted(groups), 2):
-        if both := sorted(set(groups[one]) & set(groups[two])):
-            raise invalid(f"environment.groups.{two}", f"agent {both[0]} is also in {one}", "disjoint groups")
+    for first, second in itertools.combinations(sorted(groups), 2):
+        if both := sorted(set(groups[first]) & set(groups[second])):
+            raise invalid(
+                f"environment.groups.{second}", f"agent {both[0]} is also in {first}", "disjoint groups"
+            )
 
 
 def _links_from_flows(
@@ -178,12 +180,12 @@ def _links_from_flows(
             )
         for a, b in find_flow_path(graph, name, flow):
             edge = (a, b) if directed else (min(a, b), max(a, b))
-            called = stem = link_name(a, b, directed)
+            unique_name = stem = link_name(a, b, directed)
             # Add a numeric suffix if replacing invalid characters has given two edges the same name.
-            while edges.setdefault(called, edge) != edge:
-                called = f"{stem[:60]}-{len(edges)}"
+            while edges.setdefault(unique_name, edge) != edge:
+                unique_name = f"{stem[:60]}-{len(edges)}"
             link = links.setdefault(
-                called,
+                unique_name,
                 {"capacity": graph[a][b]["capacity"], "coefficients": {}, "relays": []},
             )
             link["coefficients"][name] = flow.coefficient
@@ -231,7 +233,7 @@ def _drop_redundant_links(
     binding: dict[str, ResolvedLink] = {}
     for name, link in single.items():
         ((agent, a),) = link["coefficients"].items()
-        most = min(
+        max_amount = min(
             (
                 other["capacity"] / other["coefficients"][agent]
                 for other in kept.values()
@@ -239,7 +241,7 @@ def _drop_redundant_links(
             ),
             default=math.inf,
         )
-        if a * most <= link["capacity"]:
+        if a * max_amount <= link["capacity"]:
             continue
         binding[name] = link
         if not corners:
@@ -279,8 +281,8 @@ def build_communication_graph(network: LinkNetwork, mechanism: str, pattern: str
     graph.remove_edges_from(nx.selfloop_edges(graph))
     # Agents that share no link must still agree on the factor that scales all demands. Connect the graph's
     # components through the smallest agent id in each.
-    pieces = sorted(min(piece) for piece in nx.connected_components(graph))
-    graph.add_edges_from(itertools.pairwise(pieces))
+    roots = sorted(min(component) for component in nx.connected_components(graph))
+    graph.add_edges_from(itertools.pairwise(roots))
     directed = nx.DiGraph()
     directed.add_nodes_from(sorted(graph))
     directed.add_edges_from(sorted({pair for a, b in graph.edges for pair in ((a, b), (b, a))}))
@@ -291,11 +293,11 @@ def _link_members(network: LinkNetwork, mechanism: str, name: str) -> tuple[str,
     """Return the agents that exchange messages about a link. These are its users and, in the linear
     mechanism, all agents that are in a group with a user.
     """
-    found = set(network.links[name]["coefficients"])
+    participants = set(network.links[name]["coefficients"])
     for members in network.groups.values() if mechanism == "linear" else ():
-        if found & set(members):
-            found |= set(members)
-    return tuple(sorted(found))
+        if participants & set(members):
+            participants |= set(members)
+    return tuple(sorted(participants))
 
 
 def check_link_users_connected(network: LinkNetwork, mechanism: str, graph: nx.DiGraph) -> None:
@@ -305,11 +307,11 @@ def check_link_users_connected(network: LinkNetwork, mechanism: str, graph: nx.D
     Raises:
         Invalid: naming the link and the disconnected agents.
     """
-    strangers = sorted(set(network.agents) - set(graph))
-    if strangers:
+    missing = sorted(set(network.agents) - set(graph))
+    if missing:
         raise invalid(
             "topology",
-            f"agent {strangers[0]} of a link is not in the graph",
+            f"agent {missing[0]} of a link is not in the graph",
             "a node for every agent that uses a link",
         )
     if idle := sorted(set(graph) - set(network.agents)):
@@ -330,8 +332,8 @@ def check_link_users_connected(network: LinkNetwork, mechanism: str, graph: nx.D
                 f"got {format_for_error(unknown[0])}",
                 "agents of the graph",
             )
-        part = undirected.subgraph({*members, *relays})
-        reached = nx.node_connected_component(part, members[0])
+        subgraph = undirected.subgraph({*members, *relays})
+        reached = nx.node_connected_component(subgraph, members[0])
         if cut := [j for j in members if j not in reached]:
             raise invalid(
                 f"environment.links.{name}.relays" if name in network.links else f"environment.groups.{name}",
@@ -353,7 +355,7 @@ def private_inputs_from_network(
 
 
 class _InputBuilder:
-    """Selects what each agent is told about the network: only the links that it uses or relays."""
+    """Selects each agent's private input from the network: only the links that it uses or relays."""
 
     def __init__(
         self, network: LinkNetwork, environment: LinkEnvironmentSection, mechanism: LinkMechanismSection
@@ -447,11 +449,11 @@ def default_minimum_demand(network: LinkNetwork) -> float:
     """Return the default minimum demand per agent. All minimum demands together take at most 0.1 % of any
     link's capacity.
     """
-    least = min(
+    min_share = min(
         (
             link["capacity"] / math.fsum(map(abs, link["coefficients"].values()))
             for link in network.links.values()
         ),
         default=1.0,
     )
-    return MIN_DEMAND_FRACTION * least
+    return MIN_DEMAND_FRACTION * min_share

@@ -60,27 +60,29 @@ UNSCALED_DEFAULTS = {"xi": 0.02, "zeta": 1.0, "start": 1.0}
 _RELATIVE_ETA = 1e-3
 
 
-def _scales_default_weights(spec: Scenario) -> bool:
+def _scales_default_weights(scenario: Scenario) -> bool:
     """Return whether the default tax weights are scaled to the problem's units. Scenarios with ``defaults =
     1`` or the price rule "strategic" use unscaled weights instead.
     """
-    return spec.defaults > 1 and spec.mechanism.prices != "strategic"
+    return scenario.defaults > 1 and scenario.mechanism.prices != "strategic"
 
 
-def _weights_and_start_price(spec: Scenario) -> dict[str, Any]:
+def _weights_and_start_price(scenario: Scenario) -> dict[str, Any]:
     """Return the tax weights (eta, xi, zeta) and the starting price, with defaults filled in.
 
     If the defaults are scaled to the problem, the result also has the keys ``corners`` and ``relative``.
     """
-    defaults: dict[str, Any] = {"eta": DEFAULT_ETA[spec.mechanism.variant], **UNSCALED_DEFAULTS}
-    given = {key: value for key in defaults if (value := explicit_setting(spec.mechanism, key)) is not None}
-    if not _scales_default_weights(spec):
-        return defaults | given
-    relative = [] if "zeta" in given else ["zeta"]
-    if not given.keys() & {"eta", "xi"}:
+    defaults: dict[str, Any] = {"eta": DEFAULT_ETA[scenario.mechanism.variant], **UNSCALED_DEFAULTS}
+    explicit = {
+        key: value for key in defaults if (value := explicit_setting(scenario.mechanism, key)) is not None
+    }
+    if not _scales_default_weights(scenario):
+        return defaults | explicit
+    relative = [] if "zeta" in explicit else ["zeta"]
+    if not explicit.keys() & {"eta", "xi"}:
         relative += ["eta", "xi"]
         defaults |= {"eta": _RELATIVE_ETA, "xi": _RELATIVE_ETA}
-    return {**defaults, "start": 0.0, **given, "corners": True, "relative": relative}
+    return {**defaults, "start": 0.0, **explicit, "corners": True, "relative": relative}
 
 
 def communication_graph(spec: Scenario, folder: Path) -> tuple[nx.DiGraph, bool]:
@@ -102,11 +104,11 @@ def communication_graph(spec: Scenario, folder: Path) -> tuple[nx.DiGraph, bool]
     else:
         graph, directed = build_graph(spec.topology, spec.seed, folder)
     if network.labels:
-        given = graph.graph.get("labels", {})
-        graph.graph["labels"] = {**network.labels, **given}
+        node_labels = graph.graph.get("labels", {})
+        graph.graph["labels"] = {**network.labels, **node_labels}
         # Label each flow in the results with its name as well as its route, because flows can share a route.
         graph.graph["outcome_labels"] = {
-            i: f"{given.get(i, i)}: {route}" for i, route in network.labels.items()
+            i: f"{node_labels.get(i, i)}: {route}" for i, route in network.labels.items()
         }
     if network.notes:
         graph.graph["notes"] = (*network.notes, *graph.graph.get("notes", ()))
@@ -126,22 +128,24 @@ def build_private_inputs(spec: Scenario, graph: nx.DiGraph, folder: Path) -> dic
         mechanism.prices == "newton"
         and (prices := _count_newton_prices(mechanism.variant, network)) > MAX_NEWTON_PRICES
     ):
-        got = f'got "newton" with {prices} prices: {PRICE_COUNT_TEXTS[mechanism.variant]}'
+        description = f'got "newton" with {prices} prices: {PRICE_COUNT_TEXTS[mechanism.variant]}'
         expected = f"at most {MAX_NEWTON_PRICES}: every agent solves a system of all prices"
-        raise invalid("mechanism.prices", got, expected)
+        raise invalid("mechanism.prices", description, expected)
     valuations = resolve_valuations(environment, network.agents, spec.seed, network.demands)
     if environment.floor is None and _scales_default_weights(spec):
         environment = environment.model_copy(update={"floor": 0.0})
-    found = link_network.private_inputs_from_network(network, environment, mechanism, valuations)
-    public = cast("NetworkRules", build_public_rules(spec))
-    for agent, own in found.items():
+    private_inputs = link_network.private_inputs_from_network(network, environment, mechanism, valuations)
+    rules = cast("NetworkRules", build_public_rules(spec))
+    for agent, private_input in private_inputs.items():
         try:
-            build_contract(agent, public, own)
+            build_contract(agent, rules, private_input)
         except ValueError as error:
-            got, _, expected = str(error).partition("; expected ")
-            key = "mechanism.balance" if "balance off the equilibrium" in got else "environment"
-            raise invalid(key, got, expected or "a problem that meets the mechanism's assumptions") from None
-    return found
+            description, _, expected = str(error).partition("; expected ")
+            key = "mechanism.balance" if "balance off the equilibrium" in description else "environment"
+            raise invalid(
+                key, description, expected or "a problem that meets the mechanism's assumptions"
+            ) from None
+    return private_inputs
 
 
 def _count_newton_prices(mechanism: str, network: link_network.LinkNetwork) -> int:
@@ -205,8 +209,10 @@ def check_sections(spec: Scenario) -> None:
     if environment.groups and mechanism.variant == "unicast":
         raise invalid("environment.groups", "given", "no such table with unicast")
     if mechanism.variant == "unicast" and (grouped := [i for i, f in environment.flows.items() if f.group]):
-        got = format_for_error(environment.flows[grouped[0]].group)
-        raise invalid(f"environment.flows.{grouped[0]}.group", f"got {got}", "no such key with unicast")
+        description = format_for_error(environment.flows[grouped[0]].group)
+        raise invalid(
+            f"environment.flows.{grouped[0]}.group", f"got {description}", "no such key with unicast"
+        )
     for key in ("floor", "ceilings"):
         if getattr(environment, key) and mechanism.variant != "linear":
             raise invalid(f"environment.{key}", "given", "no such key, except with the linear mechanism")
@@ -218,21 +224,21 @@ def _reject_unused_weights(mechanism: LinkMechanismSection) -> None:
     A weight at its default value is accepted, because resolved scenarios list the defaults.
     """
     strong = mechanism.variant != "linear" and mechanism.balance != "weak"
-    for key, used, where in (
+    for key, used, used_by in (
         ("zeta", strong, 'unicast and multicast with balance "strong"'),
         ("xi", mechanism.variant == "multicast", "multicast"),
     ):
-        got = explicit_setting(mechanism, key)
-        if got not in (None, UNSCALED_DEFAULTS[key]) and not used:
-            raise invalid(f"mechanism.{key}", f"got {got}", f"no such key: it is a weight of {where}")
+        value = explicit_setting(mechanism, key)
+        if value not in (None, UNSCALED_DEFAULTS[key]) and not used:
+            raise invalid(f"mechanism.{key}", f"got {value}", f"no such key: it is a weight of {used_by}")
 
 
 def _check_price_rule_settings(mechanism: LinkMechanismSection) -> None:
     """Reject settings that the price rules "strategic" and "newton" do not support. These rules restrict the
     step size (``kappa``) and allow only one price update per iteration (``moves``).
     """
-    rule, most = mechanism.prices, MAX_STEP_BY_PRICE_RULE[mechanism.prices]
-    if mechanism.kappa > most or (rule == "newton" and mechanism.kappa < most):
+    rule, max_step = mechanism.prices, MAX_STEP_BY_PRICE_RULE[mechanism.prices]
+    if mechanism.kappa > max_step or (rule == "newton" and mechanism.kappa < max_step):
         raise invalid(
             "mechanism.kappa",
             f"got {mechanism.kappa}",
@@ -289,28 +295,30 @@ def resolved_environment(told: Mapping[str, NetworkInput]) -> dict[str, object]:
     links: dict[str, ResolvedLink] = {}
     groups: dict[str, list[str]] = {}
     ceilings: dict[str, float] = {}
-    plain: dict[str, object] = {"kind": "network"}
-    for agent, own in told.items():
-        for name, facts in capacity_constraints(own).items():
+    section: dict[str, object] = {"kind": "network"}
+    for agent, private_input in told.items():
+        for name, parameters in capacity_constraints(private_input).items():
             links[name] = {
-                "capacity": facts["capacity"],
-                "coefficients": facts["coefficients"],
-                "relays": own["relays"][name],
+                "capacity": parameters["capacity"],
+                "coefficients": parameters["coefficients"],
+                "relays": private_input["relays"][name],
             }
-            if "links" in own and "groups" in own["links"][name]:
-                for i, group in own["links"][name]["groups"].items():
+            if "links" in private_input and "groups" in private_input["links"][name]:
+                for i, group in private_input["links"][name]["groups"].items():
                     groups.setdefault(group, [])
                     groups[group] = sorted({*groups[group], i})
-        if (shared := own.get("group")) is not None:
+        if (shared := private_input.get("group")) is not None:
             groups[shared["name"]] = shared["members"]
-        if (ceiling := own.get("ceiling")) is not None:
+        if (ceiling := private_input.get("ceiling")) is not None:
             ceilings[agent] = ceiling
-        if "floor" in own:
-            plain["floor"] = own["floor"]
-    plain["links"] = {name: links[name] for name in sorted(links)}
+        if "floor" in private_input:
+            section["floor"] = private_input["floor"]
+    section["links"] = {name: links[name] for name in sorted(links)}
     if groups:
-        plain["groups"] = {name: groups[name] for name in sorted(groups)}
+        section["groups"] = {name: groups[name] for name in sorted(groups)}
     if ceilings:
-        plain["ceilings"] = ceilings
-    plain["valuations"] = {"agents": {agent: own["valuation"] for agent, own in told.items()}}
-    return plain
+        section["ceilings"] = ceilings
+    section["valuations"] = {
+        "agents": {agent: private_input["valuation"] for agent, private_input in told.items()}
+    }
+    return section

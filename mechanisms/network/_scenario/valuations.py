@@ -59,24 +59,24 @@ def resolve_valuations(
         )
     if "w" not in section.model_fields_set:
         values["w"] = [demands.get(agent, value) for agent, value in zip(agents, values["w"], strict=True)]
-    found: dict[str, ValuationParameters] = {}
-    turn = itertools.cycle(section.families)
+    valuations: dict[str, ValuationParameters] = {}
+    families = itertools.cycle(section.families)
     for k, agent in enumerate(agents):
         if agent in section.agents:
-            own = section.agents[agent].model_dump(exclude_none=True)
+            parameters = section.agents[agent].model_dump(exclude_none=True)
             key = f"environment.valuations.agents.{agent}"
-            _, names = VALUATION_FAMILIES[own["family"]]
+            _, names = VALUATION_FAMILIES[parameters["family"]]
             if "s" in names:
-                own.setdefault("s", 1.0)
+                parameters.setdefault("s", 1.0)
         else:
-            family = next(turn)
+            family = next(families)
             _, names = VALUATION_FAMILIES[family]
-            own, key = {"family": family, **{n: values[n][k] for n in names}}, "environment.valuations"
-        found[agent] = cast("ValuationParameters", own)
+            parameters, key = {"family": family, **{n: values[n][k] for n in names}}, "environment.valuations"
+        valuations[agent] = cast("ValuationParameters", parameters)
         try:
-            build_valuation(found[agent])
+            build_valuation(valuations[agent])
         except ValueError as error:
-            got, _, expected = str(error).partition("; expected ")
+            description, _, expected = str(error).partition("; expected ")
             expected = expected or "parameters in range"
-            raise invalid(key, f"agent {agent}: {got}", expected) from None
-    return found
+            raise invalid(key, f"agent {agent}: {description}", expected) from None
+    return valuations

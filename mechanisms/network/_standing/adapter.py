@@ -47,7 +47,11 @@ class LinksAdapter(StandingAdapter):
     def list_capacities(self) -> dict[str, float]:
         if self.spec.mechanism.variant != "unicast":
             return super().list_capacities()
-        links = {name: link for own in self._public.values() for name, link in own["links"].items()}
+        links = {
+            name: link
+            for private_input in self._public.values()
+            for name, link in private_input["links"].items()
+        }
         return {name: links[name]["capacity"] for name in sorted(links)}
 
     def list_resources(self, member: str) -> Collection[str]:
@@ -57,24 +61,31 @@ class LinksAdapter(StandingAdapter):
         section = self.scenario_with_changes(
             {"environment.valuations.agents": {member: dict(values)}}
         ).environment
-        own = {**self._public[member], "valuation": resolve_valuations(section, [member], 0)[member]}
+        private_input = {
+            **self._public[member],
+            "valuation": resolve_valuations(section, [member], 0)[member],
+        }
         try:
-            build_contract(member, cast("NetworkRules", self.rules), cast("NetworkInput", own))
+            build_contract(member, cast("NetworkRules", self.rules), cast("NetworkInput", private_input))
         except ValueError as error:
-            got, _, expected = str(error).partition("; expected ")
-            raise invalid("input", got, expected or "another utility") from None
-        if self.vcg_rule is not None and own["valuation"].get("s") == 0.0 and own["valuation"]["w"]:
+            description, _, expected = str(error).partition("; expected ")
+            raise invalid("input", description, expected or "another utility") from None
+        if (
+            self.vcg_rule is not None
+            and private_input["valuation"].get("s") == 0.0
+            and private_input["valuation"]["w"]
+        ):
             raise invalid(
                 "s", "got 0", "a number > 0 with VCG payments, which need a finite slope at the rate 0"
             )
-        return own
+        return private_input
 
     def create_mechanism_run(
-        self, member: str, private: PrivateInput, occasion: DecisionContext
+        self, member: str, private: PrivateInput, context: DecisionContext
     ) -> MechanismRun:
         if not self.network.pooled:
-            return super().create_mechanism_run(member, private, occasion)
+            return super().create_mechanism_run(member, private, context)
         links = private["links"]
         route = tuple(links[j]["coefficients"][member] if j in links else 0.0 for j in self.list_capacities())
-        bid = LinksBid(self, private["valuation"], route, occasion)
+        bid = LinksBid(self, private["valuation"], route, context)
         return bid if self.vcg_rule is None else VcgBid(bid, bid.compute_vcg_payment, self.vcg_rule)

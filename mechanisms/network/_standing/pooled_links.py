@@ -65,46 +65,46 @@ class LinksBid(MechanismRun):
     """
 
     def __init__(
-        self, adapter: StandingAdapter, utility: ValuationParameters, route: Vector, occasion: DecisionContext
+        self, adapter: StandingAdapter, utility: ValuationParameters, route: Vector, context: DecisionContext
     ) -> None:
         self._adapter = adapter
         self._utility = utility.copy()
-        self._occasion = occasion
+        self._context = context
         self._route = np.array(route)
-        self.fingerprint = hash_json_data(adapter.rules, utility, route, occasion.fallback, adapter.step)
+        self.fingerprint = hash_json_data(adapter.rules, utility, route, context.fallback, adapter.step)
 
-    def run_protocol(self, config: AgentConfig, roll: RollCall) -> Generator[Say, Heard, Proposal]:
-        pool = np.array(roll.pool)
+    def run_protocol(self, config: AgentConfig, roll_call: RollCall) -> Generator[Say, Heard, Proposal]:
+        pool = np.array(roll_call.pool)
         highest = self._find_highest_rate(pool)
         route = self._route * (highest > 0.0)
         rate, quotes, converged = yield from self._allocate(config, pool, route)
-        found = yield from convergecast(config.agent, (route * rate).tolist(), quotes)
-        load, price = np.array(found.total), np.array(found.maxima)
+        aggregate = yield from convergecast(config.agent, (route * rate).tolist(), quotes)
+        load, price = np.array(aggregate.total), np.array(aggregate.maxima)
         # The mechanism leaves a little capacity unused on every link, as a safety margin. Scale the rates up
         # until a link is full, because that reduces the duality gap.
         fill = min((pool[load > 0.0] / load[load > 0.0]).tolist(), default=1.0)
         rate, load = min(rate * fill, highest), load * fill
         response = _SurplusBounds(build_valuation(self._utility), float(route @ price), highest)
-        found = yield from convergecast(
-            config.agent, [min(response.bound_loss(rate), MAX_INPUT_MAGNITUDE / roll.members)]
+        aggregate = yield from convergecast(
+            config.agent, [min(response.bound_loss(rate), MAX_INPUT_MAGNITUDE / roll_call.members)]
         )
-        gap = found.total[0] + math.fsum(price * (np.abs(pool - load) + _RELATIVE_ROUNDING * pool))
+        gap = aggregate.total[0] + math.fsum(price * (np.abs(pool - load) + _RELATIVE_ROUNDING * pool))
         distance = route * max(abs(rate - response.bound_rate(gap, end)) for end in (0.0, highest))
-        payment = float(price @ (route * rate - self._occasion.fallback)) + 0.0
+        payment = float(price @ (route * rate - self._context.fallback)) + 0.0
         return Proposal(
-            steps=count_rounding_units(route * rate, self._adapter.step, roll.members),
+            steps=count_rounding_units(route * rate, self._adapter.step, roll_call.members),
             price=tuple(price.tolist()),
             payment=payment,
             terms=AggregationTerms((payment, *distance.tolist()), (float(not converged),)),
             result={"allocation": rate},
         )
 
-    def verify_outcome(self, roll: RollCall, totals: AggregationTerms) -> OutcomeVerdict:
-        allowed = roll.members * self._adapter.step
+    def verify_outcome(self, roll_call: RollCall, totals: AggregationTerms) -> OutcomeVerdict:
+        allowed = roll_call.members * self._adapter.step
         return verify_accuracy(max(totals.sums[1:]), totals.sums[0], allowed, converged=not totals.maxima[0])
 
     def compute_vcg_payment(
-        self, config: AgentConfig, roll: RollCall, proposal: Proposal
+        self, config: AgentConfig, roll_call: RollCall, proposal: Proposal
     ) -> Generator[Say, Heard, VcgPayment]:
         """Compute this member's VCG payment for the market's proposal, from the link prices without each
         participant and its fallback shares.
@@ -112,12 +112,12 @@ class LinksBid(MechanismRun):
         assert proposal.result is not None
         me = config.agent
         valuation = build_valuation(self._utility)
-        endowment = self._occasion.fallback
+        endowment = self._context.fallback
         agents, tree = yield from economies.discover_agents_and_tree(me)
         endowments = yield from economies.share_with_all(tree, agents, me, np.array(endowment))
 
         def trade_without(absent: str) -> Generator[Say, Heard, float | None]:
-            pool = np.sum([own for i, own in endowments.items() if i != absent], axis=0)
+            pool = np.sum([shares for i, shares in endowments.items() if i != absent], axis=0)
             highest = 0.0 if absent == me else self._find_highest_rate(pool)
             _, quotes, converged = yield from self._allocate(config, pool, self._route * (highest > 0.0))
             _, price = yield from aggregate_over_tree(tree, TreeAggregation(maxima=quotes))
@@ -147,20 +147,20 @@ class LinksBid(MechanismRun):
         whether the run converged.
         """
         me = config.agent
-        near = config.in_neighbours
+        neighbours = config.in_neighbours
         adapter = self._adapter
         diameter = (yield from survey(me)).diameter
         accepts = shapes.row(shapes.many(shapes.AMOUNT, len(pool), len(pool)), shapes.IDS)
         announced = yield from set_flooding(
-            me, (tuple(route.tolist()), near), near, diameter, accepts=accepts
+            me, (tuple(route.tolist()), neighbours), neighbours, diameter, accepts=accepts
         )
-        routes = {i: own for i, (own, _) in announced.items()}
+        routes = {i: member_route for i, (member_route, _) in announced.items()}
         if not any(map(any, routes.values())):
             return 0.0, [0.0] * len(pool), True
         graph = nx.Graph({i: [j for j in others if j in routes] for i, (_, others) in announced.items()})
         network = _build_network(routes, graph, pool.tolist())
         utilities = dict.fromkeys(routes, self._utility if route.any() else IDLE_VALUATION)
-        private = link_network.private_inputs_from_network(
+        private_input = link_network.private_inputs_from_network(
             network, adapter.spec.environment, adapter.spec.mechanism, utilities
         )[me]
         stopping = adapter.rules["stopping"]
@@ -172,7 +172,7 @@ class LinksBid(MechanismRun):
             tolerance = min(stopping["tolerance"], 0.1 * adapter.step / float(pool.max()))
             stopping = {**stopping, "scale": float(pool.max()) / largest, "tolerance": tolerance}
         rules = {**remove_vcg_rules(adapter.rules), "stopping": stopping}
-        result = yield from run_mechanism(config, self._occasion.number, rules, private)
+        result = yield from run_mechanism(config, self._context.number, rules, private_input)
         quotes = [max(0.0, result.quotes[f"link-{k}"][P]) if a else 0.0 for k, a in enumerate(route)]
         return result.allocation, quotes, result.satisfied
 

@@ -30,27 +30,27 @@ class Chapter5:
             raise UserError(f"--seeds {wish.seeds} is not supported: chapter 5 uses no random numbers")
         if wish.over is not None:
             raise UserError(f"--over {wish.over} is not supported: chapter 5 runs only in lockstep")
-        found, cases = [], data_points.required_runs(quick=wish.quick)
+        points, cases = [], data_points.required_runs(quick=wish.quick)
         for k, case in enumerate(cases, 1):
-            found.append(data_points.run_on_star_graph(*case))
+            points.append(data_points.run_on_star_graph(*case))
             if not wish.quiet and (k % 10 == 0 or k == len(cases)):
                 wish.told(f"finished {k} of {len(cases)}")
-        rooms = list(data_points.figure_17_points(quick=wish.quick))
-        directory.write_json(wish.out / POINTS_FILE, data_points.points_to_json(found, rooms))
+        margins = list(data_points.figure_17_points(quick=wish.quick))
+        directory.write_json(wish.out / POINTS_FILE, data_points.points_to_json(points, margins))
 
     def report(self, where: Path, warn: Callable[[str], None]) -> tuple[list[Claim], list[Path]]:
         """Compare the saved data points with the values published in the thesis, and plot the figures."""
         try:
-            found, rooms = data_points.points_from_json(
+            points, margins = data_points.points_from_json(
                 json.loads((where / POINTS_FILE).read_text(encoding="utf-8"))
             )
-            claims = compare_with_thesis(found, rooms)
+            claims = compare_with_thesis(points, margins)
         except (ValueError, TypeError, KeyError) as error:
             raise RecordError(
                 f"{where / POINTS_FILE}: {error!r}; expected a file written by vicinal reproduce"
             ) from error
         try:
-            return claims, figures.plot_figures_16_to_18(found, rooms, where)
+            return claims, figures.plot_figures_16_to_18(points, margins, where)
         except PlotUnavailable as error:
             warn(str(error))
             return claims, []

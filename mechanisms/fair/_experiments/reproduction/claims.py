@@ -62,10 +62,10 @@ def compare_published_number(where: str, claim: str, published: str, ours: float
 
 def _compare_table_2(points: Sequence[FairnessPoint]) -> Iterator[Claim]:
     (point,) = (p for p in points if p.mechanism == "clarke")
-    worth = point.share_values()
+    valuations = point.share_values()
     rows = (
         ("share", point.expand_to_agents(point.shares), ("1.477", "0.100", "0.4152", "175 %", "53 %")),
-        ("valuation", worth, ("21.608", "0.498", "6.36", "244 %", "74 %")),
+        ("valuation", valuations, ("21.608", "0.498", "6.36", "244 %", "74 %")),
         ("VCG tax", point.expand_to_agents(point.taxes), ("21.01", "1.43", "5.90", "174 %", "53 %")),
     )
     for name, values, (high, low, spread, relative, index) in rows:
@@ -100,19 +100,19 @@ def _compare_figure_16(points: Sequence[FairnessPoint]) -> Iterator[Claim]:
             (p.eps, gini_index(p.share_values())) for p in points if (p.valuation, p.high) == ("linear", high)
         )
         first, last = curve[0][1], curve[-1][1]
-        down = all(b <= a + 1e-12 for (_, a), (_, b) in itertools.pairwise(curve))
+        falls = all(b <= a + 1e-12 for (_, a), (_, b) in itertools.pairwise(curve))
         text = f"{first:.2f} to {last:.3f}"
         yield Claim(
-            "Fig. 16", f"Gini falls with eps, m = {high}", "falls", text, "same" if down else "differs"
+            "Fig. 16", f"Gini falls with eps, m = {high}", "falls", text, "same" if falls else "differs"
         )
 
 
-def _compare_figure_17(rooms: Sequence[IncentiveMarginPoint]) -> Iterator[Claim]:
-    alone = max(r.eps for r in rooms if all(s.alone > 0.0 for s in rooms if s.eps <= r.eps))
+def _compare_figure_17(margins: Sequence[IncentiveMarginPoint]) -> Iterator[Claim]:
+    alone = max(r.eps for r in margins if all(s.alone > 0.0 for s in margins if s.eps <= r.eps))
     yield compare_published_number(
         "Fig. 17", "H > 0 up to", "0.025", alone, f"without the supplier in the sum: {ERRATA_PAGE}"
     )
-    together = max((r.eps for r in rooms if r.with_supplier > 0.0), default=0.0)
+    together = max((r.eps for r in margins if r.with_supplier > 0.0), default=0.0)
     yield Claim(
         "Fig. 17",
         "H is stricter than A by nearly ten",
@@ -122,7 +122,7 @@ def _compare_figure_17(rooms: Sequence[IncentiveMarginPoint]) -> Iterator[Claim]
         f"the supplier's cost belongs in the sum, and closes the gap: {ERRATA_PAGE}",
         known=True,
     )
-    room = max(r.eps for r in rooms if r.room > 0.0)
+    room = max(r.eps for r in margins if r.room > 0.0)
     yield compare_published_number(
         "Fig. 17",
         "A > 0 up to",
@@ -155,15 +155,25 @@ def _compare_tax_deviations() -> Iterator[Claim]:
         for t in (clarke_outcome(GRID_RULES, n).taxes,)
     )
     yield compare_published_number("section 7", "sigma of VCG taxes, mean", "6", spread)
-    many = f"the printed program has many solutions, and sigma depends on which one is taken: {ERRATA_PAGE}"
+    note_on_solutions = (
+        f"the printed program has many solutions, and sigma depends on which one is taken: {ERRATA_PAGE}"
+    )
     for eps, published in ((0.0, "0.51"), (0.025, "0.26"), (0.2, "0.026")):
         low, high = lowest_truthful_taxes(grid.with_fairness(eps), BELIEFS, HOUSEHOLDS, 0.0)
-        ours = sample_standard_deviation([high] * LIKELY + [low] * (HOUSEHOLDS - LIKELY))
-        text = f"{ours:.3f}"
+        computed = sample_standard_deviation([high] * LIKELY + [low] * (HOUSEHOLDS - LIKELY))
+        text = f"{computed:.3f}"
         yield Claim(
-            "section 7", f"sigma of taxes, eps = {eps:g}", published, text, "differs", many, known=True
+            "section 7",
+            f"sigma of taxes, eps = {eps:g}",
+            published,
+            text,
+            "differs",
+            note_on_solutions,
+            known=True,
         )
     taxes = posted_price_outcome(GRID_RULES, (HOUSEHOLDS - LIKELY, LIKELY)).taxes
-    ours = sample_standard_deviation([taxes[1]] * LIKELY + [taxes[0]] * (HOUSEHOLDS - LIKELY))
+    computed = sample_standard_deviation([taxes[1]] * LIKELY + [taxes[0]] * (HOUSEHOLDS - LIKELY))
     note = f"0.597 is the standard deviation of the allocations at that price: {ERRATA_PAGE}"
-    yield Claim("section 7", "sigma of peak-price taxes", "0.59", f"{ours:.2f}", "differs", note, known=True)
+    yield Claim(
+        "section 7", "sigma of peak-price taxes", "0.59", f"{computed:.2f}", "differs", note, known=True
+    )

@@ -22,8 +22,8 @@ if TYPE_CHECKING:
 
     from vicinal.mechanisms.fair._protocol.schema import FairSharingRules
 
-# The parameters of two examples in Sinha's thesis: the households of sections 5.2.1 and 5.7 (GRID), and the
-# linear valuations of section 5.6 (LINEAR).
+# The parameters of two examples in Sinha's thesis: the households of sections 5.2.1 and 5.7, and the linear
+# valuations of section 5.6.
 GRID_RULES: FairSharingRules = {
     "valuation": "grid",
     "types": [5.0, 15.0],
@@ -67,10 +67,10 @@ class FairnessPoint:
 
     def share_values(self) -> list[float]:
         """Return each agent's valuation of its share."""
-        setting = SharingProblem(
+        problem = SharingProblem(
             self.valuation, tuple((GRID_RULES if self.valuation == "grid" else LINEAR_RULES)["types"])
         )
-        return self.expand_to_agents(tuple(setting.value(x, k) for k, x in enumerate(self.shares)))
+        return self.expand_to_agents(tuple(problem.value(x, k) for k, x in enumerate(self.shares)))
 
     def expand_to_agents(self, pair: tuple[float, ...]) -> list[float]:
         """Expand the values for the low and the high type to one value per agent, high-type agents first."""
@@ -98,16 +98,16 @@ def required_runs(*, quick: bool) -> list[tuple[str, FairSharingRules, int, int,
     high-type agents, fairness parameter eps).
     """
     steps = 8 if quick else 19
-    found: list[tuple[str, FairSharingRules, int, int, float]] = [
+    runs: list[tuple[str, FairSharingRules, int, int, float]] = [
         ("clarke", GRID_RULES, HOUSEHOLDS, LIKELY, 0.0)
     ]
     for high in HIGHS:
-        found += [
+        runs += [
             ("fair", LINEAR_RULES, SHARERS, high, eps)
             for eps in evenly_spaced(MAX_PLOTTED_EPS["linear"], steps)
         ]
-    every = sorted({*evenly_spaced(MAX_PLOTTED_EPS["grid"], steps), 0.025})
-    return found + [("fair", GRID_RULES, HOUSEHOLDS, LIKELY, eps) for eps in every]
+    eps_values = sorted({*evenly_spaced(MAX_PLOTTED_EPS["grid"], steps), 0.025})
+    return runs + [("fair", GRID_RULES, HOUSEHOLDS, LIKELY, eps) for eps in eps_values]
 
 
 def evenly_spaced(largest: float, steps: int) -> list[float]:
@@ -126,22 +126,23 @@ def run_on_star_graph(
     fair = {"eps": eps, "taxes": "highest"} if mechanism == "fair" else {}
     ids = numbered_agent_ids(agents)
     graph = nx.relabel_nodes(nx.star_graph(agents - 1), dict(enumerate(ids))).to_directed()
-    own = {
+    private_inputs = {
         i: private_input_for_type(rules["valuation"], rules["types"], int(k < high), i)
         for k, i in enumerate(ids)
     }
-    parts = Game({"mechanism": mechanism, **rules, **fair}, own, graph).parts("chapter5")
-    found = lockstep.run(
-        {i: sharing(part) for i, part in parts.items()}, {i: p.hears for i, p in parts.items()}
+    configs = Game({"mechanism": mechanism, **rules, **fair}, private_inputs, graph).parts("chapter5")
+    run = lockstep.run(
+        {i: sharing(config) for i, config in configs.items()},
+        {i: config.hears for i, config in configs.items()},
     )
-    came_to: dict[int, set[tuple[float, float]]] = {0: set(), 1: set()}
-    for i, result in found.results.items():
-        came_to[own[i]["kind"]].add((result.allocation[0], result.tax))
-    if any(len(every) != 1 for every in came_to.values()):
+    outcomes: dict[int, set[tuple[float, float]]] = {0: set(), 1: set()}
+    for i, result in run.results.items():
+        outcomes[private_inputs[i]["kind"]].add((result.allocation[0], result.tax))
+    if any(len(distinct) != 1 for distinct in outcomes.values()):
         raise RunFailed(
-            f"{mechanism}, eps = {eps:g}: agents of one type received different shares: {came_to}"
+            f"{mechanism}, eps = {eps:g}: agents of one type received different shares: {outcomes}"
         )
-    (low,), (top,) = came_to[0], came_to[1]
+    (low,), (top,) = outcomes[0], outcomes[1]
     return FairnessPoint(mechanism, rules["valuation"], agents, high, eps, (low[0], top[0]), (low[1], top[1]))
 
 
@@ -149,14 +150,14 @@ def figure_17_points(*, quick: bool) -> Iterator[IncentiveMarginPoint]:
     """Yield the points of Figure 17 of Sinha's thesis. They are expectations over types, so no agents run."""
     grid = SharingProblem("grid", (5.0, 15.0), cost=0.3, minimum=0.1)
     for eps in sorted({*evenly_spaced(0.21, 14 if quick else 84), 0.025, 0.026, 0.1998}):
-        at, bounds = (
+        problem, bounds = (
             grid.with_fairness(eps),
             truthful_advantages(grid.with_fairness(eps), BELIEFS, HOUSEHOLDS),
         )
         yield IncentiveMarginPoint(
             eps,
-            smallest_misreport_externality(at, BELIEFS, HOUSEHOLDS, supplier=False),
-            smallest_misreport_externality(at, BELIEFS, HOUSEHOLDS, supplier=True),
+            smallest_misreport_externality(problem, BELIEFS, HOUSEHOLDS, supplier=False),
+            smallest_misreport_externality(problem, BELIEFS, HOUSEHOLDS, supplier=True),
             bounds[0][1] + bounds[1][0],
         )
 

@@ -42,12 +42,12 @@ def plot_figures_16_to_18(
         OSError: if a file cannot be written.
     """
     paths = [directory / f"figure-{number}.png" for number in (16, 17, 18)]
-    with figure_saved_on_exit(paths[0], _INCHES) as sheet:
-        _plot_figure_16(sheet.subplots(), points)
-    with figure_saved_on_exit(paths[1], _INCHES) as sheet:
-        _plot_figure_17(sheet.subplots(), rooms)
-    with figure_saved_on_exit(paths[2], _INCHES) as sheet:
-        _plot_figure_18(sheet.subplots(), points)
+    with figure_saved_on_exit(paths[0], _INCHES) as figure:
+        _plot_figure_16(figure.subplots(), points)
+    with figure_saved_on_exit(paths[1], _INCHES) as figure:
+        _plot_figure_17(figure.subplots(), rooms)
+    with figure_saved_on_exit(paths[2], _INCHES) as figure:
+        _plot_figure_18(figure.subplots(), points)
     return paths
 
 
@@ -64,19 +64,19 @@ def _plot_figure_16(axes: Axes, points: Sequence[FairnessPoint]) -> None:
     _label_axes(axes, "Gini index of utilities, 50 agents, linear valuations", "Gini index")
 
 
-def _plot_figure_17(axes: Axes, rooms: Sequence[IncentiveMarginPoint]) -> None:
-    x = [r.eps for r in rooms]
+def _plot_figure_17(axes: Axes, margins: Sequence[IncentiveMarginPoint]) -> None:
+    x = [r.eps for r in margins]
     curves = (
-        ([r.room for r in rooms], "A: slack in the incentive constraints", BLUE, "solid", 6, 6),
-        ([r.with_supplier for r in rooms], "H, with the supplier", GREEN, DASHES[2], 12, -42),
-        ([r.alone for r in rooms], "H, without the supplier", ORANGE, DASHES[1], 12, 6),
+        ([r.room for r in margins], "A: slack in the incentive constraints", BLUE, "solid", 6, 6),
+        ([r.with_supplier for r in margins], "H, with the supplier", GREEN, DASHES[2], 12, -42),
+        ([r.alone for r in margins], "H, without the supplier", ORANGE, DASHES[1], 12, 6),
     )
     axes.set_yscale("symlog", linthresh=0.1)
     axes.axhline(0.0, color=GREY, linewidth=0.8)
-    for y, text, colour, dashes, at, up in curves:
+    for y, text, colour, dashes, label_index, up in curves:
         axes.plot(x, y, color=colour, linestyle=dashes)
-        at = min(at, len(x) - 1)
-        _label_curve(axes, x[at], y[at], text, colour, (6, up))
+        label_index = min(label_index, len(x) - 1)
+        _label_curve(axes, x[label_index], y[label_index], text, colour, (6, up))
     _label_axes(axes, "Bayesian incentives and their sufficient condition, 100 households", "money")
 
 
@@ -92,16 +92,16 @@ def _plot_figure_18(axes: Axes, points: Sequence[FairnessPoint]) -> None:
     other.plot(x, spread, color=ORANGE, linestyle=DASHES[1], marker="s", markersize=3)
     other.set_ylim(0, 8)
     other.set_ylabel("sigma, money", color=ORANGE)
-    at = len(x) // 3
-    _label_curve(axes, x[at], index[at], "Gini index", BLUE, (6, 6))
-    _label_curve(other, x[at], spread[at], "sigma", ORANGE, (6, 6))
+    label_index = len(x) // 3
+    _label_curve(axes, x[label_index], index[label_index], "Gini index", BLUE, (6, 6))
+    _label_curve(other, x[label_index], spread[label_index], "sigma", ORANGE, (6, 6))
     _label_axes(axes, "Disparity of utilities among 100 households, ten of the high type", "Gini index, %")
 
 
-def _label_axes(axes: Axes, title: str, what: str) -> None:
+def _label_axes(axes: Axes, title: str, y_label: str) -> None:
     axes.set_title(title)
     axes.set_xlabel("eps")
-    axes.set_ylabel(what)
+    axes.set_ylabel(y_label)
     axes.set_xlim(left=0)
     axes.grid(axis="y", color="#ebebeb", linewidth=0.6)
     axes.set_axisbelow(True)

@@ -56,7 +56,7 @@ def market_clearing_demands(
         return min(capacity, 0.5 * price / cost) if cost else capacity
 
     low, high = _bisect(lambda price: math.fsum(d(price) for d in demands) > supply(price), 0.0, dearest)
-    most, least = [d(low) for d in demands], [d(high) for d in demands]
-    jump = math.fsum(most) - math.fsum(least)
-    part = min(max((supply(high) - math.fsum(least)) / jump, 0.0), 1.0) if jump > 0.0 else 0.0
-    return [a + part * (b - a) for a, b in zip(least, most, strict=True)]
+    upper_demands, lower_demands = [d(low) for d in demands], [d(high) for d in demands]
+    jump = math.fsum(upper_demands) - math.fsum(lower_demands)
+    fraction = min(max((supply(high) - math.fsum(lower_demands)) / jump, 0.0), 1.0) if jump > 0.0 else 0.0
+    return [a + fraction * (b - a) for a, b in zip(lower_demands, upper_demands, strict=True)]

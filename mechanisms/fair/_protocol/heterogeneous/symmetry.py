@@ -46,11 +46,13 @@ def find_identical_agents(
     which an agent lists its types does not matter.
     """
     # Only an agent's belief about the others, given its own type, affects its incentives.
-    given = [
+    conditional_beliefs = [
         belief / belief.sum(axis=tuple(j for j in range(len(types)) if j != i), keepdims=True)
         for i, belief in enumerate(beliefs)
     ]
-    by_type = [dict(zip(own, tables, strict=True)) for own, tables in zip(types, worth, strict=True)]
+    by_type = [
+        dict(zip(agent_entry, tables, strict=True)) for agent_entry, tables in zip(types, worth, strict=True)
+    ]
     candidates = (
         AgentSwap(first, second, tuple(map(types[second].index, types[first])))
         for second in range(len(types))
@@ -60,11 +62,14 @@ def find_identical_agents(
     return [
         swap
         for swap in candidates
-        if all(_is_close(own, swap.apply(given[swap.partner(i)])) for i, own in enumerate(given))
+        if all(
+            _is_close(agent_entry, swap.apply(conditional_beliefs[swap.partner(i)]))
+            for i, agent_entry in enumerate(conditional_beliefs)
+        )
         and all(
             _is_close(table, swap.apply(by_type[swap.partner(i)][theta]))
-            for i, own in enumerate(by_type)
-            for theta, table in own.items()
+            for i, agent_entry in enumerate(by_type)
+            for theta, table in agent_entry.items()
         )
     ]
 
@@ -86,5 +91,5 @@ def symmetrise_taxes(taxes: Vector, swaps: Sequence[AgentSwap]) -> Vector:
     return taxes
 
 
-def _is_close(one: Vector, other: Vector) -> bool:
-    return bool(np.abs(one - other).max() <= _ROUNDING * np.abs(one).max())
+def _is_close(first: Vector, second: Vector) -> bool:
+    return bool(np.abs(first - second).max() <= _ROUNDING * np.abs(first).max())

@@ -25,11 +25,11 @@ def solve_dominant_taxes(worth: Sequence[Vector]) -> Vector:
     method is Bellman-Ford. If no such taxes exist, the result leaves a profitable misreport.
     """
     taxes = []
-    for i, own in enumerate(worth):
-        values = np.moveaxis(own, i + 1, 1)
-        tax = truthful = np.einsum("kk...->k...", values)
-        for _ in values:
-            tax = (tax + (truthful[:, None] - values)).min(axis=1)
+    for i, agent_values in enumerate(worth):
+        by_report = np.moveaxis(agent_values, i + 1, 1)
+        tax = truthful = np.einsum("kk...->k...", by_report)
+        for _ in by_report:
+            tax = (tax + (truthful[:, None] - by_report)).min(axis=1)
         taxes.append(np.moveaxis(tax, 0, i))
     return np.array(taxes)
 
@@ -37,18 +37,24 @@ def solve_dominant_taxes(worth: Sequence[Vector]) -> Vector:
 def solve_bayesian_taxes(worth: Sequence[Vector], beliefs: Sequence[Vector], scale: float) -> Vector:
     """Return budget-balanced taxes that best deter agents from misreporting their types.
 
-    The taxes maximise the smallest expected loss from a misreport, up to the cap ``ENOUGH * scale``. Among
-    such taxes, the smallest in magnitude are chosen.
+    The taxes maximise the smallest expected loss from a misreport, up to ``SUFFICIENT_MARGIN * scale``.
+    Among such taxes, the smallest in magnitude are chosen.
     """
     index = np.arange(len(worth) * beliefs[0].size).reshape(len(worth), *beliefs[0].shape)
     program = TaxProgram(index.size, None, SUFFICIENT_MARGIN * scale)
-    for i, own in enumerate(worth):
-        for true, said in itertools.permutations(range(len(own)), 2):
-            chances = _conditional_belief(beliefs[i], i, true)
-            row = dict(zip(np.ravel(index[i].take(true, i)), chances, strict=True))
-            row.update(zip(np.ravel(index[i].take(said, i)), -chances, strict=True))
+    for i, agent_values in enumerate(worth):
+        for true, reported in itertools.permutations(range(len(agent_values)), 2):
+            probabilities = _conditional_belief(beliefs[i], i, true)
+            row = dict(zip(np.ravel(index[i].take(true, i)), probabilities, strict=True))
+            row.update(zip(np.ravel(index[i].take(reported, i)), -probabilities, strict=True))
             program.rows.append(
-                (row, float(chances @ np.ravel(own[true].take(true, i) - own[true].take(said, i))))
+                (
+                    row,
+                    float(
+                        probabilities
+                        @ np.ravel(agent_values[true].take(true, i) - agent_values[true].take(reported, i))
+                    ),
+                )
             )
     if not program.rows or not scale:
         return np.zeros(index.shape)
@@ -65,16 +71,16 @@ def find_best_misreport(
     The gain depends on the other agents' types. If ``beliefs`` is given, use its expectation over those
     types, and otherwise its maximum.
     """
-    lies = []
-    for i, own in enumerate(worth):
-        for true, said in itertools.product(range(len(own)), repeat=2):
-            payoff = own[true] - taxes[i]
-            gains = np.ravel(payoff.take(said, i) - payoff.take(true, i))
+    misreports = []
+    for i, agent_values in enumerate(worth):
+        for true, reported in itertools.product(range(len(agent_values)), repeat=2):
+            payoff = agent_values[true] - taxes[i]
+            gains = np.ravel(payoff.take(reported, i) - payoff.take(true, i))
             gain = _conditional_belief(beliefs[i], i, true) @ gains if beliefs else gains.max()
-            lies.append((float(gain), i, true, said))
-    return max(lies)
+            misreports.append((float(gain), i, true, reported))
+    return max(misreports)
 
 
 def _conditional_belief(belief: Vector, agent: int, kind: int) -> Vector:
-    chances = np.ravel(belief.take(kind, agent))
-    return np.asarray(chances / chances.sum())
+    probabilities = np.ravel(belief.take(kind, agent))
+    return np.asarray(probabilities / probabilities.sum())

@@ -26,18 +26,22 @@ def run_in_same_rounds(
     exchanges may only send direct messages. Each must take the same number of rounds at every agent, so that
     all agents finish together.
     """
-    both = (_WrappedProtocol(one), _WrappedProtocol(other))
-    while any(half.say is not None for half in both):
+    protocols = (_WrappedProtocol(one), _WrappedProtocol(other))
+    while any(protocol.say is not None for protocol in protocols):
         to = {
-            j: tuple(half.message_for(j) for half in both)
-            for j in sorted({j for half in both if half.say is not None for j in half.say.to})
-        }
-        heard = yield Say(to=to, kind=kind, accepts=is_empty_body, accepts_told=_make_pair_validator(both))
-        for k, half in enumerate(both):
-            half.deliver(
-                Heard(heard.messages, {j: told[k] for j, told in heard.direct.items() if told[k] is not None})
+            j: tuple(protocol.message_for(j) for protocol in protocols)
+            for j in sorted(
+                {j for protocol in protocols if protocol.say is not None for j in protocol.say.to}
             )
-    return both[0].result, both[1].result
+        }
+        heard = yield Say(
+            to=to, kind=kind, accepts=is_empty_body, accepts_told=_make_pair_validator(protocols)
+        )
+        for k, protocol in enumerate(protocols):
+            protocol.deliver(
+                Heard(heard.messages, {j: body[k] for j, body in heard.direct.items() if body[k] is not None})
+            )
+    return protocols[0].result, protocols[1].result
 
 
 class _WrappedProtocol:
@@ -66,19 +70,19 @@ class _WrappedProtocol:
         """Return the wrapped protocol's message for one neighbour, or None if there is no message."""
         return None if self.say is None else self.say.to.get(neighbour)
 
-    def accepts(self, told: object, src: AgentId) -> bool:
+    def accepts(self, body: object, src: AgentId) -> bool:
         """Return whether the wrapped protocol accepts a direct message from the neighbour ``src``."""
-        if told is None or self.say is None:
-            return told is None
-        return self.say.accepts_told is None or self.say.accepts_told(told, src)
+        if body is None or self.say is None:
+            return body is None
+        return self.say.accepts_told is None or self.say.accepts_told(body, src)
 
 
-def _make_pair_validator(both: tuple[_WrappedProtocol, _WrappedProtocol]) -> Accepts:
-    def accepts(told: object, src: AgentId) -> bool:
+def _make_pair_validator(protocols: tuple[_WrappedProtocol, _WrappedProtocol]) -> Accepts:
+    def accepts(body: object, src: AgentId) -> bool:
         return (
-            type(told) is tuple
-            and len(told) == 2
-            and all(half.accepts(part, src) for half, part in zip(both, told, strict=True))
+            type(body) is tuple
+            and len(body) == 2
+            and all(protocol.accepts(element, src) for protocol, element in zip(protocols, body, strict=True))
         )
 
     return accepts

@@ -56,16 +56,18 @@ def plan_exchange_after_departures(
         LinkUsersUnreachable, LinkParametersDiffer: as in ``measure_exchange_rounds``, if no agent is missing.
     """
     try:
-        wires = yield from measure_exchange_rounds(part, own, routes, way)
+        plan = yield from measure_exchange_rounds(part, own, routes, way)
     except LinkMemberAbsent:
         pass
     else:
-        return own, wires
+        return own, plan
     # If the run waits for unresponsive agents (on_down = "wait"), a neighbour can be absent only because it
     # has left. With other settings it may merely be unresponsive, so do not report it as having left.
-    known = part.absent if part.on_down == "wait" else ()
-    told = yield from set_flooding(part.agent, known, part.in_neighbours, routes.diameter, accepts=IDS)
-    left = {j for absent in told.values() for j in absent}
+    departed_neighbours = part.absent if part.on_down == "wait" else ()
+    departed_by_agent = yield from set_flooding(
+        part.agent, departed_neighbours, part.in_neighbours, routes.diameter, accepts=IDS
+    )
+    left = {j for absent in departed_by_agent.values() for j in absent}
     reason = ""
     try:
         own = rebuild_after_departures(part, own, routes.agents, left)
@@ -73,11 +75,11 @@ def plan_exchange_after_departures(
         reason = str(error)
     yield from _check_all_can_continue(part, routes, reason)
     try:
-        wires = yield from measure_exchange_rounds(part, own, routes, way)
+        plan = yield from measure_exchange_rounds(part, own, routes, way)
     except LinkUsersUnreachable as error:  # all agents raise this in the same round
         yield from _check_all_can_continue(part, routes, str(error) if error.link else "")
         raise AssertionError("no agent reported the unreachable link") from error
-    return own, wires
+    return own, plan
 
 
 def rebuild_after_departures(
@@ -103,17 +105,21 @@ def rebuild_after_departures(
     return build_local_problem(part, present)
 
 
-def _check_all_can_continue(part: AgentConfig, routes: Routes, reason: str) -> Generator[Say, Heard, None]:
+def _check_all_can_continue(config: AgentConfig, routes: Routes, reason: str) -> Generator[Say, Heard, None]:
     """Check that all agents can continue. Each agent floods an error text, or an empty text if it has no
     error.
 
     Raises:
         ComponentTooSmall: at every agent if any reason is given, with the reason of the lowest agent id.
     """
-    whose = f"agent {part.agent}: {reason}"[:MAX_ERROR_TEXT_LENGTH] if reason else ""
-    told = yield from set_flooding(
-        part.agent, whose, part.in_neighbours, routes.diameter, accepts=text(0, MAX_ERROR_TEXT_LENGTH)
+    error_text = f"agent {config.agent}: {reason}"[:MAX_ERROR_TEXT_LENGTH] if reason else ""
+    error_texts = yield from set_flooding(
+        config.agent,
+        error_text,
+        config.in_neighbours,
+        routes.diameter,
+        accepts=text(0, MAX_ERROR_TEXT_LENGTH),
     )
-    for said in told.values():
-        if said:
-            raise ComponentTooSmall(f"the remaining agents cannot run the mechanism: {said}")
+    for received_text in error_texts.values():
+        if received_text:
+            raise ComponentTooSmall(f"the remaining agents cannot run the mechanism: {received_text}")

@@ -59,19 +59,19 @@ def build_link_trees(
         towards: for each channel, the distance to its first member and the next hop towards that member.
     """
 
-    def accepts(told: object, src: AgentId) -> bool:
-        return type(told) is tuple and all(
-            type(name) is str and name in channels and channels[name].is_carried_by(src) for name in told
+    def accepts(body: object, src: AgentId) -> bool:
+        return type(body) is tuple and all(
+            type(name) is str and name in channels and channels[name].is_carried_by(src) for name in body
         )
 
     to = {j: names for j in listeners if (names := tuple(n for n, (_, p) in towards.items() if p == j))}
     heard = yield Say(to=to, kind="plant", accepts=is_empty_body, accepts_told=accepts)
-    found: dict[str, LinkTreePosition] = {}
+    positions: dict[str, LinkTreePosition] = {}
     for name, channel in channels.items():
         hops, parent = towards.get(name, (0, "")) if me != channel.members[0] else (0, "")
         children = tuple(j for j, names in heard.direct.items() if name in names)
-        found[name] = LinkTreePosition(hops, parent, children)
-    return found
+        positions[name] = LinkTreePosition(hops, parent, children)
+    return positions
 
 
 def sum_over_link_trees(
@@ -99,8 +99,10 @@ def sum_over_link_trees(
         name: tuple((v,) if v else () for v in own[name]) if name in own else ((),) * width
         for name in branches
     }
-    whole = {
-        name: sums[name] for name, branch in branches.items() if not branch.parent and not branch.children
+    totals = {
+        name: sums[name]
+        for name, position in branches.items()
+        if not position.parent and not position.children
     }
     accepts = _make_sums_validator(branches, width)
     # List the rounds that a simulator must not skip as idle. They are the rounds in which this agent may
@@ -113,34 +115,34 @@ def sum_over_link_trees(
     while round_ < 2 * height:
         round_ += 1
         to: dict[AgentId, tuple[tuple[str, ExactPartialSums], ...]] = {}
-        for name, branch in branches.items():
-            if round_ == height - branch.hops + 1 and branch.parent:
-                to[branch.parent] = (*to.get(branch.parent, ()), (name, sums[name]))
-            elif round_ == height + branch.hops + 1:
-                for j in branch.children:
-                    to[j] = (*to.get(j, ()), (name, whole[name]))
+        for name, position in branches.items():
+            if round_ == height - position.hops + 1 and position.parent:
+                to[position.parent] = (*to.get(position.parent, ()), (name, sums[name]))
+            elif round_ == height + position.hops + 1:
+                for j in position.children:
+                    to[j] = (*to.get(j, ()), (name, totals[name]))
         idle = 0 if to else events[bisect_right(events, round_)] - round_ - 1
         heard = yield Say(to=to, kind=kind, accepts=is_empty_body, accepts_told=accepts, steady=idle)
         round_ += heard.skipped
-        for j, told in heard.direct.items():
-            for name, partials in told:
+        for j, body in heard.direct.items():
+            for name, partials in body:
                 if j == branches[name].parent:
-                    whole[name] = partials
+                    totals[name] = partials
                 else:
                     sums[name] = tuple(map(add_exactly, sums[name], partials))
         if round_ == height:
-            whole |= {name: sums[name] for name, branch in branches.items() if not branch.parent}
-    return whole
+            totals |= {name: sums[name] for name, position in branches.items() if not position.parent}
+    return totals
 
 
-def _make_sums_validator(branches: Mapping[str, LinkTreePosition], width: int) -> Accepts:
+def _make_sums_validator(positions: Mapping[str, LinkTreePosition], width: int) -> Accepts:
     partials = many(real(-2.0 * MAX_INPUT_MAGNITUDE, 2.0 * MAX_INPUT_MAGNITUDE), 0, _MAX_PARTIALS)
     shape = many(row(TEXT, many(partials, width, width)))
 
-    def accepts(told: Any, src: AgentId) -> bool:
-        return shape(told) and all(
-            name in branches and (src == branches[name].parent or src in branches[name].children)
-            for name, _ in told
+    def accepts(body: Any, src: AgentId) -> bool:
+        return shape(body) and all(
+            name in positions and (src == positions[name].parent or src in positions[name].children)
+            for name, _ in body
         )
 
     return accepts

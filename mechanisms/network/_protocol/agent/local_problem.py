@@ -108,13 +108,13 @@ def build_contract(
         rows = [
             RowConstraint(
                 name,
-                facts["capacity"],
-                facts["coefficients"],
-                facts["floors"],
-                tuple(PublicGoodGroup(k, tuple(members)) for k, members in facts["groups"].items()),
+                parameters["capacity"],
+                parameters["coefficients"],
+                parameters["floors"],
+                tuple(PublicGoodGroup(k, tuple(members)) for k, members in parameters["groups"].items()),
                 corners,
             )
-            for name, facts in own["rows"].items()
+            for name, parameters in own["rows"].items()
         ]
         group = own["group"]
         return LinearContract(
@@ -131,8 +131,10 @@ def build_contract(
     if balance not in ("weak", "strong"):
         raise ValueError(f"{mechanism}: unknown balance {balance!r}; expected 'weak' or 'strong'")
     links = [
-        LinkConstraint(name, facts["capacity"], facts["coefficients"], facts.get("groups"), corners)
-        for name, facts in own["links"].items()
+        LinkConstraint(
+            name, parameters["capacity"], parameters["coefficients"], parameters.get("groups"), corners
+        )
+        for name, parameters in own["links"].items()
     ]
     strong = balance == "strong"
     eta = rules["eta"]
@@ -147,9 +149,9 @@ def read_price_dynamics(rules: NetworkRules) -> PriceDynamics:
 
     The key ``moves`` is not used here.
     """
-    chosen = rules["dynamics"]
+    settings = rules["dynamics"]
     return PriceDynamics(
-        chosen["rule"], chosen["kappa"], chosen["gamma"], chosen["start"], rules.get("corners", False)
+        settings["rule"], settings["kappa"], settings["gamma"], settings["start"], rules.get("corners", False)
     )
 
 
@@ -162,44 +164,50 @@ def build_local_problem(part: AgentConfig, present: Collection[str] | None = Non
     Raises:
         ValueError: see ``build_contract``.
     """
-    rules, own = network_rules(part), network_input(part)
+    rules, private_input = network_rules(part), network_input(part)
     if present is not None:
-        own = restrict_private_input(part.agent, rules, own, present)
-    contract = build_contract(part.agent, rules, own)
-    relays = {name: tuple(sorted(agents)) for name, agents in own["relays"].items()}
+        private_input = restrict_private_input(part.agent, rules, private_input, present)
+    contract = build_contract(part.agent, rules, private_input)
+    relays = {name: tuple(sorted(agents)) for name, agents in private_input["relays"].items()}
     channels: dict[str, LinkChannel] = {}
     widths: dict[str, int] = {}
-    prints: dict[str, float] = {}
+    fingerprints: dict[str, float] = {}
     newton = rules["dynamics"]["rule"] == "newton"
-    facts: CapacityParameters | GroupParameters | None
+    parameters: CapacityParameters | GroupParameters | None
     for name in contract.channels:
         widths[name] = numbers_per_link(rules["mechanism"], rules["dynamics"]["rule"])
         if isinstance(contract, LinearContract):
             if name in contract.rows:
-                members, facts = contract.rows[name].carriers, own["rows"][name]
+                members, parameters = contract.rows[name].carriers, private_input["rows"][name]
             else:
                 assert contract.group is not None
                 members = contract.group.members
-                facts = own["group"]
+                parameters = private_input["group"]
                 widths[name] = GROUP_MESSAGE_WIDTH + newton
         else:
-            members, facts = contract.links[name].members, own["links"][name]
+            members, parameters = contract.links[name].members, private_input["links"][name]
         channels[name] = LinkChannel(name, members, relays.get(name, ()))
-        prints[name] = hash_to_float({"facts": facts, "relays": relays.get(name, ())})
-    for name, relayed in own["forwards"].items():
+        fingerprints[name] = hash_to_float({"facts": parameters, "relays": relays.get(name, ())})
+    for name, relayed in private_input["forwards"].items():
         channels[name] = LinkChannel(
             name, tuple(sorted(relayed["members"])), tuple(sorted(relayed["relays"]))
         )
         widths[name] = relayed["width"]
-    told: Mapping[str, CapacityParameters | GroupParameters] = capacity_constraints(own)
-    if (group := own.get("group")) is not None:
-        told = {**told, group["name"]: group}
-    routes = {name: facts["routes"] for name, facts in told.items() if "routes" in facts}
-    quoted = dict.fromkeys(channels, QUOTE_LENGTHS[rules["mechanism"]])
+    parameters_by_channel: Mapping[str, CapacityParameters | GroupParameters] = capacity_constraints(
+        private_input
+    )
+    if (group := private_input.get("group")) is not None:
+        parameters_by_channel = {**parameters_by_channel, group["name"]: group}
+    routes = {
+        name: parameters["routes"]
+        for name, parameters in parameters_by_channel.items()
+        if "routes" in parameters
+    }
+    quote_lengths = dict.fromkeys(channels, QUOTE_LENGTHS[rules["mechanism"]])
     if isinstance(contract, LinearContract) and contract.group is not None:
-        quoted[contract.group.name] = GROUP_QUOTE_LENGTH
+        quote_lengths[contract.group.name] = GROUP_QUOTE_LENGTH
     ordered = {name: channels[name] for name in sorted(channels)}
-    return LocalProblem(contract, ordered, widths, quoted, prints, routes or None)
+    return LocalProblem(contract, ordered, widths, quote_lengths, fingerprints, routes or None)
 
 
 def hash_to_float(facts: object) -> float:

@@ -39,10 +39,10 @@ def flood_newton_inputs(
         rounds: the number of rounds, the same at every agent.
         summary: the validator of a received link name and summary.
     """
-    width, held = len(values), dict(own)
+    width, summaries = len(values), dict(own)
     # Adding 0.0 turns -0.0 into 0.0, so that all agents get the same bits.
-    best = tuple(v + 0.0 for v in values)
-    fresh = tuple(held.items())
+    minima = tuple(v + 0.0 for v in values)
+    fresh = tuple(summaries.items())
 
     shape = row(reals(width), many(row(text(1, MAX_CONSTRAINT_NAME_LENGTH), lambda packed: True)))
 
@@ -50,11 +50,11 @@ def flood_newton_inputs(
         return shape(body) and all(summary(*item) for item in body[1])
 
     for _ in range(rounds):
-        heard = yield Say((best, fresh), kind="agreement", accepts=accepts)
-        found: dict[str, Any] = {}
+        heard = yield Say((minima, fresh), kind="agreement", accepts=accepts)
+        received: dict[str, Any] = {}
         for numbers, items in heard.messages.values():
-            best = tuple(map(min, best, numbers))
-            found.update({name: packed for name, packed in items if name not in held})
-        held.update(found)
-        fresh = tuple(found.items())
-    return best, {name: held[name] for name in sorted(held)}
+            minima = tuple(map(min, minima, numbers))
+            received.update({name: packed for name, packed in items if name not in summaries})
+        summaries.update(received)
+        fresh = tuple(received.items())
+    return minima, {name: summaries[name] for name in sorted(summaries)}

@@ -50,7 +50,7 @@ class ProgressMonitor:
     Args:
         rules: the public rules.
         agents: the number of agents.
-        most_users: the largest number of users on one of this agent's links.
+        max_users: the largest number of users on one of this agent's links.
         has_fast_rule: whether the prices follow a rule without a convergence proof.
     Attributes:
         residual: the mismatch between demand and capacity at the latest price update.
@@ -59,7 +59,7 @@ class ProgressMonitor:
             allocations may lie at their bounds.
     """
 
-    def __init__(self, rules: NetworkRules, agents: int, most_users: int, *, has_fast_rule: bool) -> None:
+    def __init__(self, rules: NetworkRules, agents: int, max_users: int, *, has_fast_rule: bool) -> None:
         self._stopping = rules["stopping"]
         self._needs_proof = self._stopping["rule"] == "proof"
         self._allows_corners = rules.get("corners", False)
@@ -68,7 +68,7 @@ class ProgressMonitor:
         self._progress_ratio = _FALLBACK_PROGRESS_RATIO if may_fall_back else PROGRESS_RATIO
         # The gap includes the value of each link's unused capacity, whose rounding error is proportional to
         # the link's load and so to its number of users. BARE is enough only for links with few users.
-        self._rounding_factor = max(1.0, most_users / BARE)
+        self._rounding_factor = max(1.0, max_users / BARE)
 
         self.residual = 0.0
         self.gap = NO_LIMIT
@@ -111,8 +111,8 @@ class ProgressMonitor:
     def list_terms(self, last: CompletedStep | None, before: CompletedStep | None) -> tuple[float, ...]:
         """Return this agent's terms of the numbers that the network minimises to assess the last step.
 
-        They are its part of the duality gap, its allocation, its verdict on the step before, and with corners
-        the rounding error of its part. Those whose maximum is wanted are negated.
+        They are its term of the duality gap, its allocation, its verdict on the step before, and with corners
+        the rounding error of its term. Those whose maximum is wanted are negated.
         """
         verdict = 0.0 if before is None else before.proved
         terms = (-NO_LIMIT, -0.0, verdict) if last is None else (-last.part, -last.share.allocation, verdict)

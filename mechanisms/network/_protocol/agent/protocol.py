@@ -238,9 +238,9 @@ class _NetworkAgent:
             self._fallback = PriceRuleFallback(_CORNER_STALL_UPDATES)
         taker = create_taker(problem.contract, self.rule, problem.routes)
         self.taker = taker if behave is None else behave(taker)
-        most_users = max((len(channel.members) for channel in problem.channels.values()), default=1)
+        max_users = max((len(channel.members) for channel in problem.channels.values()), default=1)
         self.progress = ProgressMonitor(
-            rules, len(routes.agents), most_users, has_fast_rule=self.rule.is_fast_rule
+            rules, len(routes.agents), max_users, has_fast_rule=self.rule.is_fast_rule
         )
 
         self.steps = 0
@@ -317,8 +317,8 @@ class _NetworkAgent:
         share = contract.share(tables, factor)
         unsettled = contract.unsettled(tables, factor)
         demand = self.taker.demand
-        claim, gap_part = self.taker.gap_contribution(tables, limit)
-        return CompletedStep(share, demand, quotes, factor, claim, gap_part, unsettled)
+        claim, gap_term = self.taker.gap_contribution(tables, limit)
+        return CompletedStep(share, demand, quotes, factor, claim, gap_term, unsettled)
 
     def choose_final_step(self, completed: CompletedStep) -> CompletedStep | None:
         """Return the step whose outcome stands, or None if the run goes on. It is an earlier step than
@@ -394,6 +394,6 @@ def settlement_quotes(me: PriceTaker, final: CompletedStep) -> dict[str, Quote]:
 
     A deviating agent may change its prices and its guess, but not its demand, which determines allocations.
     """
-    rule = me.contract.settled(final.quotes, final.share.allocation, final.factor)
-    said = me.settlement_quotes(rule)
-    return {name: (quote[0], *said[name][1:]) for name, quote in rule.items()}
+    honest_quotes = me.contract.settled(final.quotes, final.share.allocation, final.factor)
+    sent_quotes = me.settlement_quotes(honest_quotes)
+    return {name: (quote[0], *sent_quotes[name][1:]) for name, quote in honest_quotes.items()}

@@ -116,13 +116,14 @@ def measure_exchange_rounds(
         LinkParametersDiffer: if the members of a link have different settings for it.
     """
     diameter, rounds = routes.diameter, 1
-    there = frozenset(routes.agents)
+    present = frozenset(routes.agents)
     absent = any(
-        not there.issuperset((*own.channels[name].members, *own.channels[name].relays)) for name in own.prints
+        not present.issuperset((*own.channels[name].members, *own.channels[name].relays))
+        for name in own.prints
     )
-    crowded = any(
-        len(c.members) > _MAX_FLOODED_MEMBERS and n not in _channels_needing_tables(own)
-        for n, c in own.channels.items()
+    has_large_link = any(
+        len(channel.members) > _MAX_FLOODED_MEMBERS and n not in _channels_needing_tables(own)
+        for n, channel in own.channels.items()
     )
     quotes = {name: (own.prints[name],) for name in own.prints}
     widths = dict.fromkeys(own.channels, 1)
@@ -131,29 +132,29 @@ def measure_exchange_rounds(
             part.agent, part.out_neighbours, own.channels, quotes, widths, rounds, "measure"
         )
         for name, table in flooded.tables.items():
-            for j, told in table.items():
-                if told != quotes[name]:
+            for j, fingerprint in table.items():
+                if fingerprint != quotes[name]:
                     raise LinkParametersDiffer(
                         f"agents {part.agent} and {j} have different settings for link {name}; expected "
                         "the same settings at all its members"
                     )
         tables = _channels_needing_tables(own) if way == "convergecast" else tuple(own.channels)
-        towards = {name: place for name, place in flooded.towards.items() if name not in tables}
-        hops = max((away for away, _ in towards.values()), default=0)
+        towards = {name: route for name, route in flooded.towards.items() if name not in tables}
+        hops = max((distance for distance, _ in towards.values()), default=0)
         deepest = max((flooded.rounds.get(name, 0) for name in tables), default=0)
-        lacking = ABSENT_AGENT_CODE if absent else float(bool(flooded.missing))
-        values = (lacking, float(deepest), float(hops), *([float(crowded)] if way == "auto" else []))
-        missing, reach, height, *crowds = yield from maximum(values, diameter, skip_idle=True)
+        status = ABSENT_AGENT_CODE if absent else float(bool(flooded.missing))
+        values = (status, float(deepest), float(hops), *([float(has_large_link)] if way == "auto" else []))
+        missing, reach, height, *large_link_flags = yield from maximum(values, diameter, skip_idle=True)
         if way == "auto":
-            way = "convergecast" if missing and any(crowds) else "flood"
+            way = "convergecast" if missing and any(large_link_flags) else "flood"
         if missing >= ABSENT_AGENT_CODE:
             raise LinkMemberAbsent("a member or relay of a link is missing")
         if not missing:
             if way == "flood":
                 return ExchangePlan(max(1, int(reach)), {}, 0)
-            adding = {name: channel for name, channel in own.channels.items() if name not in tables}
-            branches = yield from build_link_trees(part.agent, part.out_neighbours, adding, towards)
-            return ExchangePlan(int(reach), branches, max(1, int(height)))
+            summed_channels = {name: channel for name, channel in own.channels.items() if name not in tables}
+            positions = yield from build_link_trees(part.agent, part.out_neighbours, summed_channels, towards)
+            return ExchangePlan(int(reach), positions, max(1, int(height)))
         if rounds >= len(routes.agents):
             if not flooded.missing:
                 raise LinkUsersUnreachable("the members of another agent's link cannot reach one another")
@@ -196,8 +197,8 @@ def exchange_quotes(
     contract = own.contract
     # Multicast needs each agent's demand and prices, not just sums (docs/design/network-theory.md).
     assert not isinstance(contract, MulticastContract)
-    mine = {name: contract.parts(name, quotes[name]) for name in contract.summed}
-    adding = sum_over_link_trees(wires.branches, mine, contract.terms, wires.height, kind)
+    terms = {name: contract.parts(name, quotes[name]) for name in contract.summed}
+    summing = sum_over_link_trees(wires.branches, terms, contract.terms, wires.height, kind)
     tables: Tables = {}
     if wires.reach:
         flooding = flood_quotes(
@@ -209,13 +210,13 @@ def exchange_quotes(
             wires.reach,
             kind,
         )
-        whole, flooded = yield from run_in_same_rounds(adding, flooding, kind)
+        totals, flooded = yield from run_in_same_rounds(summing, flooding, kind)
         tables = _require_complete_tables(flooded)
     else:
-        whole = yield from adding
-    if silent := [name for name in mine if name not in whole]:
+        totals = yield from summing
+    if silent := [name for name in terms if name not in totals]:
         raise QuoteWithheld(f"link {silent[0]}: {wires.branches[silent[0]].parent} did not send the totals")
-    return {**tables, **{name: contract.of_parts(name, quotes[name], whole[name]) for name in mine}}
+    return {**tables, **{name: contract.of_parts(name, quotes[name], totals[name]) for name in terms}}
 
 
 def _require_complete_tables(flooded: FloodResult) -> Tables:
@@ -230,11 +231,11 @@ def _require_complete_tables(flooded: FloodResult) -> Tables:
     return flooded.tables
 
 
-def _channels_needing_tables(own: LocalProblem) -> tuple[str, ...]:
+def _channels_needing_tables(problem: LocalProblem) -> tuple[str, ...]:
     """Return the names of the links and groups for which the agent needs each member's demand and prices,
     not just their totals. Messages about these links and groups are always flooded.
     """
-    contract = own.contract
+    contract = problem.contract
     if isinstance(contract, MulticastContract):
         return contract.channels
     return tuple(name for name in contract.channels if name not in contract.summed)

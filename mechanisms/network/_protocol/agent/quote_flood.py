@@ -104,11 +104,18 @@ class _Flood:
     """The quotes that one agent has collected in ``flood_quotes``, and those that it has yet to pass on."""
 
     def __init__(
-        self, me: AgentId, listeners: Sequence[AgentId], channels: Mapping[str, LinkChannel], quotes: Quotes
+        self,
+        me: AgentId,
+        out_neighbours: Sequence[AgentId],
+        channels: Mapping[str, LinkChannel],
+        quotes: Quotes,
     ) -> None:
         self._me = me
         self._channels = channels
-        self._shared_with = {j: [c.name for c in channels.values() if c.is_carried_by(j)] for j in listeners}
+        self._shared_with = {
+            j: [channel.name for channel in channels.values() if channel.is_carried_by(j)]
+            for j in out_neighbours
+        }
         self._tables: dict[str, dict[AgentId, Quote]] = {name: {} for name in channels}
         for name, quote in quotes.items():
             self._tables[name][me] = quote
@@ -172,14 +179,14 @@ def is_empty_body(body: object, src: AgentId) -> bool:
 
 
 def _make_tables_validator(channels: Mapping[str, LinkChannel], widths: Mapping[str, int]) -> Accepts:
-    members = {name: frozenset(c.members) for name, c in channels.items()}
+    members = {name: frozenset(channel.members) for name, channel in channels.items()}
 
-    def accepts(told: Any, src: AgentId) -> bool:
-        return _TABLES_SHAPE(told) and all(
+    def accepts(body: Any, src: AgentId) -> bool:
+        return _TABLES_SHAPE(body) and all(
             name in channels
             and (src in members[name] or src in channels[name].relays)
             and _are_valid_entries(entries, members[name], widths[name])
-            for name, entries in told
+            for name, entries in body
         )
 
     return accepts

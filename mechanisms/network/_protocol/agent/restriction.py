@@ -39,15 +39,17 @@ def restrict_private_input(
         own: its original private input, in the format described in ``local_problem.build_contract``.
         present: the ids of all participants.
     """
-    there = frozenset(present)
+    present_ids = frozenset(present)
     kept = own.copy()
     if "rows" in own:
-        restricted = {name: _restrict_constraint(facts, there) for name, facts in own["rows"].items()}
+        restricted = {
+            name: _restrict_constraint(parameters, present_ids) for name, parameters in own["rows"].items()
+        }
         rows = {name: row for name, row in restricted.items() if agent in row["floors"]}
         group = own["group"]
         if group is not None:
-            group = _restrict_routes(group, there)
-            group["members"] = _present_ids(group["members"], there)
+            group = _restrict_routes(group, present_ids)
+            group["members"] = _present_ids(group["members"], present_ids)
         kept["group"] = group if group is not None and len(group["members"]) > 1 else None
         grouped = kept["group"] is not None
         kept["rows"] = (
@@ -55,13 +57,15 @@ def restrict_private_input(
         )
         channels: Collection[str] = {*kept["rows"], *([kept["group"]["name"]] if kept["group"] else [])}
     else:
-        links = {name: _restrict_link(facts, there) for name, facts in own["links"].items()}
+        links = {name: _restrict_link(parameters, present_ids) for name, parameters in own["links"].items()}
         kept["links"] = _drop_redundant_links(agent, rules, links, None, own["links"])
         channels = kept["links"]
     kept["relays"] = {
-        name: _present_ids(relays, there) for name, relays in own["relays"].items() if name in channels
+        name: _present_ids(relays, present_ids) for name, relays in own["relays"].items() if name in channels
     }
-    forwards = {name: _restrict_relayed_link(facts, there) for name, facts in own["forwards"].items()}
+    forwards = {
+        name: _restrict_relayed_link(parameters, present_ids) for name, parameters in own["forwards"].items()
+    }
     if "rows" in own:
         # This agent may have taken part in a constraint only because it shared a public good with one of the
         # constraint's users. If that user has left, this agent no longer takes part. It must still forward
@@ -70,78 +74,80 @@ def restrict_private_input(
             if name not in rows and agent in own["relays"][name]:
                 forwards[name] = {
                     "members": sorted(row["floors"]),
-                    "relays": _present_ids(own["relays"][name], there),
+                    "relays": _present_ids(own["relays"][name], present_ids),
                     "width": numbers_per_link(rules["mechanism"], rules["dynamics"]["rule"]),
                     "users": list(row["coefficients"]),
                     "groups": row["groups"],
                 }
-    kept["forwards"] = {name: facts for name, facts in forwards.items() if facts["members"]}
+    kept["forwards"] = {name: parameters for name, parameters in forwards.items() if parameters["members"]}
     return kept
 
 
-def _present_ids(ids: Collection[str], there: Collection[str]) -> list[str]:
-    return [i for i in ids if i in there]
+def _present_ids(ids: Collection[str], present: Collection[str]) -> list[str]:
+    return [i for i in ids if i in present]
 
 
-def _present_entries(values: Mapping[str, _Value], there: Collection[str]) -> dict[str, _Value]:
-    return {i: value for i, value in values.items() if i in there}
+def _present_entries(values: Mapping[str, _Value], present: Collection[str]) -> dict[str, _Value]:
+    return {i: value for i, value in values.items() if i in present}
 
 
-def _restrict_routes(facts: _Routed, there: Collection[str]) -> _Routed:
+def _restrict_routes(parameters: _Routed, present: Collection[str]) -> _Routed:
     return (
-        {**facts, "routes": _present_entries(facts["routes"], there)} if "routes" in facts else facts.copy()
+        {**parameters, "routes": _present_entries(parameters["routes"], present)}
+        if "routes" in parameters
+        else parameters.copy()
     )
 
 
-def _restrict_link(facts: LinkParameters, there: Collection[str]) -> LinkParameters:
+def _restrict_link(parameters: LinkParameters, present: Collection[str]) -> LinkParameters:
     kept: LinkParameters = {
-        **_restrict_routes(facts, there),
-        "coefficients": _present_entries(facts["coefficients"], there),
+        **_restrict_routes(parameters, present),
+        "coefficients": _present_entries(parameters["coefficients"], present),
     }
-    if "groups" in facts:
-        kept["groups"] = _present_entries(facts["groups"], there)
+    if "groups" in parameters:
+        kept["groups"] = _present_entries(parameters["groups"], present)
     return kept
 
 
-def _restrict_constraint(facts: ConstraintParameters, there: Collection[str]) -> ConstraintParameters:
-    coefficients = _present_entries(facts["coefficients"], there)
-    groups, carriers = _constraint_participants(coefficients, facts["groups"], there)
+def _restrict_constraint(parameters: ConstraintParameters, present: Collection[str]) -> ConstraintParameters:
+    coefficients = _present_entries(parameters["coefficients"], present)
+    groups, carriers = _constraint_participants(coefficients, parameters["groups"], present)
     return {
-        **_restrict_routes(facts, carriers),
+        **_restrict_routes(parameters, carriers),
         "coefficients": coefficients,
-        "floors": _present_entries(facts["floors"], carriers),
+        "floors": _present_entries(parameters["floors"], carriers),
         "groups": groups,
     }
 
 
-def _restrict_relayed_link(facts: RelayedLink, there: Collection[str]) -> RelayedLink:
+def _restrict_relayed_link(parameters: RelayedLink, present: Collection[str]) -> RelayedLink:
     """Remove absent agents from the description of a link whose messages this agent only forwards.
 
     The relay must derive the same member list as the members do, because the first member is the tree's root.
     """
     kept: RelayedLink = {
-        **facts,
-        "relays": _present_ids(facts["relays"], there),
-        "members": _present_ids(facts["members"], there),
+        **parameters,
+        "relays": _present_ids(parameters["relays"], present),
+        "members": _present_ids(parameters["members"], present),
     }
-    if "users" in facts:
-        kept["users"] = _present_ids(facts["users"], there)
-        kept["groups"], carriers = _constraint_participants(kept["users"], facts["groups"], there)
-        kept["members"] = _present_ids(facts["members"], carriers)
+    if "users" in parameters:
+        kept["users"] = _present_ids(parameters["users"], present)
+        kept["groups"], carriers = _constraint_participants(kept["users"], parameters["groups"], present)
+        kept["members"] = _present_ids(parameters["members"], carriers)
     return kept
 
 
 def _constraint_participants(
-    users: Collection[str], groups: Mapping[str, Collection[str]], there: Collection[str]
+    users: Collection[str], groups: Mapping[str, Collection[str]], present: Collection[str]
 ) -> tuple[dict[str, list[str]], set[str]]:
-    """Return the groups and agents that take part in a constraint when only the agents in ``there``
+    """Return the groups and agents that take part in a constraint when only the agents in ``present``
     remain. The constraint's users take part, and so does every agent that shares a public good with a
     user. A group is the set of agents that share one public good.
     """
-    left = {name: _present_ids(members, there) for name, members in groups.items()}
+    remaining = {name: _present_ids(members, present) for name, members in groups.items()}
     kept = {
         name: members
-        for name, members in left.items()
+        for name, members in remaining.items()
         if len(members) > 1 and not set(users).isdisjoint(members)
     }
     return kept, {*users, *(i for members in kept.values() for i in members)}
@@ -152,30 +158,32 @@ def _drop_redundant_links(
     rules: NetworkRules,
     links: Mapping[str, _Constraint],
     ceiling: float | None,
-    before: Mapping[str, _Constraint],
+    original_links: Mapping[str, _Constraint],
 ) -> dict[str, _Constraint]:
     """Drop redundant links. A link is redundant if this agent is its only remaining user, and the agent's
     other constraints already keep the link from being overloaded.
 
     No link is dropped with Newton prices, where other agents know this agent's route, or in multicast, which
-    counts groups. A link that already had a single user in ``before`` is also kept.
+    counts groups. A link that already had a single user in ``original_links`` is also kept.
     """
     if rules["dynamics"]["rule"] == "newton" or rules["mechanism"] == "multicast":
         return dict(links)
-    alone = {name for name, facts in links.items() if set(facts["coefficients"]) == {agent}}
-    most = min(
+    single_user_links = {
+        name for name, parameters in links.items() if set(parameters["coefficients"]) == {agent}
+    }
+    max_amount = min(
         (
-            facts["capacity"] / a
-            for name, facts in links.items()
-            if name not in alone and (a := facts["coefficients"].get(agent, 0.0)) > 0.0
+            parameters["capacity"] / a
+            for name, parameters in links.items()
+            if name not in single_user_links and (a := parameters["coefficients"].get(agent, 0.0)) > 0.0
         ),
         default=math.inf,
     )
-    most = min(most, math.inf if ceiling is None else ceiling)
+    max_amount = min(max_amount, math.inf if ceiling is None else ceiling)
     return {
-        name: facts
-        for name, facts in links.items()
-        if name not in alone
-        or len(before[name]["coefficients"]) == 1
-        or facts["coefficients"][agent] * most > facts["capacity"]
+        name: parameters
+        for name, parameters in links.items()
+        if name not in single_user_links
+        or len(original_links[name]["coefficients"]) == 1
+        or parameters["coefficients"][agent] * max_amount > parameters["capacity"]
     }

@@ -49,8 +49,8 @@ def constraint_total_terms(row: RowConstraint, agent: AgentId, entry: Quote, mor
         return (load, *(0.0,) * ((EXTENDED_TERM_COUNT if more else CONSTRAINT_TERM_COUNT) - 1))
     s, spread = entry[2:4] if len(entry) > 2 else (0.0, 0.0)
     z = row.paying[agent] * y
-    found = (load, a * y, p, z, z * p, abs(a) * s * spread, a * a * spread)
-    return (*found, p * p, z * z, p * p * z, p * z * z, (p * z) ** 2) if more else found
+    terms = (load, a * y, p, z, z * p, abs(a) * s * spread, a * a * spread)
+    return (*terms, p * p, z * z, p * p * z, p * z * z, (p * z) ** 2) if more else terms
 
 
 @dataclass(frozen=True, slots=True)

@@ -200,12 +200,15 @@ class LinearContract(ScaledContract):
                 continue
             coefficient, (weight, eta) = row.coefficients[self.me], self.weights(row)
             sums = self.sums(name, tables)
-            own, mean = sums.own[P], sums.total_of_others(constraint_sums.PRICE) / (len(row.coefficients) - 1)
+            price, mean = (
+                sums.own[P],
+                sums.total_of_others(constraint_sums.PRICE) / (len(row.coefficients) - 1),
+            )
             slack = self.slack(row, sums, factor)
             terms += (
                 coefficient * x * mean,
-                weight * (own - mean) ** 2,
-                weight * eta * mean * own * slack**2,
+                weight * (price - mean) ** 2,
+                weight * eta * mean * price * slack**2,
             )
             if self.balance != "weak":
                 terms.append(-self.back(name, sums))
@@ -234,9 +237,13 @@ class LinearContract(ScaledContract):
         if self.group is not None:
             table = tables[self.group.name]
             last, after = group_neighbours(self.group, self.me)
-            towards = (table[after][UP_LAST], table[after][DOWN_LAST]) if after is not None else (0.0, 0.0)
-            back = (table[last][UP_NEXT], table[last][DOWN_NEXT]) if last is not None else (0.0, 0.0)
-            quotes[self.group.name] = (y, *towards, *back)
+            next_prices = (
+                (table[after][UP_LAST], table[after][DOWN_LAST]) if after is not None else (0.0, 0.0)
+            )
+            previous_prices = (
+                (table[last][UP_NEXT], table[last][DOWN_NEXT]) if last is not None else (0.0, 0.0)
+            )
+            quotes[self.group.name] = (y, *next_prices, *previous_prices)
         return quotes
 
     def unsettled(self, tables: ConstraintTablesOrSums, factor: float) -> float:
@@ -247,17 +254,17 @@ class LinearContract(ScaledContract):
         if self.balance != "equilibrium":
             return 0.0
         x = self.allocation(tables, factor)
-        left = list[float]()
-        paid = list[float]()
+        penalties = list[float]()
+        payments = list[float]()
         if self.corners:
             x = max(x, self.equal_share)  # avoid dividing by a payment of 0 if the allocation is 0
         for name, row in self.rows.items():
             if row.is_agent_taxed(self.me):
                 sums = self.sums(name, tables)
                 mean = sums.total_of_others(constraint_sums.PRICE) / (len(row.coefficients) - 1)
-                left.append(math.prod(self.weights(row)) * (mean * self.slack(row, sums, factor)) ** 2)
-                paid.append(abs(row.coefficients[self.me]) * x * mean)
-        return math.fsum(left) / math.fsum(paid) if any(left) else 0.0
+                penalties.append(math.prod(self.weights(row)) * (mean * self.slack(row, sums, factor)) ** 2)
+                payments.append(abs(row.coefficients[self.me]) * x * mean)
+        return math.fsum(penalties) / math.fsum(payments) if any(penalties) else 0.0
 
     def settled(self, quotes: Quotes, allocation: float, factor: float) -> Quotes:
         """Return the agent's messages for the final tax calculation. The prices are unchanged. The demand
@@ -292,11 +299,11 @@ class LinearContract(ScaledContract):
             power = [sums.total_of_others(k) for k in POWER_SUMS]
             weight, eta = self.weights(row)
             return refunds.always_balanced_refund(len(row.coefficients), power, row.capacity, eta, weight)
-        prices, loads, worth = (
+        prices, loads, payments = (
             sums.total_of_others(k)
             for k in (constraint_sums.PRICE, constraint_sums.PAID, constraint_sums.WORTH)
         )
-        return refunds.equilibrium_refund(len(row.coefficients) - 1, prices, loads, worth)
+        return refunds.equilibrium_refund(len(row.coefficients) - 1, prices, loads, payments)
 
     @property
     def summed(self) -> tuple[str, ...]:
@@ -333,11 +340,11 @@ class LinearContract(ScaledContract):
         """Return the totals (load, price and so on) of constraint ``name``. If ``tables`` holds the agents'
         individual messages, add them up first.
         """
-        seen = tables[name]
-        if isinstance(seen, RowSums):
-            return seen
+        table = tables[name]
+        if isinstance(table, RowSums):
+            return table
         return constraint_sums.constraint_sums_from_table(
-            self.rows[name], self.me, seen, self.balance == "everywhere"
+            self.rows[name], self.me, table, self.balance == "everywhere"
         )
 
     def peers(self, tables: ConstraintTablesOrSums) -> Table:
@@ -366,21 +373,21 @@ def _equal_demand_penalties(
     For each inequality between two amounts, the agent pays or receives its amount times the other member's
     price. It also pays a penalty on the squared difference between their two prices.
     """
-    own, terms = table[me], list[float]()
+    quote, terms = table[me], list[float]()
     last, after = group_neighbours(group, me)
     if after is not None:
-        theirs = table[after]
-        terms += (x * theirs[UP_LAST], -x * theirs[DOWN_LAST])
+        partner_quote = table[after]
+        terms += (x * partner_quote[UP_LAST], -x * partner_quote[DOWN_LAST])
         terms += (
-            weight * (own[UP_NEXT] - theirs[UP_LAST]) ** 2,
-            weight * (own[DOWN_NEXT] - theirs[DOWN_LAST]) ** 2,
+            weight * (quote[UP_NEXT] - partner_quote[UP_LAST]) ** 2,
+            weight * (quote[DOWN_NEXT] - partner_quote[DOWN_LAST]) ** 2,
         )
     if last is not None:
-        theirs = table[last]
-        terms += (-x * theirs[UP_NEXT], x * theirs[DOWN_NEXT])
+        partner_quote = table[last]
+        terms += (-x * partner_quote[UP_NEXT], x * partner_quote[DOWN_NEXT])
         terms += (
-            weight * (own[UP_LAST] - theirs[UP_NEXT]) ** 2,
-            weight * (own[DOWN_LAST] - theirs[DOWN_NEXT]) ** 2,
+            weight * (quote[UP_LAST] - partner_quote[UP_NEXT]) ** 2,
+            weight * (quote[DOWN_LAST] - partner_quote[DOWN_NEXT]) ** 2,
         )
     return terms
 

@@ -116,9 +116,9 @@ class RowConstraint:
                 continue
             a = math.fsum(self.coefficients.get(i, 0.0) for i in members)
             if a < 0.0:
-                whose = f"group {group_of[j].name}" if j in group_of else f"agent {j}"
+                label = f"group {group_of[j].name}" if j in group_of else f"agent {j}"
                 raise ValueError(
-                    f"row {self.name}, {whose}: reduced coefficient {a}; expected >= 0, so that the radial "
+                    f"row {self.name}, {label}: reduced coefficient {a}; expected >= 0, so that the radial "
                     "allocation can end at this row"
                 )
             reduced.append((a, members))

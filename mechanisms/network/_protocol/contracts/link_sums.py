@@ -36,8 +36,8 @@ def link_total_terms(link: LinkConstraint, agent: AgentId, entry: Quote) -> tupl
     """
     a, y = link.coefficients[agent], entry[0]
     s, spread = entry[3:5] if len(entry) > 3 else (0.0, 0.0)
-    asking = (1.0, a, y) if y > 0.0 else (0.0, 0.0, 0.0)
-    return (a * y, entry[1], entry[2], a * s * spread, a * a * spread, *asking)
+    demanding = (1.0, a, y) if y > 0.0 else (0.0, 0.0, 0.0)
+    return (a * y, entry[1], entry[2], a * s * spread, a * a * spread, *demanding)
 
 
 @dataclass(frozen=True, slots=True)
@@ -94,15 +94,15 @@ def link_sums_from_partials(
         mine: the agent's contribution to each sum.
         parts: for each term, numbers whose exact sum is the total over all members.
     """
-    load, price, _, shared, alone, asking, a, y = map(math.fsum, parts)
-    theirs, prices, guesses = (math.fsum((*parts[k], -mine[k])) for k in range(3))
-    if asking == 0.0:
+    load, price, _, shared, alone, demanding, a, y = map(math.fsum, parts)
+    others_load, prices, guesses = (math.fsum((*parts[k], -mine[k])) for k in range(3))
+    if demanding == 0.0:
         limit = NO_LIMIT
-    elif asking == 1.0 and not link.corners:
+    elif demanding == 1.0 and not link.corners:
         # Only one agent demands anything on this link; y is its demand and a its load per unit. The published
         # formula keeps such an agent strictly below the capacity. Its allocation therefore jumps as soon as a
         # second agent demands anything (erratum E5).
         limit = min(NO_LIMIT, link.capacity / (a * (y + 1.0)))
     else:
         limit = min(NO_LIMIT, link.capacity / load) if load > 0.0 else NO_LIMIT
-    return LinkSums(own, load, theirs, prices, guesses, shared, alone, limit, price)
+    return LinkSums(own, load, others_load, prices, guesses, shared, alone, limit, price)

@@ -86,10 +86,10 @@ class LinkConstraint:
         """
         if self.groups is None:
             raise ValueError(f"link {self.name} has no groups")
-        found: dict[str, list[AgentId]] = {k: [] for k in sorted(set(self.groups.values()))}
+        users: dict[str, list[AgentId]] = {k: [] for k in sorted(set(self.groups.values()))}
         for j in self.members:
-            found[self.groups[j]].append(j)
-        return {k: tuple(members) for k, members in found.items()}
+            users[self.groups[j]].append(j)
+        return {k: tuple(members) for k, members in users.items()}
 
 
 class LinkContract(ScaledContract):

@@ -54,11 +54,13 @@ def max_scaling_factor(link: LinkConstraint, loads: Mapping[str, float]) -> floa
     """Return the factor by which all demands can be multiplied without exceeding this link's capacity.
     Return ``NO_LIMIT`` (no limit) if all loads are exactly 0.
     """
-    asking = [load for load in loads.values() if load > 0.0]
-    if not asking:
+    positive_loads = [load for load in loads.values() if load > 0.0]
+    if not positive_loads:
         return NO_LIMIT
     return min(
-        NO_LIMIT, link.capacity / (math.fsum(asking) if len(asking) > 1 or link.corners else asking[0] + 1.0)
+        NO_LIMIT,
+        link.capacity
+        / (math.fsum(positive_loads) if len(positive_loads) > 1 or link.corners else positive_loads[0] + 1.0),
     )
 
 
@@ -116,7 +118,7 @@ class MulticastContract(LinkContract):
 
     def share(self, tables: Tables, factor: float) -> AllocationAndTax:
         """Return the agent's allocation and tax."""
-        own = tables[self.channels[0]][self.me]
+        first_quote = tables[self.channels[0]][self.me]
         x = self.allocation(tables, factor)
         terms: list[float] = []
         for name, link in self.links.items():
@@ -124,26 +126,26 @@ class MulticastContract(LinkContract):
                 continue
             weight, unit = self.price_weight(link.capacity), self.slack_unit(link.capacity)
             table, coefficient = tables[name], link.coefficients[self.me]
-            loads, rest, wbar = self._group_loads(name, table), *self._group_price_sums(name, table)
-            before, after = ring_neighbours(self.groups[name], link, self.me)
+            loads, peer_prices, wbar = self._group_loads(name, table), *self._group_price_sums(name, table)
+            predecessor, successor = ring_neighbours(self.groups[name], link, self.me)
             quote = table[self.me]
-            price = table[before][Q2] if before != self.me else wbar
-            off = rest + quote[Q1] - wbar
-            kept = factor * loads[self._own_group(link)] - coefficient * x
+            price = table[predecessor][Q2] if predecessor != self.me else wbar
+            price_error = peer_prices + quote[Q1] - wbar
+            group_slack = factor * loads[self._own_group(link)] - coefficient * x
             slack = link.capacity - factor * math.fsum(loads.values())
             terms += (
                 coefficient * x * price,
-                weight * (quote[Q2] - table[after][Q1]) ** 2 if after != self.me else 0.0,
-                weight * off**2,
-                weight * unit * self.eta * price * (quote[Q1] - price) * kept,
-                weight * unit * self.xi * wbar * off * slack,
+                weight * (quote[Q2] - table[successor][Q1]) ** 2 if successor != self.me else 0.0,
+                weight * price_error**2,
+                weight * unit * self.eta * price * (quote[Q1] - price) * group_slack,
+                weight * unit * self.xi * wbar * price_error * slack,
             )
             if self.strong:
                 others = len(link.members) - 1
                 rho = math.fsum(q[RHO] for j, q in table.items() if j != self.me) / others
                 terms.append(-rho * self._others_payments(name, table) / others)
         if self.strong:
-            terms.append(self.zeta * self.guess_unit * (own[RHO] - factor) ** 2)
+            terms.append(self.zeta * self.guess_unit * (first_quote[RHO] - factor) ** 2)
         return AllocationAndTax(x, math.fsum(terms))
 
     def reply(self, y: float, tables: Tables, factor: float) -> Quotes:
@@ -159,13 +161,13 @@ class MulticastContract(LinkContract):
                 continue
             unit = self.slack_unit(link.capacity)
             table = {**tables[name], self.me: (y, *tables[name][self.me][1:])}
-            loads, rest, wbar = self._group_loads(name, table), *self._group_price_sums(name, table)
-            before, after = ring_neighbours(self.groups[name], link, self.me)
-            price = table[before][Q2] if before != self.me else wbar
-            kept = factor * (loads[self._own_group(link)] - link.coefficients[self.me] * y)
+            loads, peer_prices, wbar = self._group_loads(name, table), *self._group_price_sums(name, table)
+            predecessor, successor = ring_neighbours(self.groups[name], link, self.me)
+            price = table[predecessor][Q2] if predecessor != self.me else wbar
+            group_slack = factor * (loads[self._own_group(link)] - link.coefficients[self.me] * y)
             slack = link.capacity - factor * math.fsum(loads.values())
-            q1 = wbar - rest - 0.5 * unit * (self.eta * price * kept + self.xi * wbar * slack)
-            quotes[name] = (y, max(0.0, q1), table[after][Q1] if after != self.me else 0.0, factor)
+            q1 = wbar - peer_prices - 0.5 * unit * (self.eta * price * group_slack + self.xi * wbar * slack)
+            quotes[name] = (y, max(0.0, q1), table[successor][Q1] if successor != self.me else 0.0, factor)
         return quotes
 
     def _own_group(self, link: LinkConstraint) -> str:
@@ -179,10 +181,10 @@ class MulticastContract(LinkContract):
         """Sum the prices proposed for a link within each multicast group. Return the sum for this agent's
         group, without the agent's own price, and the mean of the other groups' sums.
         """
-        mine, groups = self._own_group(self.links[name]), self.groups[name]
-        rest = math.fsum(table[j][Q1] for j in groups[mine] if j != self.me)
-        others = math.fsum(table[j][Q1] for k, members in groups.items() if k != mine for j in members)
-        return rest, others / (len(groups) - 1)
+        own_group, groups = self._own_group(self.links[name]), self.groups[name]
+        peer_prices = math.fsum(table[j][Q1] for j in groups[own_group] if j != self.me)
+        others = math.fsum(table[j][Q1] for k, members in groups.items() if k != own_group for j in members)
+        return peer_prices, others / (len(groups) - 1)
 
     def _others_payments(self, name: str, table: Table) -> float:
         """Return what the link's other users would pay for their demands at their proposed prices. This
@@ -198,9 +200,9 @@ class MulticastContract(LinkContract):
     def _published_price(self, name: str, table: Table, payer: AgentId) -> float:
         link, groups = self.links[name], self.groups[name]
         assert link.groups is not None
-        before, _ = ring_neighbours(groups, link, payer)
-        if before != payer:
-            return table[before][Q2]
+        predecessor, _ = ring_neighbours(groups, link, payer)
+        if predecessor != payer:
+            return table[predecessor][Q2]
         sums = [
             math.fsum(table[j][Q1] for j in members) for k, members in groups.items() if payer not in members
         ]

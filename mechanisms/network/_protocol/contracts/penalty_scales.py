@@ -43,9 +43,9 @@ class ScaledContract:
         These are M and 1/B in the class docstring. The agents adopt the largest proposal for each.
         """
         x = self.equal_share
-        bend = self.valuation.curvature(x) * x
-        money = (abs(self.valuation.slope(x)) + bend) * self.reach
-        return money, 1.0 / (bend * x) if bend * x > 1.0 / NO_LIMIT else 0.0
+        slope_change = self.valuation.curvature(x) * x
+        money = (abs(self.valuation.slope(x)) + slope_change) * self.reach
+        return money, 1.0 / (slope_change * x) if slope_change * x > 1.0 / NO_LIMIT else 0.0
 
     def adopt_scales(self, agreed: Sequence[float], relative: Collection[str]) -> None:
         """Adapt the tax penalties to the problem's units, using the two scale factors that the agents

@@ -80,8 +80,8 @@ def always_balanced_refund(
     squares = 2.0 / (n - 1) * (outside / (n - 3) + inside / (n - 2))
     # The rest of the refund consists of terms price_i * price_j * load_k * load_l. Sum them in three classes,
     # by whether the agent pairs {i, j} and {k, l} share two agents, one or none.
-    both = 0.5 * (pz * pz - ppzz)
-    one = p1 * z1 * pz - p1 * pzz - z1 * ppz + 2.0 * ppzz - pz * pz
-    none = two_prices * 0.5 * (z1 * z1 - z2) - one - both
-    products = 4.0 / (n - 1) * (none / (n - 4) + one / (n - 3) + both / (n - 2))
+    share_two = 0.5 * (pz * pz - ppzz)
+    share_one = p1 * z1 * pz - p1 * pzz - z1 * ppz + 2.0 * ppzz - pz * pz
+    share_none = two_prices * 0.5 * (z1 * z1 - z2) - share_one - share_two
+    products = 4.0 / (n - 1) * (share_none / (n - 4) + share_one / (n - 3) + share_two / (n - 2))
     return first + weight * second + weight * eta * (constant + squares + products)

@@ -49,13 +49,13 @@ def max_scaling_factor(link: LinkConstraint, demands: Mapping[AgentId, float]) -
     """Return the factor by which all demands can be multiplied without exceeding this link's capacity
     (thesis equation 1.8). Return ``NO_LIMIT`` (no limit) if all demands are exactly 0.
     """
-    asking = [j for j in link.members if demands[j] > 0.0]
-    if not asking:
+    demanding = [j for j in link.members if demands[j] > 0.0]
+    if not demanding:
         return NO_LIMIT
-    if len(asking) == 1 and not link.corners:
+    if len(demanding) == 1 and not link.corners:
         # If only one agent has a positive demand, the published formula gives it less than the link's full
         # capacity. Its allocation therefore jumps as soon as a second agent demands anything (erratum E5).
-        (i,) = asking
+        (i,) = demanding
         return min(NO_LIMIT, link.capacity / (link.coefficients[i] * (demands[i] + 1.0)))
     load = link.load(demands)
     return min(NO_LIMIT, link.capacity / load) if load > 0.0 else NO_LIMIT
@@ -110,8 +110,8 @@ class UnicastContract(LinkContract):
 
     def allocation(self, tables: LinkTablesOrSums, factor: float) -> float:
         """Return the agent's allocation: its demand times the network-wide scaling factor."""
-        seen = tables[self.channels[0]]
-        return factor * (seen.own if isinstance(seen, LinkSums) else seen[self.me])[Y]
+        table = tables[self.channels[0]]
+        return factor * (table.own if isinstance(table, LinkSums) else table[self.me])[Y]
 
     def share(self, tables: LinkTablesOrSums, factor: float) -> AllocationAndTax:
         """Return the agent's allocation and tax."""
@@ -124,11 +124,11 @@ class UnicastContract(LinkContract):
                 continue
             mean = sums.prices / others
             weight, eta = self.price_weight(link.capacity), self.eta * self.slack_unit(link.capacity)
-            off = sums.own[P] - mean
+            price_error = sums.own[P] - mean
             terms += (
                 link.coefficients[self.me] * x * mean,
-                weight * off**2,
-                weight * eta * mean * off * (link.capacity - factor * sums.load),
+                weight * price_error**2,
+                weight * eta * mean * price_error * (link.capacity - factor * sums.load),
             )
             if self.strong:
                 terms.append(-(sums.guesses / others) * mean * sums.theirs / others)
@@ -179,9 +179,9 @@ class UnicastContract(LinkContract):
         """Return the totals (load, price and so on) of link ``name``. If ``tables`` holds the agents'
         individual messages, add them up first.
         """
-        seen = tables[name]
+        table = tables[name]
         return (
-            seen
-            if isinstance(seen, LinkSums)
-            else link_sums.link_sums_from_table(self.links[name], self.me, seen)
+            table
+            if isinstance(table, LinkSums)
+            else link_sums.link_sums_from_table(self.links[name], self.me, table)
         )

@@ -70,12 +70,12 @@ def proximal_demand(
     for _ in range(200):  # Newton's method, with bisection if a step leaves the bracket
         slope = net_slope(x)
         low, high = (x, high) if slope > 0.0 else (low, x)
-        following = x + slope / (valuation.curvature(x) + 1.0 / spread)
-        if not low < following < high:
-            following = 0.5 * (low + high)
-        if abs(following - x) <= 1e-16 * abs(x) or following in (low, high):
+        next_x = x + slope / (valuation.curvature(x) + 1.0 / spread)
+        if not low < next_x < high:
+            next_x = 0.5 * (low + high)
+        if abs(next_x - x) <= 1e-16 * abs(x) or next_x in (low, high):
             break
-        x = following
+        x = next_x
     return x
 
 
@@ -331,23 +331,23 @@ def build_valuation(spec: ValuationParameters) -> Valuation:
     if family not in VALUATION_FAMILIES:
         raise ValueError(f"unknown utility {family!r}; expected one of {', '.join(VALUATION_FAMILIES)}")
     kind, keys = VALUATION_FAMILIES[family]
-    given = cast("dict[str, float]", {key: value for key, value in spec.items() if key != "family"})
-    if set(given) != set(keys):
+    arguments = cast("dict[str, float]", {key: value for key, value in spec.items() if key != "family"})
+    if set(arguments) != set(keys):
         raise ValueError(
-            f"utility {family!r} with {', '.join(sorted(given)) or 'nothing'}; expected {', '.join(keys)}"
+            f"utility {family!r} with {', '.join(sorted(arguments)) or 'nothing'}; expected {', '.join(keys)}"
         )
-    if given.get("alpha") == 0.0:
+    if arguments.get("alpha") == 0.0:
         raise ValueError(
             "alpha = 0 is a linear utility, whose demand no price determines; expected alpha > 0: "
             "alpha = 0.01 comes close to the largest weighted throughput"
         )
-    if given.get("w") == 0.0:
+    if arguments.get("w") == 0.0:
         build_valuation({**spec, "w": 1.0})  # check the other parameters
         return ZeroValuation()
-    if given.get("s") == 0.0 and family != "exponential":
+    if arguments.get("s") == 0.0 and family != "exponential":
         if family == "square-root":
-            _require_positive(w=given["w"])
-            return IsoelasticValuation(0.5 * given["w"], 0.5)
-        return IsoelasticValuation(float(given["w"]), float(given.get("alpha", 1.0)))
-    made: Valuation = kind(**{key: float(value) for key, value in given.items()})
-    return made
+            _require_positive(w=arguments["w"])
+            return IsoelasticValuation(0.5 * arguments["w"], 0.5)
+        return IsoelasticValuation(float(arguments["w"]), float(arguments.get("alpha", 1.0)))
+    valuation: Valuation = kind(**{key: float(value) for key, value in arguments.items()})
+    return valuation

@@ -46,16 +46,16 @@ def minimise_quadratic_dual(
             for k in below:
                 free[k] = False
             continue
-        wanted = [k for k in range(n) if not free[k] and _model_slope(hessian, excess, d, k) < 0.0]
-        if not wanted:
+        releasable = [k for k in range(n) if not free[k] and _model_slope(hessian, excess, d, k) < 0.0]
+        if not releasable:
             break
-        free[wanted[0]] = True
+        free[releasable[0]] = True
     else:
         d = _minimise_lawson_hanson(hessian, excess, start, bound)
-    lower = math.fsum(
+    decrease = math.fsum(
         d[k] * (excess[k] - 0.5 * math.fsum(hessian[k][m] * d[m] for m in range(n))) for k in range(n)
     )
-    return [max(0.0, start[k] + d[k]) if bound[k] else start[k] + d[k] for k in range(n)], lower
+    return [max(0.0, start[k] + d[k]) if bound[k] else start[k] + d[k] for k in range(n)], decrease
 
 
 def _minimise_lawson_hanson(
@@ -74,13 +74,13 @@ def _minimise_lawson_hanson(
     d = [0.0] * n
     for _ in range(3 * n + 3):
         while True:
-            towards = _newton_step_on_free_set(hessian, excess, start, free)
-            blocking = [k for k in range(n) if free[k] and bound[k] and start[k] + towards[k] < 0.0]
+            target_step = _newton_step_on_free_set(hessian, excess, start, free)
+            blocking = [k for k in range(n) if free[k] and bound[k] and start[k] + target_step[k] < 0.0]
             if not blocking:
-                d = towards
+                d = target_step
                 break
-            part = min((start[k] + d[k]) / (d[k] - towards[k]) for k in blocking)
-            d = [d[k] + part * (towards[k] - d[k]) for k in range(n)]
+            step_length = min((start[k] + d[k]) / (d[k] - target_step[k]) for k in blocking)
+            d = [d[k] + step_length * (target_step[k] - d[k]) for k in range(n)]
             for k in blocking:
                 # Fix at 0 the price that reached 0 first, and any other price within rounding error of 0.
                 if start[k] + d[k] <= 1e-15 * max(1.0, start[k]):

@@ -72,7 +72,7 @@ class BestResponder(PriceTaker):
         price, prices = self._initial_price_and_quotes()
         y = demand_at_price(contract.valuation, price, contract.lowest, contract.highest)
         self._quotes: dict[str, Quote] = {name: (y, *prices[name]) for name in contract.channels}
-        self._least = NO_LIMIT
+        self._min_limit = NO_LIMIT
 
     @abstractmethod
     def _initial_price_and_quotes(self) -> tuple[float, Mapping[str, Sequence[float]]]:
@@ -107,7 +107,7 @@ class BestResponder(PriceTaker):
 
         Any prices give an upper bound on welfare, provided that all members of a channel use the same ones.
         """
-        self._least = least
+        self._min_limit = least
         self.demand = next(iter(self._quotes.values()))[0]
         self.price = self._unit_price(tables)
         self.ideal = demand_at_price(self.contract.valuation, self.price, 0.0, self.contract.highest)
@@ -120,15 +120,15 @@ class BestResponder(PriceTaker):
         ``gap_contribution`` must have been called with the same tables.
         """
         contract, worst = self.contract, self._largest_relative_mismatch(tables)
-        own = min(contract.limits(tables).values(), default=NO_LIMIT)
-        rest = self._least if self._least < own else NO_LIMIT
+        own_limit = min(contract.limits(tables).values(), default=NO_LIMIT)
+        other_limit = self._min_limit if self._min_limit < own_limit else NO_LIMIT
         # Cap the demand, which would otherwise diverge, because messages must be finite.
-        most = best_response.MAX_DEMAND_MULTIPLE * contract.highest
-        best = best_response.search_best_response(contract, tables, rest, most).quotes
-        part = self.dynamics.kappa
+        max_demand = best_response.MAX_DEMAND_MULTIPLE * contract.highest
+        best = best_response.search_best_response(contract, tables, other_limit, max_demand).quotes
+        step_fraction = self.dynamics.kappa
         self._quotes = {
             name: tuple(
-                min(new if part == 1.0 else old + part * (new - old), MAX_PRICE)
+                min(new if step_fraction == 1.0 else old + step_fraction * (new - old), MAX_PRICE)
                 for old, new in zip(quote, best[name][: len(quote)], strict=True)
             )
             for name, quote in self._quotes.items()
@@ -288,14 +288,14 @@ class LinearResponder(BestResponder):
         }
 
 
-def _price_between_members(table: Mapping[AgentId, Quote], one: AgentId, two: AgentId) -> float:
-    """Return the price per unit of a public good that agent ``one`` pays to ``two``, the next member of its
-    group.
+def _price_between_members(table: Mapping[AgentId, Quote], first: AgentId, second: AgentId) -> float:
+    """Return the price per unit of a public good that agent ``first`` pays to ``second``, the next member of
+    its group.
 
     This is the net price of the constraint that both get equal amounts, averaged over their two quotes.
     """
-    up = 0.5 * (table[one][UP_NEXT] + table[two][UP_LAST])
-    return up - 0.5 * (table[one][DOWN_NEXT] + table[two][DOWN_LAST])
+    up = 0.5 * (table[first][UP_NEXT] + table[second][UP_LAST])
+    return up - 0.5 * (table[first][DOWN_NEXT] + table[second][DOWN_LAST])
 
 
 def _projected_excess(excess: float, price: float, capacity: float) -> float:

@@ -67,26 +67,31 @@ def with_cached_totals(contracts: Mapping[AgentId, NetworkContract], tables: Tab
     summed again for every agent and every deviation.
     """
     terms: dict[str, partial[tuple[float, ...]]] = {}
-    for c in contracts.values():
-        if isinstance(c, UnicastContract):
-            terms |= {name: partial(link_sums.link_total_terms, link) for name, link in c.links.items()}
-        elif isinstance(c, LinearContract):
-            more = c.balance == "everywhere"
+    for contract in contracts.values():
+        if isinstance(contract, UnicastContract):
             terms |= {
-                name: partial(constraint_sums.constraint_total_terms, row, more=more)
-                for name, row in c.rows.items()
+                name: partial(link_sums.link_total_terms, link) for name, link in contract.links.items()
             }
-    return {**tables, **{name: SummedTable.wrap(each, tables[name]) for name, each in terms.items()}}
+        elif isinstance(contract, LinearContract):
+            extended = contract.balance == "everywhere"
+            terms |= {
+                name: partial(constraint_sums.constraint_total_terms, row, more=extended)
+                for name, row in contract.rows.items()
+            }
+    return {
+        **tables,
+        **{name: SummedTable.wrap(quote_terms, tables[name]) for name, quote_terms in terms.items()},
+    }
 
 
 def scaling_limits_by_link(contracts: Mapping[AgentId, NetworkContract], tables: Tables) -> dict[str, float]:
     """Return, for every link in the network, the factor by which all demands can be multiplied without
     exceeding the link's capacity.
     """
-    found: dict[str, float] = {}
+    limits: dict[str, float] = {}
     for i in sorted(contracts):
-        found |= contracts[i].limits(tables)
-    return found
+        limits |= contracts[i].limits(tables)
+    return limits
 
 
 def scaling_limit_of_other_links(contract: NetworkContract, every: Mapping[str, float]) -> float:
@@ -143,45 +148,51 @@ def search_best_response(
         cap: the largest demand to try. The search also stops at ``MAX_DEMAND_MULTIPLE`` times the larger of
             the current demand and the largest feasible amount, since the supremum may lie at infinity.
     """
-    own = {name: tables[name][contract.me] for name in contract.channels}
-    now = payoff_given_quotes(contract, tables, rest)
-    present = next(iter(own.values()))[0]
+    current_quotes = {name: tables[name][contract.me] for name in contract.channels}
+    current_payoff = payoff_given_quotes(contract, tables, rest)
+    current_demand = next(iter(current_quotes.values()))[0]
 
     def tried(y: float) -> tuple[float, Quotes]:
         quotes = best_quotes_for_demand(contract, tables, rest, y)
         return payoff_given_quotes(contract, tables, rest, quotes), quotes
 
-    top = min(cap, MAX_DEMAND_MULTIPLE * max(contract.highest, present))
-    top = min(top, max_demand(contract))
-    grid = np.minimum(np.maximum(np.outer((present, contract.highest), _GRID), contract.lowest), top)
-    line = np.array(sorted({*grid.ravel().tolist(), present, top} - {0.0}))
-    quick = vectorised_payoff_function(contract, tables, rest)
-    at = quick if quick is not None else lambda ys: np.array([tried(y)[0] for y in ys.tolist()])
+    upper_bound = min(cap, MAX_DEMAND_MULTIPLE * max(contract.highest, current_demand))
+    upper_bound = min(upper_bound, max_demand(contract))
+    grid = np.minimum(
+        np.maximum(np.outer((current_demand, contract.highest), _GRID), contract.lowest), upper_bound
+    )
+    demands = np.array(sorted({*grid.ravel().tolist(), current_demand, upper_bound} - {0.0}))
+    vectorised = vectorised_payoff_function(contract, tables, rest)
+    payoffs_at = (
+        vectorised if vectorised is not None else lambda ys: np.array([tried(y)[0] for y in ys.tolist()])
+    )
     best_y, best_value = contract.lowest, -math.inf
     for _ in range(ZOOM_COUNT):
-        values = at(line)
+        values = payoffs_at(demands)
         k = int(values.argmax())
         if values[k] > best_value:
-            best_y, best_value = float(line[k]), float(values[k])
+            best_y, best_value = float(demands[k]), float(values[k])
         # If the payoff is continuous, the best point's two neighbours bracket a maximum. Refine there.
-        low, high = line[max(0, k - 1)], line[min(len(line) - 1, k + 1)]
-        line = _ZOOM_STEPS * (high - low) + low
-        line[-1] = high
-    found = max((tried(y) for y in (best_y, contract.lowest)), key=lambda pair: pair[0])
-    if found[0] <= now:
-        return BestResponse(own, now, 0.0)
-    return BestResponse(found[1], found[0], found[0] - now)
+        low, high = demands[max(0, k - 1)], demands[min(len(demands) - 1, k + 1)]
+        demands = _ZOOM_STEPS * (high - low) + low
+        demands[-1] = high
+    best = max((tried(y) for y in (best_y, contract.lowest)), key=lambda pair: pair[0])
+    if best[0] <= current_payoff:
+        return BestResponse(current_quotes, current_payoff, 0.0)
+    return BestResponse(best[1], best[0], best[0] - current_payoff)
 
 
 def one_shot_regrets(contracts: Mapping[AgentId, NetworkContract], tables: Tables) -> dict[AgentId, float]:
     """Return each agent's one-shot regret: the gain from its best response with the others fixed."""
     tables = with_cached_totals(contracts, tables)
-    every = scaling_limits_by_link(contracts, tables)
+    limits = scaling_limits_by_link(contracts, tables)
     return {
         i: search_best_response(
-            c, {name: tables[name] for name in c.channels}, scaling_limit_of_other_links(c, every)
+            contract,
+            {name: tables[name] for name in contract.channels},
+            scaling_limit_of_other_links(contract, limits),
         ).gain
-        for i, c in sorted(contracts.items())
+        for i, contract in sorted(contracts.items())
     }
 
 
@@ -202,15 +213,18 @@ def play_best_responses(
     while True:
         tables = group_quotes_by_link(quotes)
         yield tables
-        every = scaling_limits_by_link(contracts, tables)
-        for i, c in contracts.items():
-            own = {name: tables[name] for name in c.channels}
+        limits = scaling_limits_by_link(contracts, tables)
+        for i, contract in contracts.items():
+            local_tables = {name: tables[name] for name in contract.channels}
             best = search_best_response(
-                c, own, scaling_limit_of_other_links(c, every), MAX_DEMAND_MULTIPLE * c.highest
+                contract,
+                local_tables,
+                scaling_limit_of_other_links(contract, limits),
+                MAX_DEMAND_MULTIPLE * contract.highest,
             ).quotes
             quotes[i] = {
                 name: tuple(
                     old + damping * (new - old) for old, new in zip(quotes[i][name], best[name], strict=True)
                 )
-                for name in c.channels
+                for name in contract.channels
             }

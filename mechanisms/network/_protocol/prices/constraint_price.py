@@ -179,8 +179,8 @@ class ConstraintPrice:
             self.announced = self.price
             return self.price
         counter, self._counter = self._counter, 0.5 * (1.0 + math.sqrt(1.0 + 4.0 * self._counter**2))
-        beyond = self.price + (counter - 1.0) / self._counter * (self.price - self._before)
-        self.announced = max(0.0, beyond)
+        extrapolated = self.price + (counter - 1.0) / self._counter * (self.price - self._before)
+        self.announced = max(0.0, extrapolated)
         return self.announced
 
     def affects_step_size(self) -> bool:
@@ -217,10 +217,10 @@ class ConstraintPrice:
                 self._counter = 1.0
             if excess > 0.0 or z > 0.0:
                 drifting = self._dynamics.corners and (new - self.price) * (self.price - self._before) >= 0.0
-                stuck = self._guard.detect_stall(
+                stalled = self._guard.detect_stall(
                     residual, EXCESS_DEMAND_NOISE * max(self._capacity, abs(load)), _drifting=drifting
                 )
-                self._counter = 1.0 if stuck else self._counter
+                self._counter = 1.0 if stalled else self._counter
         self.busy = excess > 0.0
         self._before, self.price = self.price, new
         return residual

@@ -37,30 +37,30 @@ class PriceRuleFallback:
     """
 
     def __init__(self, patience: int = STALL_UPDATES) -> None:
-        self.calm, self._patience = False, patience
-        self._mark = 1e300
-        self._since = 0
-        self._part = 0.5
+        self.calm, self._stall_updates = False, patience
+        self._reference_gap = 1e300
+        self._updates_since_progress = 0
+        self._required_ratio = 0.5
 
     def observe_gap(self, gap: float, moves: int) -> bool:
         """Record the duality gap after ``moves`` more price updates. Return whether to switch between the
         fast price rule and the provably convergent one.
         """
         before = self.calm
-        if self.calm and gap <= self._part * self._mark:
-            self.calm, self._part = False, self._part**2
-            self._mark, self._since = gap, 0
-        elif not self.calm and gap <= 0.5 * self._mark:
-            self._mark, self._since = gap, 0
+        if self.calm and gap <= self._required_ratio * self._reference_gap:
+            self.calm, self._required_ratio = False, self._required_ratio**2
+            self._reference_gap, self._updates_since_progress = gap, 0
+        elif not self.calm and gap <= 0.5 * self._reference_gap:
+            self._reference_gap, self._updates_since_progress = gap, 0
         elif not self.calm:
-            self._since += moves
-            self.calm = self._since >= self._patience
+            self._updates_since_progress += moves
+            self.calm = self._updates_since_progress >= self._stall_updates
         return self.calm != before
 
     def state(self) -> FallbackState:
         """Return the active price rule and the progress counters as plain values, for a snapshot."""
-        return (self.calm, self._mark, self._since, self._part)
+        return (self.calm, self._reference_gap, self._updates_since_progress, self._required_ratio)
 
     def restore(self, state: FallbackState) -> None:
         """Restore this object from the snapshot values that ``state`` returned."""
-        self.calm, self._mark, self._since, self._part = state
+        self.calm, self._reference_gap, self._updates_since_progress, self._required_ratio = state

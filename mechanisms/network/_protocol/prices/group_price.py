@@ -133,10 +133,10 @@ class OffsetPrices:
         if fast:
             turned = math.fsum((new[i] - w[i]) * (new[i] - self._offsets[i]) / g[i] for i in self._members)
             drifting = self._dynamics.corners and moves_in_same_direction(self._before, self._offsets, new)
-            stuck = self._guard.detect_stall(
+            stalled = self._guard.detect_stall(
                 residual, EXCESS_DEMAND_NOISE * max(map(abs, demands.values())), _drifting=drifting
             )
-            if turned < 0.0 or stuck:
+            if turned < 0.0 or stalled:
                 self._counter = 1.0
         self._before, self._offsets = self._offsets, new
         return residual

@@ -86,21 +86,25 @@ class InteriorPointSolver:
     """
 
     def __init__(self, bends: Sequence[ValueCurvature], pairs: ReceiverLinkIndex) -> None:
-        self._bends, self._p = bends, pairs
+        self._curvatures, self._pairs = bends, pairs
         self._initialise_iterate()
 
     def _initialise_iterate(self) -> None:
         """Start strictly inside all inequalities, with equal shares of capacity and a common price."""
-        steep = [b.price + (b.demand + 1e-3) / b.spread for b in self._bends]
-        reach = [sum(self._p.a[q] for q in pairs) for pairs in self._p.of]
-        self.scale = max(1e-9, max(b.price / r for b, r in zip(self._bends, reach, strict=True)))
-        self.scale = max(self.scale, 1e-3 * min(p / r for p, r in zip(steep, reach, strict=True)))
-        self.x = [b.demand for b in self._bends]
-        self.m = [0.5 * self._p.capacities[n] / len(self._p.groups[n]) for n in self._p.link]
-        self.u = [0.5 * self.m[k] for k in self._p.group]
-        self.mu = [self.scale / len(self._p.members[k]) for k in self._p.group]
-        self.t = [0.5 * c for c in self._p.capacities]
-        self.price = [self.scale] * len(self._p.capacities)
+        max_prices = [b.price + (b.demand + 1e-3) / b.spread for b in self._curvatures]
+        coefficient_sums = [sum(self._pairs.a[q] for q in pairs) for pairs in self._pairs.of]
+        self.scale = max(
+            1e-9, max(b.price / r for b, r in zip(self._curvatures, coefficient_sums, strict=True))
+        )
+        self.scale = max(
+            self.scale, 1e-3 * min(p / r for p, r in zip(max_prices, coefficient_sums, strict=True))
+        )
+        self.x = [b.demand for b in self._curvatures]
+        self.m = [0.5 * self._pairs.capacities[n] / len(self._pairs.groups[n]) for n in self._pairs.link]
+        self.u = [0.5 * self.m[k] for k in self._pairs.group]
+        self.mu = [self.scale / len(self._pairs.members[k]) for k in self._pairs.group]
+        self.t = [0.5 * c for c in self._pairs.capacities]
+        self.price = [self.scale] * len(self._pairs.capacities)
 
     def _residuals(self) -> tuple[list[float], list[float], list[float], list[float]]:
         """Return how far the current iterate is from satisfying each of four optimality conditions.
@@ -109,20 +113,20 @@ class InteriorPointSolver:
         the slack variables u and t.
         """
         r1 = [
-            b.price - (x - b.demand) / b.spread - math.fsum(self._p.a[q] * self.mu[q] for q in pairs)
-            for b, x, pairs in zip(self._bends, self.x, self._p.of, strict=True)
+            b.price - (x - b.demand) / b.spread - math.fsum(self._pairs.a[q] * self.mu[q] for q in pairs)
+            for b, x, pairs in zip(self._curvatures, self.x, self._pairs.of, strict=True)
         ]
         r2 = [
-            math.fsum((*(self.mu[q] for q in on), -self.price[n]))
-            for on, n in zip(self._p.members, self._p.link, strict=True)
+            math.fsum((*(self.mu[q] for q in indices), -self.price[n]))
+            for indices, n in zip(self._pairs.members, self._pairs.link, strict=True)
         ]
         r3 = [
             self.m[k] - a * self.x[i] - u
-            for i, k, a, u in zip(self._p.who, self._p.group, self._p.a, self.u, strict=True)
+            for i, k, a, u in zip(self._pairs.who, self._pairs.group, self._pairs.a, self.u, strict=True)
         ]
         r4 = [
-            math.fsum((c, -t, *(-self.m[k] for k in on)))
-            for c, t, on in zip(self._p.capacities, self.t, self._p.groups, strict=True)
+            math.fsum((c, -t, *(-self.m[k] for k in indices)))
+            for c, t, indices in zip(self._pairs.capacities, self.t, self._pairs.groups, strict=True)
         ]
         return r1, r2, r3, r4
 
@@ -133,10 +137,10 @@ class InteriorPointSolver:
         The root measures the error of a price and its slack when both tend to 0.
         """
         r1, r2, r3, r4 = self._residuals()
-        size = max(self._p.capacities)
+        size = max(self._pairs.capacities)
         return max(
             math.sqrt(self._complementarity_gap() / (self.scale * size)),
-            max(map(abs, (*r1, *r2))) / (self.scale * max(1.0, *self._p.a)),
+            max(map(abs, (*r1, *r2))) / (self.scale * max(1.0, *self._pairs.a)),
             max(map(abs, (*r3, *r4))) / size,
         )
 
@@ -148,115 +152,120 @@ class InteriorPointSolver:
         """Take at most ``steps`` steps, stopping early at ``TARGET_ERROR`` or when rounding prevents
         progress.
         """
-        missed = self.relative_error()
+        error = self.relative_error()
         for _ in range(steps):
-            if missed <= TARGET_ERROR:
+            if error <= TARGET_ERROR:
                 break
             old = (self.x, self.m, self.u, self.mu, self.t, self.price)
             new = self._next_iterate(old)
             if new is None:
                 break
             self.x, self.m, self.u, self.mu, self.t, self.price = new
-            before, missed = missed, self.relative_error()
-            if ROUGH_ERROR > missed >= before:
+            previous_error, error = error, self.relative_error()
+            if ROUGH_ERROR > error >= previous_error:
                 self.x, self.m, self.u, self.mu, self.t, self.price = old
                 break
 
     def _next_iterate(self, old: Unknowns) -> Unknowns | None:
         """Return the iterate after one predictor-corrector step, or None if the equations are singular."""
-        missed, gap = self._residuals(), self._complementarity_gap()
-        straight = self._newton_direction(
-            missed,
+        residuals, gap = self._residuals(), self._complementarity_gap()
+        predictor = self._newton_direction(
+            residuals,
             [-p * u for p, u in zip(self.mu, self.u, strict=True)],
             [-p * t for p, t in zip(self.price, self.t, strict=True)],
         )
-        if straight is None:
+        if predictor is None:
             return None
-        _, _, du, dmu, dt, dprice = straight
-        reach = self._max_step_length(straight)
-        there = [
+        _, _, du, dmu, dt, dprice = predictor
+        step_length = self._max_step_length(predictor)
+        complementary_pairs = [
             *zip(self.mu, dmu, self.u, du, strict=True),
             *zip(self.price, dprice, self.t, dt, strict=True),
         ]
-        products = [(p + reach * dp) * (left + reach * d) for p, dp, left, d in there]
-        aim = gap * max(0.0, math.fsum(products) / len(products) / gap) ** 3
+        products = [
+            (p + step_length * dp) * (slack + step_length * d) for p, dp, slack, d in complementary_pairs
+        ]
+        target = gap * max(0.0, math.fsum(products) / len(products) / gap) ** 3
         change = self._newton_direction(
-            missed,
-            [aim - p * u - dp * d for p, u, dp, d in zip(self.mu, self.u, dmu, du, strict=True)],
-            [aim - p * t - dp * d for p, t, dp, d in zip(self.price, self.t, dprice, dt, strict=True)],
+            residuals,
+            [target - p * u - dp * d for p, u, dp, d in zip(self.mu, self.u, dmu, du, strict=True)],
+            [target - p * t - dp * d for p, t, dp, d in zip(self.price, self.t, dprice, dt, strict=True)],
         )
         if change is None:
             return None
-        reach = min(1.0, STEP_TO_BOUNDARY * self._max_step_length(change, 1.0 / STEP_TO_BOUNDARY))
+        step_length = min(1.0, STEP_TO_BOUNDARY * self._max_step_length(change, 1.0 / STEP_TO_BOUNDARY))
         x, m, u, mu, t, price = (
-            [v + reach * d for v, d in zip(values, moved, strict=True)]
-            for values, moved in zip(old, change, strict=True)
+            [v + step_length * d for v, d in zip(values, direction, strict=True)]
+            for values, direction in zip(old, change, strict=True)
         )
         return (x, m, u, mu, t, price) if min(*u, *mu, *t, *price) > 0.0 else None
 
-    def _max_step_length(self, change: Unknowns, most: float = 1.0) -> float:
-        """Return the largest step length, capped at ``most``, that keeps all prices and slack
+    def _max_step_length(self, change: Unknowns, max_length: float = 1.0) -> float:
+        """Return the largest step length, capped at ``max_length``, that keeps all prices and slack
         variables >= 0.
         """
         _, _, *positive = change
-        for values, moved in zip((self.u, self.mu, self.t, self.price), positive, strict=True):
-            for v, d in zip(values, moved, strict=True):
-                if v + most * d < 0.0:
-                    most = -v / d
-        return most
+        for values, direction in zip((self.u, self.mu, self.t, self.price), positive, strict=True):
+            for v, d in zip(values, direction, strict=True):
+                if v + max_length * d < 0.0:
+                    max_length = -v / d
+        return max_length
 
     def _newton_direction(
         self,
-        missed: tuple[list[float], list[float], list[float], list[float]],
+        residuals: tuple[list[float], list[float], list[float], list[float]],
         r5: Sequence[float],
         r6: Sequence[float],
     ) -> Unknowns | None:
         """Return the Newton direction, or None if its equations are singular. The equations are first
         reduced to a system in the rates of the multicast groups (m) alone.
         """
-        r1, r2, r3, r4 = missed
-        a = self._p.a
-        who = self._p.who
-        group = self._p.group
+        r1, r2, r3, r4 = residuals
+        a = self._pairs.a
+        who = self._pairs.who
+        group = self._pairs.group
         w = [p / u for p, u in zip(self.mu, self.u, strict=True)]
         v = [p / t for p, t in zip(self.price, self.t, strict=True)]
-        given = [r / u - f * e for r, u, f, e in zip(r5, self.u, w, r3, strict=True)]
+        offset = [r / u - f * e for r, u, f, e in zip(r5, self.u, w, r3, strict=True)]
         h = [
             1.0 / b.spread + math.fsum(a[q] * a[q] * w[q] for q in pairs)
-            for b, pairs in zip(self._bends, self._p.of, strict=True)
+            for b, pairs in zip(self._curvatures, self._pairs.of, strict=True)
         ]
-        b = [r - math.fsum(a[q] * given[q] for q in pairs) for r, pairs in zip(r1, self._p.of, strict=True)]
-        n = len(self._p.link)
+        b = [
+            r - math.fsum(a[q] * offset[q] for q in pairs)
+            for r, pairs in zip(r1, self._pairs.of, strict=True)
+        ]
+        n = len(self._pairs.link)
         matrix = [[0.0] * n for _ in range(n)]
-        for on, factor in zip(self._p.groups, v, strict=True):
-            for k in on:
-                for j in on:
+        for indices, factor in zip(self._pairs.groups, v, strict=True):
+            for k in indices:
+                for j in indices:
                     matrix[k][j] += factor
-        for own, bend, weight in zip(self._p.of, self._bends, h, strict=True):
-            for q in own:
+        for receiver_pairs, curvature, weight in zip(self._pairs.of, self._curvatures, h, strict=True):
+            for q in receiver_pairs:
                 # Compute the diagonal entry from positive terms only. The direct formula, w - (a w)^2 / h,
                 # would subtract nearly equal numbers and lose precision.
-                others = math.fsum(a[p] * a[p] * w[p] for p in own if p != q)
-                matrix[group[q]][group[q]] += w[q] * (1.0 / bend.spread + others) / weight
-                for p in own:
+                others = math.fsum(a[p] * a[p] * w[p] for p in receiver_pairs if p != q)
+                matrix[group[q]][group[q]] += w[q] * (1.0 / curvature.spread + others) / weight
+                for p in receiver_pairs:
                     if p != q:
                         matrix[group[q]][group[p]] -= a[q] * w[q] * a[p] * w[p] / weight
         right = [
             r2[k]
-            + math.fsum(given[q] + w[q] * a[q] * b[who[q]] / h[who[q]] for q in self._p.members[k])
+            + math.fsum(offset[q] + w[q] * a[q] * b[who[q]] / h[who[q]] for q in self._pairs.members[k])
             - r6[number] / self.t[number]
             + v[number] * r4[number]
-            for k, number in enumerate(self._p.link)
+            for k, number in enumerate(self._pairs.link)
         ]
         dm = solve_by_cholesky(matrix, right)
         if not all(abs(d) < 1e100 for d in dm):
             return None
         dx = [
             (b[i] + math.fsum(a[q] * w[q] * dm[group[q]] for q in pairs)) / h[i]
-            for i, pairs in enumerate(self._p.of)
+            for i, pairs in enumerate(self._pairs.of)
         ]
         du = [dm[group[q]] - a[q] * dx[who[q]] + r3[q] for q in range(len(a))]
-        dmu = [given[q] - w[q] * (du[q] - r3[q]) for q in range(len(a))]
-        dt = [r4[k] - math.fsum(dm[j] for j in on) for k, on in enumerate(self._p.groups)]
+        dmu = [offset[q] - w[q] * (du[q] - r3[q]) for q in range(len(a))]
+        dt = [r4[k] - math.fsum(dm[j] for j in indices) for k, indices in enumerate(self._pairs.groups)]
         dprice = [r / t - f * d for r, t, f, d in zip(r6, self.t, v, dt, strict=True)]
         return dx, dm, du, dmu, dt, dprice

@@ -59,36 +59,36 @@ class LinearNewtonTaker(NewtonTaker):
             groups[contract.group.name] = contract.group
         ties: dict[AgentId, dict[str, float]] = {}
         for group in groups.values():
-            for k, (one, two) in enumerate(zip(group.members, group.members[1:], strict=False)):
+            for k, (first, second) in enumerate(zip(group.members, group.members[1:], strict=False)):
                 name = equality_constraint_name(group.name, k)
-                ties.setdefault(one, {})[name], ties.setdefault(two, {})[name] = 1.0, -1.0
+                ties.setdefault(first, {})[name], ties.setdefault(second, {})[name] = 1.0, -1.0
                 if group == contract.group:
-                    priced[name] = PricedConstraint(group.name, {one: 1.0, two: -1.0}, 0.0, 0.0, True)
-        whole = {
-            name: {j: {**own, **ties.get(j, {})} for j, own in members.items()}
+                    priced[name] = PricedConstraint(group.name, {first: 1.0, second: -1.0}, 0.0, 0.0, True)
+        full_routes = {
+            name: {j: {**route, **ties.get(j, {})} for j, route in members.items()}
             for name, members in routes.items()
         }
-        super().__init__(contract, dynamics, {name: priced[name] for name in sorted(priced)}, whole)
+        super().__init__(contract, dynamics, {name: priced[name] for name in sorted(priced)}, full_routes)
 
     def _current_quotes(self, guess: float) -> Quotes:
-        c = self.contract
+        contract = self.contract
         quotes: dict[str, Quote] = {}
-        for name, row in c.rows.items():
-            quotes[name] = (self.demand, self._prices[name] if c.me in row.coefficients else 0.0)
-        if c.group is not None:
+        for name, row in contract.rows.items():
+            quotes[name] = (self.demand, self._prices[name] if contract.me in row.coefficients else 0.0)
+        if contract.group is not None:
             prices, k = (
                 dict.fromkeys((UP_NEXT, DOWN_NEXT, UP_LAST, DOWN_LAST), 0.0),
-                c.group.members.index(c.me),
+                contract.group.members.index(contract.me),
             )
-            last, after = group_neighbours(c.group, c.me)
+            last, after = group_neighbours(contract.group, contract.me)
             if after is not None:
-                q = self._prices[equality_constraint_name(c.group.name, k)]
+                q = self._prices[equality_constraint_name(contract.group.name, k)]
                 prices[UP_NEXT], prices[DOWN_NEXT] = max(q, 0.0), max(-q, 0.0)
             if last is not None:
-                q = self._prices[equality_constraint_name(c.group.name, k - 1)]
+                q = self._prices[equality_constraint_name(contract.group.name, k - 1)]
                 prices[UP_LAST], prices[DOWN_LAST] = max(q, 0.0), max(-q, 0.0)
-            quotes[c.group.name] = (self.demand, *prices.values())
-        return {name: quotes[name] for name in c.channels}
+            quotes[contract.group.name] = (self.demand, *prices.values())
+        return {name: quotes[name] for name in contract.channels}
 
     def unused_capacity_value(self, tables: Tables, factor: float) -> float:
         """Return the value of unused capacity at the current prices, a term of the duality gap. Each

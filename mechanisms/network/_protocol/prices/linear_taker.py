@@ -69,20 +69,20 @@ class LinearTaker(PriceTaker):
         in ``price_taker``.
         """
         contract = self.contract
-        own = {name: contract.rows[name].coefficients[contract.me] for name in self.prices}
+        coefficients = {name: contract.rows[name].coefficients[contract.me] for name in self.prices}
         z = {name: price.announce() for name, price in self.prices.items()}
         tied = {k: price.announce() for k, price in self.ties.items()}
         if self.offsets is not None:
             self.offsets.announce()
-            four = self.offsets.group_quote_prices(contract.me)
-            tied = dict(zip((UP_NEXT, DOWN_NEXT, UP_LAST, DOWN_LAST), four, strict=True))
+            group_prices = self.offsets.group_quote_prices(contract.me)
+            tied = dict(zip((UP_NEXT, DOWN_NEXT, UP_LAST, DOWN_LAST), group_prices, strict=True))
         # This agent's amount of a public good must equal that of the previous and the next member of its
         # group. Each equality is written as two inequalities, each with a price. The agent pays the price if
         # the inequality bounds its amount from above (+1), and otherwise receives it (-1).
         sign = {UP_NEXT: 1.0, DOWN_NEXT: -1.0, UP_LAST: -1.0, DOWN_LAST: 1.0}
-        terms = [a * z[name] for name, a in own.items()] + [sign[k] * p for k, p in tied.items()]
+        terms = [a * z[name] for name, a in coefficients.items()] + [sign[k] * p for k, p in tied.items()]
         self._respond_to_price(math.fsum(terms))
-        used = [abs(a) for name, a in own.items() if self.prices[name].affects_step_size()]
+        used = [abs(a) for name, a in coefficients.items() if self.prices[name].affects_step_size()]
         used += [1.0 for price in self.ties.values() if price.affects_step_size()]
         used += [1.0] if self.offsets is not None else []
         tail = (math.fsum(used), self.spread)
@@ -119,11 +119,15 @@ class LinearTaker(PriceTaker):
             for first, second, up, down in ((me, after, UP_NEXT, DOWN_NEXT), (last, me, UP_LAST, DOWN_LAST)):
                 if first is None or second is None:
                     continue
-                one, two = table[first], table[second]
-                shared = one[5] * one[6] + two[5] * two[6]
-                alone = one[6] + two[6]
-                worst = max(worst, self.ties[up].update(one[0] - two[0], shared, alone) / unit)
-                worst = max(worst, self.ties[down].update(two[0] - one[0], shared, alone) / unit)
+                first_quote, second_quote = table[first], table[second]
+                shared = first_quote[5] * first_quote[6] + second_quote[5] * second_quote[6]
+                alone = first_quote[6] + second_quote[6]
+                worst = max(
+                    worst, self.ties[up].update(first_quote[0] - second_quote[0], shared, alone) / unit
+                )
+                worst = max(
+                    worst, self.ties[down].update(second_quote[0] - first_quote[0], shared, alone) / unit
+                )
         return worst
 
     def unused_capacity_value(self, tables: ConstraintTablesOrSums, factor: float) -> float:
@@ -146,10 +150,10 @@ def unused_capacity_value(
 
     Each group counts with its mean demand, so the constraints within groups have no slack.
     """
-    parts: list[float] = []
+    values: list[float] = []
     for name, row in contract.rows.items():
         if next(iter(row.coefficients)) != contract.me:
             continue
         slack = contract.slack(row, contract.sums(name, tables), factor)
-        parts.append(prices[name] * max(0.0, slack))
-    return math.fsum(parts)
+        values.append(prices[name] * max(0.0, slack))
+    return math.fsum(values)

@@ -55,7 +55,7 @@ def index_receivers_and_links(agents: list[AgentId], links: Mapping[str, Multica
     """Number the receivers, links and groups for the solver. The (receiver, link) pairs are ordered by link,
     then group, then receiver.
     """
-    at = {i: k for k, i in enumerate(agents)}
+    index_of = {i: k for k, i in enumerate(agents)}
     pairs = ReceiverLinkIndex(agents, [link.amount for link in links.values()], of=[[] for _ in agents])
     for number, link in enumerate(links.values()):
         pairs.groups.append([])
@@ -63,9 +63,9 @@ def index_receivers_and_links(agents: list[AgentId], links: Mapping[str, Multica
             pairs.groups[-1].append(len(pairs.link))
             pairs.members.append([])
             for i, a in members.items():
-                pairs.of[at[i]].append(len(pairs.a))
+                pairs.of[index_of[i]].append(len(pairs.a))
                 pairs.members[-1].append(len(pairs.a))
-                pairs.who.append(at[i])
+                pairs.who.append(index_of[i])
                 pairs.group.append(len(pairs.link))
                 pairs.a.append(a)
             pairs.link.append(number)
@@ -82,30 +82,36 @@ def minimise_multicast_dual(
     and all groups on a link have the same price sum up to rounding.
     """
     pairs, receivers = index_receivers_and_links(list(bends), links), list(bends.values())
-    found = InteriorPointSolver(receivers, pairs)
-    found.solve(MAX_ITERATIONS)
+    solver = InteriorPointSolver(receivers, pairs)
+    solver.solve(MAX_ITERATIONS)
     size = max(pairs.capacities)
-    used = [p * size >= t * found.scale for p, t in zip(found.price, found.t, strict=True)]
-    price = [p if use else 0.0 for p, use in zip(found.price, used, strict=True)]
+    used = [p * size >= t * solver.scale for p, t in zip(solver.price, solver.t, strict=True)]
+    price = [p if use else 0.0 for p, use in zip(solver.price, used, strict=True)]
     mu = [0.0] * len(pairs.a)
-    for on, number in zip(pairs.members, pairs.link, strict=True):
+    for group_pairs, number in zip(pairs.members, pairs.link, strict=True):
         # A receiver that takes less than its group's rate should have price 0, but the solver's prices are
         # never exactly 0. So divide the receiver's price by a typical price, and its shortfall from the
         # group's rate by a typical rate. Set the price to 0 if the first ratio is the smaller one.
-        kept = [q for q in on if found.mu[q] * size >= found.u[q] * found.scale] or on
-        total = math.fsum(found.mu[q] for q in kept)
+        kept = [q for q in group_pairs if solver.mu[q] * size >= solver.u[q] * solver.scale] or group_pairs
+        total = math.fsum(solver.mu[q] for q in kept)
         for q in kept:
-            mu[q] = price[number] * found.mu[q] / total
-    mu = _polish_receiver_prices(receivers, pairs, mu, found.m, price)
+            mu[q] = price[number] * solver.mu[q] / total
+    mu = _polish_receiver_prices(receivers, pairs, mu, solver.m, price)
     prices: dict[str, dict[AgentId, float]] = {}
     for number, name in enumerate(links):
-        own = {pairs.agents[pairs.who[q]]: mu[q] for k in pairs.groups[number] for q in pairs.members[k]}
-        prices[name] = dict(sorted(own.items()))
+        link_prices = {
+            pairs.agents[pairs.who[q]]: mu[q] for k in pairs.groups[number] for q in pairs.members[k]
+        }
+        prices[name] = dict(sorted(link_prices.items()))
     return prices
 
 
 def _polish_receiver_prices(
-    bends: list[ValueCurvature], pairs: ReceiverLinkIndex, mu: list[float], m: list[float], price: list[float]
+    curvatures: list[ValueCurvature],
+    pairs: ReceiverLinkIndex,
+    mu: list[float],
+    m: list[float],
+    price: list[float],
 ) -> list[float]:
     """Refine the receivers' prices (mu) by solving the active constraints as linear equations.
 
@@ -123,11 +129,11 @@ def _polish_receiver_prices(
         right: list[float] = []
         for n, q in enumerate(free):
             i = pairs.who[q]
-            b, own = bends[i], [p for p in pairs.of[i] if mu[p] > 0.0]
-            for p in own:
+            b, priced_pairs = curvatures[i], [p for p in pairs.of[i] if mu[p] > 0.0]
+            for p in priced_pairs:
                 matrix[n][column["mu", p]] = pairs.a[q] * pairs.a[p] * b.spread
             matrix[n][column["m", pairs.group[q]]] = 1.0
-            x = b.demand + b.spread * math.fsum((b.price, *(-pairs.a[p] * mu[p] for p in own)))
+            x = b.demand + b.spread * math.fsum((b.price, *(-pairs.a[p] * mu[p] for p in priced_pairs)))
             right.append(pairs.a[q] * x - m[pairs.group[q]])
         for n, k in enumerate(groups, len(free)):
             for q in pairs.members[k]:

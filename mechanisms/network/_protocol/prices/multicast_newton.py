@@ -124,54 +124,58 @@ class MulticastNewtonIteration(NewtonIteration[MulticastLinkReport, ReceiverPric
         return math.fsum((*surplus.values(), *paid))
 
     def _propose_prices(
-        self, kept: Mapping[str, MulticastLinkReport], part: float, times: float
+        self, accepted: Mapping[str, MulticastLinkReport], clipped_weight: float, curvature_factor: float
     ) -> tuple[ReceiverPrices, float]:
-        now, told = dict[str, list[float]](), dict[str, ReceiverReport]()
+        old_price_terms, receivers = dict[str, list[float]](), dict[str, ReceiverReport]()
         links: dict[str, MulticastLink] = {}
-        for name, report in kept.items():
+        for name, report in accepted.items():
             groups: dict[str, dict[AgentId, float]] = {}
             for i, r in report.receivers.items():
                 groups.setdefault(r.group, {})[i] = r.coefficient
-                now.setdefault(i, []).append(r.coefficient * r.price)
-                told[i] = r
+                old_price_terms.setdefault(i, []).append(r.coefficient * r.price)
+                receivers[i] = r
             links[name] = MulticastLink(report.capacity, {k: groups[k] for k in sorted(groups)})
-        bends = {
-            i: ValueCurvature(math.fsum(now[i]), r.demand, times * r.spread * (part if r.clipped else 1.0))
-            for i, r in sorted(told.items())
+        curvatures = {
+            i: ValueCurvature(
+                math.fsum(old_price_terms[i]),
+                r.demand,
+                curvature_factor * r.spread * (clipped_weight if r.clipped else 1.0),
+            )
+            for i, r in sorted(receivers.items())
         }
-        prices = (_minimise_rescaled if self.rescale else minimise_multicast_dual)(bends, links)
-        gained: list[float] = []
-        then: dict[AgentId, list[float]] = {i: [] for i in bends}
-        for name, report in kept.items():
+        prices = (_minimise_rescaled if self.rescale else minimise_multicast_dual)(curvatures, links)
+        decreases: list[float] = []
+        new_price_terms: dict[AgentId, list[float]] = {i: [] for i in curvatures}
+        for name, report in accepted.items():
             before = {i: r.price for i, r in report.receivers.items()}
-            gained.append(
+            decreases.append(
                 report.capacity
                 * (_link_price_from_groups(report, before) - _link_price_from_groups(report, prices[name]))
             )
             for i, r in report.receivers.items():
-                then[i].append(r.coefficient * prices[name][i])
-        for i, bend in bends.items():
-            d = math.fsum((*then[i], -bend.price))
-            gained.append(d * (bend.demand - 0.5 * bend.spread * d))
-        return prices, math.fsum(gained)
+                new_price_terms[i].append(r.coefficient * prices[name][i])
+        for i, curvature in curvatures.items():
+            d = math.fsum((*new_price_terms[i], -curvature.price))
+            decreases.append(d * (curvature.demand - 0.5 * curvature.spread * d))
+        return prices, math.fsum(decreases)
 
 
 def _minimise_rescaled(
-    bends: Mapping[AgentId, ValueCurvature], links: Mapping[str, MulticastLink]
+    curvatures: Mapping[AgentId, ValueCurvature], links: Mapping[str, MulticastLink]
 ) -> ReceiverPrices:
     """Return the receiver prices that minimise the quadratic model of the dual function. Amounts and prices
     are first rescaled to be near 1, as the solver assumes.
     """
     amount = max(link.amount for link in links.values())
-    price = max(b.price for b in bends.values()) or min(amount / b.spread for b in bends.values())
+    price = max(b.price for b in curvatures.values()) or min(amount / b.spread for b in curvatures.values())
     prices = minimise_multicast_dual(
         {
             i: ValueCurvature(b.price / price, b.demand / amount, b.spread * price / amount)
-            for i, b in bends.items()
+            for i, b in curvatures.items()
         },
         {name: MulticastLink(link.amount / amount, link.groups) for name, link in links.items()},
     )
-    return {name: {i: mu * price for i, mu in on.items()} for name, on in prices.items()}
+    return {name: {i: mu * price for i, mu in link_prices.items()} for name, link_prices in prices.items()}
 
 
 def _link_price_from_groups(report: MulticastLinkReport, prices: Mapping[AgentId, float]) -> float:
@@ -201,7 +205,7 @@ class MulticastNewtonTaker(PriceTaker):
         for name, groups in contract.groups.items():
             start = {i: dynamics.start / len(members) for members in groups.values() for i in members}
             self._prices[name] = dict(sorted(start.items()))
-        self._following = self._prices
+        self._next_prices = self._prices
         self._path = MulticastNewtonIteration()
         self._path.rescale = contract.corners
 
@@ -211,27 +215,30 @@ class MulticastNewtonTaker(PriceTaker):
         It holds the demand y, the agent's price, the price of the next member of its group, the guessed
         scaling factor, whether y is at a bound, 1/|v''|, and the surplus v(y) - P y.
         """
-        c, mu = self.contract, self._prices
+        contract, mu = self.contract, self._prices
         self._respond_to_price(
-            math.fsum(link.coefficients[c.me] * mu[name][c.me] for name, link in c.links.items())
+            math.fsum(
+                link.coefficients[contract.me] * mu[name][contract.me]
+                for name, link in contract.links.items()
+            )
         )
-        clipped = float(self.demand <= 0.0 or self.demand >= c.highest)
+        clipped = float(self.demand <= 0.0 or self.demand >= contract.highest)
         # Clip the surplus (utility minus payment) at 0. The agent can always get 0 by demanding nothing, so a
         # negative value is rounding error.
-        surplus = max(0.0, c.valuation.value(self.demand) - self.price * self.demand)
-        rho = guess if c.strong else 0.0
+        surplus = max(0.0, contract.valuation.value(self.demand) - self.price * self.demand)
+        rho = guess if contract.strong else 0.0
         entries: dict[str, Quote] = {}
-        for name, link in c.links.items():
-            _, after = ring_neighbours(c.groups[name], link, c.me)
-            q2 = mu[name][after] if after != c.me else 0.0
-            entries[name] = (self.demand, mu[name][c.me], q2, rho, clipped, self.spread, surplus)
+        for name, link in contract.links.items():
+            _, after = ring_neighbours(contract.groups[name], link, contract.me)
+            q2 = mu[name][after] if after != contract.me else 0.0
+            entries[name] = (self.demand, mu[name][contract.me], q2, rho, clipped, self.spread, surplus)
         return entries
 
     def newton_summaries(self, tables: Tables) -> dict[str, tuple[object, ...]]:
         """Return the link data (capacity, demands and prices) that this agent floods to the network. Each
         link is reported by its receiver with the smallest id.
         """
-        found: dict[str, tuple[object, ...]] = {}
+        reports: dict[str, tuple[object, ...]] = {}
         for name, link in self.contract.links.items():
             if link.members[0] != self.contract.me:
                 continue
@@ -240,8 +247,8 @@ class MulticastNewtonTaker(PriceTaker):
                 for i in members:
                     y, q1, _, _, *tail = tables[name][i]
                     receivers[i] = ReceiverReport(group, link.coefficients[i], q1, y, *tail)
-            found[name] = MulticastLinkReport(link.capacity, dict(sorted(receivers.items()))).pack()
-        return found
+            reports[name] = MulticastLinkReport(link.capacity, dict(sorted(receivers.items()))).pack()
+        return reports
 
     def accepts_summary(self, name: str, packed: object) -> bool:
         """Return whether a received value is a well-formed description of a link and its receivers."""
@@ -251,10 +258,10 @@ class MulticastNewtonTaker(PriceTaker):
         """Compute the next prices by a Newton step, using the data that was flooded about every link. The
         new prices take effect when ``update`` is called.
         """
-        moved = self._path.choose_next_prices(
+        next_prices = self._path.choose_next_prices(
             {name: MulticastLinkReport.unpack(packed) for name, packed in summaries.items()}
         )
-        self._following = {name: moved[name] for name in self.contract.channels}
+        self._next_prices = {name: next_prices[name] for name in self.contract.channels}
 
     def update(self, tables: Tables) -> float:
         """Adopt the prices that ``process_summaries`` computed. Return the largest mismatch between demand
@@ -262,17 +269,19 @@ class MulticastNewtonTaker(PriceTaker):
         """
         worst = 0.0
         for name, link in self.contract.links.items():
-            mu, tops = self._prices[name], list[float]()
+            mu, group_loads = self._prices[name], list[float]()
             for members in self.contract.groups[name].values():
                 loads = {i: link.coefficients[i] * tables[name][i][0] for i in members}
-                tops.append(max(loads.values()))
+                group_loads.append(max(loads.values()))
                 worst = max(
-                    worst, *((tops[-1] - loads[i]) / link.capacity for i in members if mu[i] > 0.0), 0.0
+                    worst,
+                    *((group_loads[-1] - loads[i]) / link.capacity for i in members if mu[i] > 0.0),
+                    0.0,
                 )
-            excess = math.fsum((*tops, -link.capacity))
+            excess = math.fsum((*group_loads, -link.capacity))
             if excess > 0.0 or any(mu.values()):
                 worst = max(worst, abs(excess) / link.capacity)
-        self._prices = self._following
+        self._prices = self._next_prices
         return worst
 
     def unused_capacity_value(self, tables: Tables, factor: float) -> float:

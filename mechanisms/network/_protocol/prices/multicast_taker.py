@@ -83,14 +83,19 @@ class MulticastTaker(PriceTaker):
         Taxes balance only if all groups have the same price sum. Announced prices can violate this, because a
         price that momentum carries below 0 is clipped.
         """
-        said: dict[str, Quote] = {}
+        final_quotes: dict[str, Quote] = {}
         for name, (y, _, _, rho) in quotes.items():
             mu = self.prices[name].prices
             _, after = ring_neighbours(
                 self.contract.groups[name], self.contract.links[name], self.contract.me
             )
-            said[name] = (y, mu[self.contract.me], mu[after] if after != self.contract.me else 0.0, rho)
-        return said
+            final_quotes[name] = (
+                y,
+                mu[self.contract.me],
+                mu[after] if after != self.contract.me else 0.0,
+                rho,
+            )
+        return final_quotes
 
     def _price_replicas(self) -> tuple[PriceReplica, ...]:
         return tuple(self.prices.values())
@@ -108,12 +113,12 @@ def unpaid_capacity_value(
             bound valid for any mu >= 0.
         tables, factor: the round's quotes and common factor.
     """
-    parts: list[float] = []
+    values: list[float] = []
     for name, link in contract.links.items():
         if link.members[0] != contract.me:
             continue
         mu, table = prices[name], tables[name]
-        top = max(math.fsum(mu[j] for j in members) for members in contract.groups[name].values())
+        link_price = max(math.fsum(mu[j] for j in members) for members in contract.groups[name].values())
         paid = math.fsum(mu[j] * a * factor * table[j][0] for j, a in link.coefficients.items())
-        parts.append(max(0.0, top * link.capacity - paid))
-    return math.fsum(parts)
+        values.append(max(0.0, link_price * link.capacity - paid))
+    return math.fsum(values)

@@ -4,9 +4,9 @@ each link's price, excess demand and curvature are flooded to all.
 In unicast, the dual function D(z) = sum over agents of max (v_i(y) - P_i y) + sum over links of z_l c_l is
 convex in the prices z >= 0. Its gradient is minus the excess demand. Its Hessian is H_lm = sum over agents on
 l and m of a_l a_m / |v''|. The first member of each link floods a ``LinkSummary``, and all agents take the
-same step from the last accepted point, ``kept``:
+same step from the last accepted point, ``accepted``:
 
-    z+ = argmin over z+ >= 0 of  -excess d + d H d / 2,  d = z+ - kept
+    z+ = argmin over z+ >= 0 of  -excess d + d H d / 2,  d = z+ - accepted
 
 The linear mechanism works the same way, with y in [d_i, H_i]. Each equality x_m = x_{m+1} in a group adds one
 signed price. Coefficients, and thus off-diagonal entries of H, may be negative. Agents report their surplus
@@ -112,9 +112,9 @@ class NewtonIteration(ABC, Generic[T, Prices]):
     """
 
     def __init__(self) -> None:
-        self._part = LEAST_PART
-        self._times = 1.0
-        self._promised = 0.0
+        self._clipped_weight = LEAST_PART
+        self._curvature_factor = 1.0
+        self._predicted_decrease = 0.0
         self._kept: Mapping[str, T] = {}
 
     @abstractmethod
@@ -122,7 +122,9 @@ class NewtonIteration(ABC, Generic[T, Prices]):
         """Return the value of the Lagrangian dual function at the prices in the flooded link data."""
 
     @abstractmethod
-    def _propose_prices(self, kept: Mapping[str, T], part: float, times: float) -> tuple[Prices, float]:
+    def _propose_prices(
+        self, accepted: Mapping[str, T], clipped_weight: float, curvature_factor: float
+    ) -> tuple[Prices, float]:
         """Propose the next prices by minimising a quadratic model of the dual function around the last
         accepted prices. Return them and the predicted decrease.
         """
@@ -139,27 +141,30 @@ class NewtonIteration(ABC, Generic[T, Prices]):
         value, before = self.dual_value(found), self.dual_value(self._kept)
         if (
             not self._kept
-            or value <= before - SUFFICIENT_DECREASE * self._promised + DUAL_VALUE_ROUNDING * abs(before)
+            or value
+            <= before - SUFFICIENT_DECREASE * self._predicted_decrease + DUAL_VALUE_ROUNDING * abs(before)
         ):
             self._kept = dict(found)
-            self._part = max(LEAST_PART, 0.5 * self._part)
-            self._times = 1.0
-        elif self._part < 1.0:
-            self._part = min(1.0, 4.0 * self._part)
+            self._clipped_weight = max(LEAST_PART, 0.5 * self._clipped_weight)
+            self._curvature_factor = 1.0
+        elif self._clipped_weight < 1.0:
+            self._clipped_weight = min(1.0, 4.0 * self._clipped_weight)
         else:
-            self._times *= 2.0
-        prices, self._promised = self._propose_prices(self._kept, self._part, self._times)
+            self._curvature_factor *= 2.0
+        prices, self._predicted_decrease = self._propose_prices(
+            self._kept, self._clipped_weight, self._curvature_factor
+        )
         return prices
 
     def state(self) -> tuple[object, ...]:
         """Return the state of the Newton iteration as plain values, for a snapshot."""
-        kept = tuple((name, told.pack()) for name, told in self._kept.items())
-        return (self._part, self._times, self._promised, kept)
+        accepted = tuple((name, report.pack()) for name, report in self._kept.items())
+        return (self._clipped_weight, self._curvature_factor, self._predicted_decrease, accepted)
 
     def restore(self, state: tuple[Any, ...]) -> None:
         """Restore this object from the snapshot values that ``state`` returned."""
-        self._part, self._times, self._promised, kept = state
-        self._kept = {name: self.unpack(values) for name, values in kept}
+        self._clipped_weight, self._curvature_factor, self._predicted_decrease, accepted = state
+        self._kept = {name: self.unpack(values) for name, values in accepted}
 
 
 class LinkNewtonIteration(NewtonIteration[LinkSummary, dict[str, float]]):
@@ -174,21 +179,21 @@ class LinkNewtonIteration(NewtonIteration[LinkSummary, dict[str, float]]):
         return math.fsum(s.value for s in found.values())
 
     def _propose_prices(
-        self, kept: Mapping[str, LinkSummary], part: float, times: float
+        self, accepted: Mapping[str, LinkSummary], clipped_weight: float, curvature_factor: float
     ) -> tuple[dict[str, float], float]:
-        names = sorted(kept)
-        at = {name: k for k, name in enumerate(names)}
+        names = sorted(accepted)
+        index_of = {name: k for k, name in enumerate(names)}
         hessian = [[0.0] * len(names) for _ in names]
-        for name, summary in kept.items():
+        for name, summary in accepted.items():
             for other, (free, clipped) in summary.curvature.items():
-                entry = times * (free + part * clipped)
-                hessian[at[name]][at[other]] = hessian[at[other]][at[name]] = entry
+                entry = curvature_factor * (free + clipped_weight * clipped)
+                hessian[index_of[name]][index_of[other]] = hessian[index_of[other]][index_of[name]] = entry
         for k, name in enumerate(names):
             # Regularise the Hessian, because constraints may be linearly dependent, and all demands on a link
             # may be at their bounds.
-            hessian[k][k] += 1e-9 * sum(kept[name].curvature[name])
-        start = [kept[name].price for name in names]
-        excess = [kept[name].excess for name in names]
-        signed = [kept[name].signed for name in names]
-        point, promised = minimise_quadratic_dual(hessian, excess, start, signed)
-        return dict(zip(names, point, strict=True)), promised
+            hessian[k][k] += 1e-9 * sum(accepted[name].curvature[name])
+        start = [accepted[name].price for name in names]
+        excess = [accepted[name].excess for name in names]
+        signed = [accepted[name].signed for name in names]
+        point, predicted_decrease = minimise_quadratic_dual(hessian, excess, start, signed)
+        return dict(zip(names, point, strict=True)), predicted_decrease

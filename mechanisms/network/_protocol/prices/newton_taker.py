@@ -66,8 +66,10 @@ class NewtonTaker(PriceTaker):
         self.contract = contract
         self._priced = priced
         self._routes = routes
-        self._prices = {name: 0.0 if p.signed else dynamics.start for name, p in priced.items()}
-        self._following = self._prices
+        self._prices = {
+            name: 0.0 if constraint.signed else dynamics.start for name, constraint in priced.items()
+        }
+        self._next_prices = self._prices
         self._path = LinkNewtonIteration()
 
     @abstractmethod
@@ -82,14 +84,18 @@ class NewtonTaker(PriceTaker):
         After the demand and prices, it holds whether the demand is at a bound, the inverse curvature of the
         agent's utility, and the agent's surplus.
         """
-        c = self.contract
-        own = {n: p.coefficients[c.me] for n, p in self._priced.items() if c.me in p.coefficients}
-        self._respond_to_price(math.fsum(a * self._prices[n] for n, a in own.items()))
-        clipped = float(self.demand <= c.lowest or self.demand >= c.highest)
+        contract = self.contract
+        coefficients = {
+            n: constraint.coefficients[contract.me]
+            for n, constraint in self._priced.items()
+            if contract.me in constraint.coefficients
+        }
+        self._respond_to_price(math.fsum(a * self._prices[n] for n, a in coefficients.items()))
+        clipped = float(self.demand <= contract.lowest or self.demand >= contract.highest)
         # The surplus is what the agent gains compared with sending its minimum demand. The agent can always
         # send that minimum, so a negative surplus can only be rounding error. Clip the surplus at 0.
-        gained = c.valuation.value(self.demand) - c.valuation.value(c.lowest)
-        surplus = max(0.0, gained - self.price * (self.demand - c.lowest))
+        gained = contract.valuation.value(self.demand) - contract.valuation.value(contract.lowest)
+        surplus = max(0.0, gained - self.price * (self.demand - contract.lowest))
         tail = (clipped, self.spread, surplus)
         return {name: (*quote, *tail) for name, quote in self._current_quotes(guess).items()}
 
@@ -97,25 +103,29 @@ class NewtonTaker(PriceTaker):
         """Return the summaries (price, excess demand and curvature) that this agent floods to the network.
         Each constraint is summarised by its agent with the smallest id.
         """
-        found: dict[str, tuple[object, ...]] = {}
-        for name, p in self._priced.items():
-            if next(iter(p.coefficients)) != self.contract.me:
+        summaries: dict[str, tuple[object, ...]] = {}
+        for name, constraint in self._priced.items():
+            if next(iter(constraint.coefficients)) != self.contract.me:
                 continue
-            table = tables[p.channel]
-            routes = self._routes[p.channel]
+            table = tables[constraint.channel]
+            routes = self._routes[constraint.channel]
             z = self._prices[name]
             curvature: dict[str, tuple[list[float], list[float]]] = {}
-            values = [z * (p.capacity - p.taken)]
-            for j, a in p.coefficients.items():
+            values = [z * (constraint.capacity - constraint.taken)]
+            for j, a in constraint.coefficients.items():
                 *_, clipped, spread, surplus = table[j]
                 if name == min(routes[j]):
                     values.append(surplus)
                 for other, b in routes[j].items():
                     if other >= name:
                         curvature.setdefault(other, ([], []))[int(clipped)].append(a * b * spread)
-            sums = {m: (math.fsum(free), math.fsum(held)) for m, (free, held) in sorted(curvature.items())}
-            found[name] = LinkSummary(z, _excess_demand(p, tables), math.fsum(values), sums, p.signed).pack()
-        return found
+            sums = {
+                m: (math.fsum(free), math.fsum(at_bound)) for m, (free, at_bound) in sorted(curvature.items())
+            }
+            summaries[name] = LinkSummary(
+                z, _excess_demand(constraint, tables), math.fsum(values), sums, constraint.signed
+            ).pack()
+        return summaries
 
     def accepts_summary(self, name: str, packed: object) -> bool:
         """Return whether a received value is a well-formed ``LinkSummary`` for the constraint ``name``."""
@@ -125,21 +135,21 @@ class NewtonTaker(PriceTaker):
         """Compute the next prices by a Newton step, using the data that was flooded about every link. The
         new prices take effect when ``update`` is called.
         """
-        moved = self._path.choose_next_prices(
+        next_prices = self._path.choose_next_prices(
             {name: LinkSummary.unpack(packed) for name, packed in summaries.items()}
         )
-        self._following = {name: moved[name] for name in self._priced}
+        self._next_prices = {name: next_prices[name] for name in self._priced}
 
     def update(self, tables: Tables) -> float:
         """Apply the prices from ``process_summaries``, and return the largest relative excess demand."""
         worst = 0.0
-        for name, p in self._priced.items():
-            excess = _excess_demand(p, tables)
-            if p.signed:
+        for name, constraint in self._priced.items():
+            excess = _excess_demand(constraint, tables)
+            if constraint.signed:
                 worst = max(worst, abs(excess) / self.contract.highest)
             elif excess > 0.0 or self._prices[name] > 0.0:
-                worst = max(worst, abs(excess) / p.capacity)
-        self._prices = self._following
+                worst = max(worst, abs(excess) / constraint.capacity)
+        self._prices = self._next_prices
         return worst
 
     def state(self) -> tuple[object, ...]:
@@ -153,9 +163,9 @@ class NewtonTaker(PriceTaker):
         self._path.restore(path)
 
 
-def _excess_demand(p: PricedConstraint, tables: Tables) -> float:
-    table = tables[p.channel]
-    return math.fsum((*(a * table[j][0] for j, a in p.coefficients.items()), -p.capacity))
+def _excess_demand(constraint: PricedConstraint, tables: Tables) -> float:
+    table = tables[constraint.channel]
+    return math.fsum((*(a * table[j][0] for j, a in constraint.coefficients.items()), -constraint.capacity))
 
 
 class UnicastNewtonTaker(NewtonTaker):

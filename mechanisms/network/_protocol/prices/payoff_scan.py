@@ -70,116 +70,135 @@ def _valuation_values(contract: NetworkContract, x: Vector) -> Vector:
     return np.fromiter(map(valuation.value, x.tolist()), float, len(x))
 
 
-def _unicast_payoff_function(c: UnicastContract, tables: Tables, rest: float) -> Callable[[Vector], Vector]:
-    # Precompute everything that does not depend on this agent's message. ``back`` is its tax refund. Each
+def _unicast_payoff_function(
+    contract: UnicastContract, tables: Tables, other_limit: float
+) -> Callable[[Vector], Vector]:
+    # Precompute everything that does not depend on this agent's message. ``refund`` is its tax refund. Each
     # entry of ``links`` is (capacity, the agent's coefficient, the others' load, their mean price, whether
     # the full capacity may be allocated).
     links: list[tuple[float, float, float, float, bool]] = []
-    back = 0.0
-    for name, link in c.links.items():
-        sums = link_sums_from_table(link, c.me, table_with_quote(tables[name], c.me, (0.0, 0.0, 0.0)))
+    refund = 0.0
+    for name, link in contract.links.items():
+        sums = link_sums_from_table(
+            link, contract.me, table_with_quote(tables[name], contract.me, (0.0, 0.0, 0.0))
+        )
         load, others = sums.theirs, len(link.members) - 1
         mean = sums.prices / others if link.contested else 0.0
-        links.append((link.capacity, link.coefficients[c.me], load, mean, load > 0.0 or link.corners))
-        if c.strong and link.contested:
-            back += sums.guesses * mean * load / others**2
+        links.append((link.capacity, link.coefficients[contract.me], load, mean, load > 0.0 or link.corners))
+        if contract.strong and link.contested:
+            refund += sums.guesses * mean * load / others**2
 
     def payoffs_at(y: Vector) -> Vector:
-        r = np.full(y.shape, rest)
+        r = np.full(y.shape, other_limit)
         totals = [load + a * y for _, a, load, _, _ in links]
         for (capacity, a, _, _, shared), total in zip(links, totals, strict=True):
             r = np.minimum(r, capacity / (total if shared else a * (y + 1.0)))
         r *= ROUNDING_SAFETY_FACTOR
         x = r * y
-        found = _valuation_values(c, x) + back
+        payoffs = _valuation_values(contract, x) + refund
         for (capacity, a, _, mean, _), total in zip(links, totals, strict=True):
             slack = capacity - r * total
-            weight, eta = c.price_weight(capacity), c.eta * c.slack_unit(capacity)
-            off = np.maximum(0.0, mean * (1.0 - 0.5 * eta * slack)) - mean
-            found -= a * x * mean + weight * off * off + weight * eta * mean * off * slack
-        return found
+            weight, eta = contract.price_weight(capacity), contract.eta * contract.slack_unit(capacity)
+            price_error = np.maximum(0.0, mean * (1.0 - 0.5 * eta * slack)) - mean
+            payoffs -= (
+                a * x * mean + weight * price_error * price_error + weight * eta * mean * price_error * slack
+            )
+        return payoffs
 
     return payoffs_at
 
 
 def _multicast_payoff_function(
-    c: MulticastContract, tables: Tables, rest: float
+    contract: MulticastContract, tables: Tables, other_limit: float
 ) -> Callable[[Vector], Vector]:
     links: list[tuple[float, ...]] = []
-    back = 0.0
-    for name, link in c.links.items():
+    refund = 0.0
+    for name, link in contract.links.items():
         assert link.groups is not None
-        table, mine = tables[name], link.groups[c.me]
+        table, own_group = tables[name], link.groups[contract.me]
         peers = 0.0
         others = 0.0
         q1 = 0.0
         w = 0.0
-        for k, members in c.groups[name].items():
-            peers_of = [j for j in members if j != c.me]
+        for k, members in contract.groups[name].items():
+            peers_of = [j for j in members if j != contract.me]
             largest = max((link.coefficients[j] * table[j][Y] for j in peers_of), default=0.0)
             quoted = math.fsum(table[j][Q1] for j in peers_of)
-            if k == mine:
+            if k == own_group:
                 peers, q1 = largest, quoted
             else:
                 others, w = others + largest, w + quoted
         if not link.contested:
-            links.append((link.capacity, link.coefficients[c.me], peers, 0.0, 0.0, 0.0, 0.0))
+            links.append((link.capacity, link.coefficients[contract.me], peers, 0.0, 0.0, 0.0, 0.0))
             continue
-        mean = w / (len(c.groups[name]) - 1)
-        before, _ = ring_neighbours(c.groups[name], link, c.me)
-        price = table[before][Q2] if before != c.me else mean
-        links.append((link.capacity, link.coefficients[c.me], peers, others, q1, mean, price))
-        if c.strong:
-            rho = math.fsum(q[3] for j, q in table.items() if j != c.me)
-            rivals = {j: a for j, a in link.coefficients.items() if j != c.me}
+        mean = w / (len(contract.groups[name]) - 1)
+        before, _ = ring_neighbours(contract.groups[name], link, contract.me)
+        price = table[before][Q2] if before != contract.me else mean
+        links.append((link.capacity, link.coefficients[contract.me], peers, others, q1, mean, price))
+        if contract.strong:
+            rho = math.fsum(q[3] for j, q in table.items() if j != contract.me)
+            rivals = {j: a for j, a in link.coefficients.items() if j != contract.me}
             paid = math.fsum(a * table[j][Q1] * table[j][Y] for j, a in rivals.items())
-            back += rho * paid / (len(link.members) - 1) ** 2
+            refund += rho * paid / (len(link.members) - 1) ** 2
 
     def payoffs_at(y: Vector) -> Vector:
-        r = np.full(y.shape, rest)
+        r = np.full(y.shape, other_limit)
         for capacity, a, peers, others, *_ in links:
             r = np.minimum(
-                r, capacity / (np.maximum(peers, a * y) + (others if others > 0.0 or c.corners else 1.0))
+                r,
+                capacity / (np.maximum(peers, a * y) + (others if others > 0.0 or contract.corners else 1.0)),
             )
         r *= ROUNDING_SAFETY_FACTOR
         x = r * y
-        found = _valuation_values(c, x) + back
+        payoffs = _valuation_values(contract, x) + refund
         for capacity, a, peers, others, q1, mean, price in links:
             top = np.maximum(peers, a * y)
-            kept, slack = r * (top - a * y), capacity - r * (top + others)
-            weight, unit = c.price_weight(capacity), c.slack_unit(capacity)
-            own = np.maximum(0.0, mean - q1 - 0.5 * unit * (c.eta * price * kept + c.xi * mean * slack))
-            off = q1 + own - mean
-            found -= a * x * price + weight * off * off
-            found -= weight * unit * (c.eta * price * (own - price) * kept + c.xi * mean * off * slack)
-        return found
+            group_slack, slack = r * (top - a * y), capacity - r * (top + others)
+            weight, unit = contract.price_weight(capacity), contract.slack_unit(capacity)
+            best_q1 = np.maximum(
+                0.0,
+                mean - q1 - 0.5 * unit * (contract.eta * price * group_slack + contract.xi * mean * slack),
+            )
+            price_error = q1 + best_q1 - mean
+            payoffs -= a * x * price + weight * price_error * price_error
+            payoffs -= (
+                weight
+                * unit
+                * (
+                    contract.eta * price * (best_q1 - price) * group_slack
+                    + contract.xi * mean * price_error * slack
+                )
+            )
+        return payoffs
 
     return payoffs_at
 
 
-def _linear_payoff_function(c: LinearContract, tables: Tables, rest: float) -> Callable[[Vector], Vector]:
+def _linear_payoff_function(
+    contract: LinearContract, tables: Tables, other_limit: float
+) -> Callable[[Vector], Vector]:
     rows: list[tuple[float, float, float, float, float, float]] = []
-    back = 0.0
-    for name, row in c.rows.items():
-        sums = c.sums(name, {name: table_with_quote(tables[name], c.me, (0.0, 0.0))})
+    refund = 0.0
+    for name, row in contract.rows.items():
+        sums = contract.sums(name, {name: table_with_quote(tables[name], contract.me, (0.0, 0.0))})
         # Compute the load per unit of this agent's demand. Agents that share a public good get their mean
         # demand, so for them this is the sum of their coefficients divided by their number.
-        share = row.weights[c.me]
-        own = row.coefficients[c.me] if row.is_agent_taxed(c.me) else 0.0
+        share = row.weights[contract.me]
+        coefficient = row.coefficients[contract.me] if row.is_agent_taxed(contract.me) else 0.0
         mean = 0.0
-        if own:
+        if coefficient:
             mean = sums.total_of_others(PRICE) / (len(row.coefficients) - 1)
-            if c.balance != "weak":
-                back += c.back(name, sums)
-        rows.append((row.capacity, row.base, sums.total_of_others(LOAD), share, own, mean))
-    theta = 0.5 * c.lowest
+            if contract.balance != "weak":
+                refund += contract.back(name, sums)
+        rows.append((row.capacity, row.base, sums.total_of_others(LOAD), share, coefficient, mean))
+    theta = 0.5 * contract.lowest
     size = 1
     peers = 0.0
     net = 0.0
-    if c.group is not None:
-        table, size = tables[c.group.name], len(c.group.members)
-        peers = math.fsum(table[j][Y] for j in c.group.members if j != c.me)
-        last, after = group_neighbours(c.group, c.me)
+    if contract.group is not None:
+        table, size = tables[contract.group.name], len(contract.group.members)
+        peers = math.fsum(table[j][Y] for j in contract.group.members if j != contract.me)
+        last, after = group_neighbours(contract.group, contract.me)
         # If the agent shares a public good, its best choice is to propose the same prices as the adjacent
         # members of its group. It then pays no penalty for disagreeing with them, and pays only the net sum
         # of those prices.
@@ -187,23 +206,25 @@ def _linear_payoff_function(c: LinearContract, tables: Tables, rest: float) -> C
         net += table[last][DOWN_NEXT] - table[last][UP_NEXT] if last is not None else 0.0
 
     def payoffs_at(y: Vector) -> Vector:
-        alpha = np.full(y.shape, min(1.0, rest))
+        alpha = np.full(y.shape, min(1.0, other_limit))
         loads = [(load + share * y, base) for _, base, load, share, _, _ in rows]
         for (load, base), (capacity, *_) in zip(loads, rows, strict=True):
             over = load > capacity
             alpha[over] = np.minimum(alpha[over], (capacity - base) / (load[over] - base))
         alpha = np.where(alpha < 1.0, alpha * ROUNDING_SAFETY_FACTOR, 1.0)
         x = theta + alpha * ((peers + y) / size - theta)
-        found = _valuation_values(c, x) + back - x * net
-        for (load, base), (capacity, _, _, _, own, mean) in zip(loads, rows, strict=True):
-            if not own:
+        payoffs = _valuation_values(contract, x) + refund - x * net
+        for (load, base), (capacity, _, _, _, coefficient, mean) in zip(loads, rows, strict=True):
+            if not coefficient:
                 continue
             slack = capacity - (base + alpha * (load - base))
-            weight, eta = c.price_weight(capacity), c.eta * c.slack_unit(capacity**2)
+            weight, eta = contract.price_weight(capacity), contract.eta * contract.slack_unit(capacity**2)
             price = np.maximum(0.0, mean * (1.0 - 0.5 * eta * slack * slack))
-            found -= (
-                own * x * mean + weight * (price - mean) ** 2 + weight * eta * mean * price * slack * slack
+            payoffs -= (
+                coefficient * x * mean
+                + weight * (price - mean) ** 2
+                + weight * eta * mean * price * slack * slack
             )
-        return found
+        return payoffs
 
     return payoffs_at

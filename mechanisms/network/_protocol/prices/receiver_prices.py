@@ -53,16 +53,16 @@ def project_receiver_prices(
         missing = -capacity - math.fsum(nus)
         if not missing > 0.0:
             break
-        following = price + missing / slope
-        if not following > price:
+        next_price = price + missing / slope
+        if not next_price > price:
             break
-        price = following
+        price = next_price
     if price == 0.0:
         return dict.fromkeys(points, 0.0)
-    found: dict[str, float] = {}
+    prices: dict[str, float] = {}
     for line, nu in zip(lines, nus, strict=True):
-        found.update({i: max(0.0, points[i] + scales[i] * nu) for _, i in line})
-    return {i: found[i] for i in points}
+        prices.update({i: max(0.0, points[i] + scales[i] * nu) for _, i in line})
+    return {i: prices[i] for i in points}
 
 
 def _group_price_shift(
@@ -208,10 +208,10 @@ class MulticastLinkPrices:
                 self._counter = 1.0
             if excess > 0.0 or any(z.values()):
                 drifting = self._dynamics.corners and moves_in_same_direction(self._before, self.prices, new)
-                stuck = self._guard.detect_stall(
+                stalled = self._guard.detect_stall(
                     residual, EXCESS_DEMAND_NOISE * self._capacity, _drifting=drifting
                 )
-                self._counter = 1.0 if stuck else self._counter
+                self._counter = 1.0 if stalled else self._counter
         self.busy = excess > 0.0
         self._before, self.prices = self.prices, new
         return residual

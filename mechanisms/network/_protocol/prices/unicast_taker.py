@@ -35,12 +35,14 @@ class UnicastTaker(PriceTaker):
         It holds the demand, the link's price, the guessed demand scaling factor, and the two step-size values
         described in ``price_taker``.
         """
-        own = {name: link.coefficients[self.contract.me] for name, link in self.contract.links.items()}
+        coefficients = {
+            name: link.coefficients[self.contract.me] for name, link in self.contract.links.items()
+        }
         z = {name: price.announce() for name, price in self.prices.items()}
-        self._respond_to_price(math.fsum(a * z[name] for name, a in own.items()))
-        count = math.fsum(a for name, a in own.items() if self.prices[name].affects_step_size())
+        self._respond_to_price(math.fsum(a * z[name] for name, a in coefficients.items()))
+        count = math.fsum(a for name, a in coefficients.items() if self.prices[name].affects_step_size())
         rho = guess if self.contract.strong else 0.0
-        return {name: (self.demand, z[name], rho, count, self.spread) for name in own}
+        return {name: (self.demand, z[name], rho, count, self.spread) for name in coefficients}
 
     def preprocess_tables(self, tables: Tables) -> dict[str, LinkSums]:
         """Replace the agents' individual demands and prices on each link by their sums."""
