@@ -71,13 +71,13 @@ class GuardedServer:
             BrokerError: if the binary cannot be executed.
         """
         guard = str(Path(__file__).with_name("guard.py"))
-        end, self._lifeline = os.pipe()
+        read_end, self._lifeline = os.pipe()
         _lifelines.add(self._lifeline)
         try:
             spawning = asyncio.ensure_future(
                 asyncio.create_subprocess_exec(
                     *(sys.executable, "-I", "-S", guard, str(self.directory), *command),
-                    stdin=end,
+                    stdin=read_end,
                     stdout=asyncio.subprocess.PIPE,
                     env={**environment, **os.environ},
                     # Ctrl-C must reach only the runner, which stops the broker last.
@@ -92,11 +92,11 @@ class GuardedServer:
                 self._guard = await spawning
                 raise
         finally:
-            os.close(end)
-        said = await self._read_guard_line()
-        if said[0] != "pid":
-            raise BrokerError(f"cannot start the broker: {said[1]}")
-        self.pid = int(said[1])
+            os.close(read_end)
+        reply = await self._read_guard_line()
+        if reply[0] != "pid":
+            raise BrokerError(f"cannot start the broker: {reply[1]}")
+        self.pid = int(reply[1])
         self._watch = asyncio.create_task(self._watch_guard(), name="embedded-broker")
 
     async def kill_server(self) -> None:
@@ -127,15 +127,15 @@ class GuardedServer:
                 self.ended.set_result("it was stopped")
 
     async def _watch_guard(self) -> None:
-        said, what = await self._read_guard_line()
-        while said == "unstored":
+        keyword, argument = await self._read_guard_line()
+        while keyword == "unstored":
             if not self.unstored.done():
-                self.unstored.set_result(what)
-            said, what = await self._read_guard_line()
+                self.unstored.set_result(argument)
+            keyword, argument = await self._read_guard_line()
         if self._lifeline < 0:
             reason = "it was stopped"
-        elif said == "exit":
-            reason = f"it ended with exit code {what}; the end of its log:\n{self.log_tail}"
+        elif keyword == "exit":
+            reason = f"it ended with exit code {argument}; the end of its log:\n{self.log_tail}"
         else:
             reason = "its guard process was killed"
             _kill(self.pid)
@@ -145,8 +145,8 @@ class GuardedServer:
         """Read one (keyword, argument) line from the guard process. The keyword is empty at EOF."""
         assert self._guard is not None
         assert self._guard.stdout is not None
-        word, _, argument = (await self._guard.stdout.readline()).decode().strip().partition(" ")
-        return word, argument or "its guard process ended"
+        keyword, _, argument = (await self._guard.stdout.readline()).decode().strip().partition(" ")
+        return keyword, argument or "its guard process ended"
 
 
 def _kill(pid: int) -> None:
@@ -161,8 +161,8 @@ _lifelines: set[int] = set()
 
 
 def _close_lifelines() -> None:
-    for end in _lifelines:
-        os.close(end)
+    for lifeline in _lifelines:
+        os.close(lifeline)
     _lifelines.clear()
 
 

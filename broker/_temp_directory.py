@@ -30,31 +30,31 @@ def create_private_directory(avoid: Path | None = None) -> Path:
     Raises:
         BrokerError: if no folder is usable. The text gives the reason for each folder.
     """
-    wrong = []
-    for place in sorted(_candidate_folders(), key=lambda place: place == avoid):
+    failures = []
+    for folder in sorted(_candidate_folders(), key=lambda folder: folder == avoid):
         try:
-            return _try_create_directory(place)
+            return _try_create_directory(folder)
         except OSError as error:
-            wrong.append(f"{place}: {error.strerror or error}")
+            failures.append(f"{folder}: {error.strerror or error}")
     raise BrokerError(
-        f"cannot store the broker's files: {'; '.join(wrong)}; "
+        f"cannot store the broker's files: {'; '.join(failures)}; "
         "expected a folder for temporary files (TMPDIR) that can be written, "
         f"with {MIN_FREE_BYTES / 1e6:g} MB free"
     )
 
 
 def _candidate_folders() -> list[Path]:
-    places = [RAM_DIRECTORY] if is_posix() and RAM_DIRECTORY.is_dir() else []
+    folders = [RAM_DIRECTORY] if is_posix() and RAM_DIRECTORY.is_dir() else []
     try:
-        return [*places, Path(tempfile.gettempdir())]
+        return [*folders, Path(tempfile.gettempdir())]
     except OSError as error:  # gettempdir found no writable folder
-        if places:
-            return places
+        if folders:
+            return folders
         raise BrokerError(f"cannot store the broker's files: {error.strerror or error} (TMPDIR)") from None
 
 
-def _try_create_directory(place: Path) -> Path:
-    directory = Path(tempfile.mkdtemp(prefix="vicinal-broker-", dir=place))
+def _try_create_directory(folder: Path) -> Path:
+    directory = Path(tempfile.mkdtemp(prefix="vicinal-broker-", dir=folder))
     try:
         # Write a test file, because file system statistics do not prove that writing works.
         probe = directory / "probe"

@@ -120,7 +120,10 @@ def host_grant(run: str, name: str, seats: Iterable[GraphPosition], *, one_way: 
 
     The broker then isolates hosts, not agents: an agent could impersonate others in the same process.
     """
-    grants = [agent_grant(run, seat.agent, seat.hears, seat.heard_by, one_way=one_way) for seat in seats]
+    grants = [
+        agent_grant(run, position.agent, position.hears, position.heard_by, one_way=one_way)
+        for position in seats
+    ]
     return Grant(
         user=f"host-{name}",
         password=new_password(),
@@ -136,13 +139,13 @@ def party_grant(run: str, host: str, seat: GraphPosition, agents: Iterable[str])
     The group gets the permissions of one agent in that node's position, but publishes telemetry under each
     member's id.
     """
-    own = agent_grant(run, seat.agent, seat.hears, seat.heard_by)
-    measured = topics.telemetry(run, seat.agent)
+    node_grant = agent_grant(run, seat.agent, seat.hears, seat.heard_by)
+    telemetry_topic = topics.telemetry(run, seat.agent)
     return replace(
-        own,
+        node_grant,
         user=f"host-{host}",
         publish=(
-            *(topic for topic in own.publish if topic != measured),
+            *(topic for topic in node_grant.publish if topic != telemetry_topic),
             *(topics.telemetry(run, agent) for agent in agents),
         ),
     )
@@ -224,14 +227,14 @@ def nats_config(
     """
     limits = "".join(f"{name}: {_quote_for_nats(value)}\n" for name, value in nats_limits(workload).items())
     replicas = mqtt_section(member) if member is not None else ""
-    together = cluster_section(member, files, ca) if member is not None else ""
+    cluster_settings = cluster_section(member, files, ca) if member is not None else ""
     # The native NATS listener cannot be disabled. It admits the same users without encryption, so bind it to
     # a random loopback port.
     return f"""\
 server_name: {server_name(member)}
 listen: "127.0.0.1:-1"
 mqtt {{ listen: "{host}:{port}"{tls_section(files)}{replicas} }}
-{together}\
+{cluster_settings}\
 jetstream {{ store_dir: {_quote_for_nats(store_dir)}, max_memory_store: 64MB, max_file_store: 1GB }}
 {limits}{nats_users(grants)}"""
 

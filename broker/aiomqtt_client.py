@@ -81,10 +81,12 @@ class AiomqttTransport(Transport):
         except aiomqtt.MqttError as error:
             # aiomqtt wraps the underlying error in its own exception.
             cause = error.__context__ or error
-            bad = tls.explain_tls_error(cause, self.address) if self.address.tls else None
+            certificate_error = tls.explain_tls_error(cause, self.address) if self.address.tls else None
             hangs_up = isinstance(cause, ConnectionResetError) or "before CONNACK" in str(error)
             hint = tls.DISCONNECT_HINT if self.address.tls and hangs_up else ""
-            raise bad or BrokerUnreachable(f"{self.address}: {error} (within {timeout:g} s){hint}") from None
+            raise certificate_error or BrokerUnreachable(
+                f"{self.address}: {error} (within {timeout:g} s){hint}"
+            ) from None
         finally:
             if self._client is None:
                 await client.break_connection()

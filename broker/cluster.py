@@ -85,9 +85,10 @@ def mqtt_section(member: ClusterServer) -> str:
 def cluster_section(member: ClusterServer, files: tuple[str, str] | None, ca: str | None) -> str:
     """Return the settings that connect a server to its cluster, with mutual TLS if it has a certificate."""
     host, port = member.places[member.number]
-    others = [place for k, place in enumerate(member.places) if k != member.number]
+    others = [address for k, address in enumerate(member.places) if k != member.number]
     routes = [
-        f"nats://route:{member.password}@{_bracket_ipv6_host(there)}:{number}" for there, number in others
+        f"nats://route:{member.password}@{_bracket_ipv6_host(peer_host)}:{peer_port}"
+        for peer_host, peer_port in others
     ]
     tls = ""
     if files is not None:

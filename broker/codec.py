@@ -290,9 +290,9 @@ def decode_all(payload: bytes, wire: WireFormat = STANDARD_FORMAT) -> tuple[tupl
     if payload[:1] not in _RETRANSMISSION_MARKERS:
         return (decode(payload, wire),), False
     asks, *payloads = unpack(payload, 2 * wire.size_limit + _RETRANSMISSION_OVERHEAD)
-    if type(asks) is not bool or any(type(each) is not bytes for each in payloads):
+    if type(asks) is not bool or any(type(encoded) is not bytes for encoded in payloads):
         raise Malformed("header", "not a flag and one or two messages")
-    messages = tuple(decode(each, wire) for each in payloads)
+    messages = tuple(decode(encoded, wire) for encoded in payloads)
     for message in messages:
         message.again = True
     return messages, asks
@@ -302,7 +302,7 @@ def decode_all_checked(payload: bytes) -> list[Message]:
     """Decode a message or a retransmission, of any format, that this process has encoded."""
     is_retransmission = payload[:1] in _RETRANSMISSION_MARKERS
     payloads = unpack(payload, len(payload))[1:] if is_retransmission else (payload,)
-    return [decode_checked(each) for each in payloads]
+    return [decode_checked(encoded) for encoded in payloads]
 
 
 def measure_bodies(message: Message) -> int:

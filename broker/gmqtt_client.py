@@ -66,16 +66,16 @@ class GmqttTransport(Transport):
     async def open(self, timeout: float = 5.0) -> None:
         """Connect, and wait up to ``timeout`` seconds for the broker to accept the connection."""
         client = _GmqttClient(self)
-        secured = tls.context(self.address) if self.address.tls else False
+        tls_context = tls.context(self.address) if self.address.tls else False
         hint = tls.DISCONNECT_HINT if self.address.tls else ""
         keepalive = self.workload.keepalive(KEEPALIVE)
         try:
             async with asyncio.timeout(timeout):
-                await client.connect(self.address.host, self.address.port, secured, keepalive, MQTTv311)
+                await client.connect(self.address.host, self.address.port, tls_context, keepalive, MQTTv311)
             if (reason := client.link.lost) is not None:
                 # A broker's rejection of the client certificate arrives only after the TLS handshake.
-                bad = tls.explain_tls_error(reason, self.address) if self.address.tls else None
-                raise bad or BrokerUnreachable(
+                certificate_error = tls.explain_tls_error(reason, self.address) if self.address.tls else None
+                raise certificate_error or BrokerUnreachable(
                     f"{self.address}: connection lost before CONNACK: {reason}{hint}"
                 )
             self._client = client
@@ -84,9 +84,9 @@ class GmqttTransport(Transport):
         except TimeoutError:
             raise BrokerUnreachable(f"{self.address}: no answer within {timeout:g} s") from None
         except OSError as error:
-            bad = tls.explain_tls_error(error, self.address) if self.address.tls else None
+            certificate_error = tls.explain_tls_error(error, self.address) if self.address.tls else None
             hint = hint if isinstance(error, ConnectionResetError) else ""
-            raise bad or BrokerUnreachable(f"{self.address}: {error}{hint}") from None
+            raise certificate_error or BrokerUnreachable(f"{self.address}: {error}{hint}") from None
         except MQTTConnectError as error:
             refused = BrokerRefused(f"{self.address}, user {self.address.user!r}: {error.message}")
             refused.transient = error._code == _SERVER_UNAVAILABLE_CODE
@@ -226,9 +226,9 @@ class _MqttStreamProtocol(MQTTProtocol):  # type: ignore[misc]  # gmqtt ships no
         self._out: list[bytes] = []  # output of the current event loop iteration
         self._room = 0  # The number of bytes that still fit in the write buffer.
 
-        # The flag `_held` is true while reading from the socket is paused. It is not named `_paused`, because
+        # `_input_paused` is true while reading from the socket is paused. It is not named `_paused`, because
         # asyncio uses that attribute for paused writing.
-        self._reading = self._held = False
+        self._reading = self._input_paused = False
 
     @property
     def connection(self) -> Any:
@@ -247,7 +247,7 @@ class _MqttStreamProtocol(MQTTProtocol):  # type: ignore[misc]  # gmqtt ships no
     def data_received(self, data: bytes) -> None:
         data = bytes(data)  # Windows' loop passes a bytearray
         self._connection._last_data_in = time.monotonic()
-        if self._held:  # this data was read before pause_reading took effect
+        if self._input_paused:  # this data was read before pause_reading took effect
             self._incomplete += data
         else:
             self._process_input(data)
@@ -263,7 +263,7 @@ class _MqttStreamProtocol(MQTTProtocol):  # type: ignore[misc]  # gmqtt ships no
     def _defer_input(self, rest: bytes) -> None:
         """Defer the remaining input to the next event loop iteration, and pause reading until then."""
         self._incomplete += rest
-        self._held = True
+        self._input_paused = True
         if not self._transport.is_closing():
             self._transport.pause_reading()  # safe to call when reading is already paused
         self._loop.call_soon(self._resume_input)
@@ -271,7 +271,7 @@ class _MqttStreamProtocol(MQTTProtocol):  # type: ignore[misc]  # gmqtt ships no
     def _resume_input(self) -> None:
         if self.lost is not None:
             return
-        data, self._held = bytes(self._incomplete), False
+        data, self._input_paused = bytes(self._incomplete), False
         self._incomplete.clear()
         try:
             self._process_input(data)
@@ -279,7 +279,7 @@ class _MqttStreamProtocol(MQTTProtocol):  # type: ignore[misc]  # gmqtt ships no
             # Close the connection, as the event loop does when data_received raises an exception.
             self._transport.abort()
             raise
-        if not self._held and not self._transport.is_closing():
+        if not self._input_paused and not self._transport.is_closing():
             self._transport.resume_reading()
 
     def _dispatch_packets(self, data: bytes) -> None:
@@ -293,7 +293,7 @@ class _MqttStreamProtocol(MQTTProtocol):  # type: ignore[misc]  # gmqtt ships no
                 return
             data = bytes(self._incomplete)
             self._incomplete.clear()
-        on_message, left = self._on_message, MAX_PACKETS_PER_TURN
+        on_message, packets_left = self._on_message, MAX_PACKETS_PER_TURN
         start, end = 0, len(data)
         self._expected = 0
         while end - start >= 2:
@@ -320,17 +320,19 @@ class _MqttStreamProtocol(MQTTProtocol):  # type: ignore[misc]  # gmqtt ships no
                     )
                 self._expected = stop - start
                 break
-            if not left:
+            if not packets_left:
                 return self._defer_input(data[start:])
-            left -= 1
+            packets_left -= 1
             kind = data[start]
             # Match a PUBLISH packet at QoS 0, retained or not. All subscriptions use QoS 0.
             if kind & 0xF6 == 0x30:
-                text = body + 2
-                payload = text + (data[body] << 8 | data[body + 1]) if size >= 2 else stop + 1
-                if payload > stop:
+                topic_start = body + 2
+                payload_start = topic_start + (data[body] << 8 | data[body + 1]) if size >= 2 else stop + 1
+                if payload_start > stop:
                     return self._fail_connection("the broker sent a malformed PUBLISH")
-                on_message(data[text:payload].decode("utf-8", "replace"), data[payload:stop])
+                on_message(
+                    data[topic_start:payload_start].decode("utf-8", "replace"), data[payload_start:stop]
+                )
             else:
                 self._connection.put_package(Package(kind, data[body:stop]))
             start = stop

@@ -83,11 +83,11 @@ class ServerLog:
         *lines, self._rest = (self._rest + text).split(b"\n")
         self._rest = self._rest[:_MAX_LINE_BYTES]
         for line in lines:
-            said = line.split(b" ", 3)[-1]
-            if said.startswith(_STORE_FAILURE_MARKERS) or (
-                said.startswith(_CONSUMER_FAILURE_MARKERS[0]) and _CONSUMER_FAILURE_MARKERS[1] in said
+            message = line.split(b" ", 3)[-1]
+            if message.startswith(_STORE_FAILURE_MARKERS) or (
+                message.startswith(_CONSUMER_FAILURE_MARKERS[0]) and _CONSUMER_FAILURE_MARKERS[1] in message
             ):
-                _report_to_owner("unstored " + said.decode(errors="replace")[:1000])
+                _report_to_owner("unstored " + message.decode(errors="replace")[:1000])
         return bool(text)
 
     def _set_blocking(self, blocking: bool) -> None:

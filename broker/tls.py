@@ -58,18 +58,18 @@ def _build_context(
     ca: str | None, cert: str | None, key: str | None, stamps: tuple[int, ...]
 ) -> ssl.SSLContext:
     try:
-        made = ssl.create_default_context(cafile=ca)
+        tls_context = ssl.create_default_context(cafile=ca)
     except ssl.SSLError:
         raise BadCertificate(f"ca = {ca}: holds no certificate; expected PEM") from None
     if ca is not None:
         # Accept certificates made by `openssl req -x509`, which lack extensions that Python 3.13's strict
         # mode requires. Those extensions guard against third-party certificate authorities, but here the user
         # has chosen the authority.
-        made.verify_flags &= ~ssl.VERIFY_X509_STRICT
+        tls_context.verify_flags &= ~ssl.VERIFY_X509_STRICT
     if cert is not None:
         try:
             # Without a password callback, OpenSSL would prompt on the terminal.
-            made.load_cert_chain(cert, key, password=lambda: b"")
+            tls_context.load_cert_chain(cert, key, password=lambda: b"")
         except ssl.SSLError as error:
             if error.reason == "KEY_VALUES_MISMATCH":
                 raise BadCertificate(f"key = {key}: is not the private key of cert = {cert}") from None
@@ -84,7 +84,7 @@ def _build_context(
                 f"cert = {cert}: valid from {begin:%Y-%m-%d %H:%M} to {end:%Y-%m-%d %H:%M} UTC; expected a "
                 "certificate that is valid today"
             )
-    return made
+    return tls_context
 
 
 def explain_tls_error(error: BaseException | str, address: Address) -> BadCertificate | None:
@@ -94,10 +94,12 @@ def explain_tls_error(error: BaseException | str, address: Address) -> BadCertif
     text = str(error).lower().replace("_", " ")
     if "wrong version number" in text or "record layer failure" in text:
         return BadCertificate(f"{address}: does not speak TLS; expected a TLS port, or mqtt:// for this one")
-    for end, words in _ALERTS.items():
-        if f"alert {end}" in text:
-            shown = words.format(cert=address.cert or "(none was given)")
-            return BadCertificate(f"{address}: {shown}; expected one that it accepts, with cert and key")
+    for alert, template in _ALERTS.items():
+        if f"alert {alert}" in text:
+            explanation = template.format(cert=address.cert or "(none was given)")
+            return BadCertificate(
+                f"{address}: {explanation}; expected one that it accepts, with cert and key"
+            )
     if isinstance(error, ssl.SSLError) and "certificate" in text:
         return BadCertificate(f"{address}: {error.reason or error}")
     return None
@@ -148,13 +150,13 @@ def _parse_der_time(tag: int, text: str) -> datetime.datetime:
 
 def _split_der_values(der: bytes) -> list[tuple[int, bytes]]:
     """Split concatenated DER values into (tag, content) pairs."""
-    found, at = [], 0
-    while at < len(der):
-        tag, size = der[at], der[at + 1]
-        at += 2
+    values, offset = [], 0
+    while offset < len(der):
+        tag, size = der[offset], der[offset + 1]
+        offset += 2
         if size & 0x80:
             width = size & 0x7F
-            size, at = int.from_bytes(der[at : at + width], "big"), at + width
-        found.append((tag, der[at : at + size]))
-        at += size
-    return found
+            size, offset = int.from_bytes(der[offset : offset + width], "big"), offset + width
+        values.append((tag, der[offset : offset + size]))
+        offset += size
+    return values

@@ -121,23 +121,23 @@ def parse_url(url: str, *, ca: str | None = None, cert: str | None = None, key: 
         ValueError: if the URL or the combination of options is invalid.
     """
     parts = urlsplit(url)
-    shown = re.sub(r"//.*@", "//***@", url)  # keep passwords out of error messages
+    redacted_url = re.sub(r"//.*@", "//***@", url)  # keep passwords out of error messages
     if parts.scheme not in ("mqtt", "mqtts"):
-        raise ValueError(f"broker URL {shown!r}: expected mqtt://HOST:PORT or mqtts://HOST:PORT")
+        raise ValueError(f"broker URL {redacted_url!r}: expected mqtt://HOST:PORT or mqtts://HOST:PORT")
     if not parts.hostname:
-        raise ValueError(f"broker URL {shown!r}: no host given")
+        raise ValueError(f"broker URL {redacted_url!r}: no host given")
     try:
         port = parts.port
     except ValueError as error:
-        raise ValueError(f"broker URL {shown!r}: expected a port number of 0 to 65535") from error
+        raise ValueError(f"broker URL {redacted_url!r}: expected a port number of 0 to 65535") from error
     if parts.path not in ("", "/") or parts.query or parts.fragment:
-        raise ValueError(f"broker URL {shown!r}: nothing may follow the port")
+        raise ValueError(f"broker URL {redacted_url!r}: nothing may follow the port")
     tls = parts.scheme == "mqtts"
     for name, value in (("ca", ca), ("cert", cert), ("key", key)):
         # A user who passes a certificate expects encryption, so reject a URL without TLS.
         if value is not None and not tls:
             raise ValueError(
-                f"broker URL {shown!r}: {name} = {value} is of no use without TLS; expected mqtts://"
+                f"broker URL {redacted_url!r}: {name} = {value} is of no use without TLS; expected mqtts://"
             )
     if (cert is None) != (key is None):
         raise ValueError("a client certificate needs both: cert, the certificate, and key, its private key")

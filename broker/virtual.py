@@ -59,7 +59,7 @@ class VirtualNetwork:
         self.delivered = 0
         self.measure_wait: Callable[[str, str, str, bytes, bool], float] | None = None
         self._rng = random.Random(seed)
-        self._fate = fate if fate is not None else uniform_delay()
+        self._delivery_model = fate if fate is not None else uniform_delay()
         self._events: list[tuple[float, int, Callable[[], None]]] = []
         self._order = 0
         self._exact: dict[str, list[VirtualClient]] = {}
@@ -88,10 +88,10 @@ class VirtualNetwork:
         while not until():
             if not self._events:
                 raise Stalled(f"no events are left at {self.now:.3f} s")
-            at, _, action = heapq.heappop(self._events)
-            if at > limit:
+            due, _, action = heapq.heappop(self._events)
+            if due > limit:
                 raise Stalled(f"not done within {limit:g} virtual seconds")
-            self.now = at
+            self.now = due
             action()
 
     def forget(self) -> None:
@@ -110,7 +110,7 @@ class VirtualNetwork:
             self._send(src, client, topic, payload)
 
     def _send(self, src: str, client: VirtualClient, topic: str, payload: bytes) -> None:
-        delays = self._fate(self._rng, src, client.name, topic, self.now)
+        delays = self._delivery_model(self._rng, src, client.name, topic, self.now)
         if self.measure_wait is not None:
             wait = self.measure_wait(src, client.name, topic, payload, bool(delays))
             delays = [wait + delay for delay in delays]
@@ -123,14 +123,14 @@ class VirtualNetwork:
             client.on_message(topic, payload)
 
     def _subscribers(self, topic: str) -> Iterator[VirtualClient]:
-        seen = set()
+        yielded = set()
         levels = topic.split("/")
         for client in self._exact.get(topic, ()):
-            seen.add(client)
+            yielded.add(client)
             yield client
         for pattern, client in self._filters:
-            if client not in seen and _matches_topic_filter(pattern, levels):
-                seen.add(client)
+            if client not in yielded and _matches_topic_filter(pattern, levels):
+                yielded.add(client)
                 yield client
 
     def _subscribe(self, client: VirtualClient, topics: Sequence[str]) -> None:

@@ -103,8 +103,8 @@ class FaultInjectingProxy:
         if self._server is None:
             return
         self._server.close()
-        for end in list(self._ends):
-            end.abort()
+        for endpoint in list(self._ends):
+            endpoint.abort()
         tasks = list(self._connecting)
         for task in tasks:
             task.cancel()
@@ -123,8 +123,8 @@ class FaultInjectingProxy:
 
     def break_connections(self) -> None:
         """Break every connection at once, as when a cable is pulled."""
-        for end in list(self._ends):
-            end.abort()
+        for endpoint in list(self._ends):
+            endpoint.abort()
 
     # Connection handling
 
@@ -174,8 +174,8 @@ class _ProxyEndpoint(asyncio.Protocol):
         self._client = ClientIdentity("")
         self._rng: random.Random | None = None
         # A heap of delayed packets: (due time, sequence number, packet).
-        self._held: list[tuple[float, int, bytes]] = []
-        self._held_bytes = self._order = 0
+        self._delayed: list[tuple[float, int, bytes]] = []
+        self._delayed_bytes = self._order = 0
         self._timer: asyncio.TimerHandle | None = None
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
@@ -193,20 +193,20 @@ class _ProxyEndpoint(asyncio.Protocol):
                 self.peer._transport.resume_reading()
 
     def data_received(self, data: bytes) -> None:
-        out: list[bytes] = []
+        outgoing: list[bytes] = []
         try:
             for packet in self._splitter.feed(bytes(data)):  # Windows' loop passes a bytearray
-                self._apply_fault_model(packet, out)
+                self._apply_fault_model(packet, outgoing)
         except MalformedPacketStream:
             self._proxy.counts["broken"] += 1
             self.abort()
             self.peer.abort()
             return
-        if out:
-            self.peer._write(b"".join(out))
+        if outgoing:
+            self.peer._write(b"".join(outgoing))
 
-    def _apply_fault_model(self, packet: bytes, out: list[bytes]) -> None:
-        """Ask the fault model what happens to a packet. Then append the packet to ``out`` for immediate
+    def _apply_fault_model(self, packet: bytes, outgoing: list[bytes]) -> None:
+        """Ask the fault model what happens to a packet. Then append the packet to ``outgoing`` for immediate
         sending, delay it or drop it.
         """
         kind = packet[0] >> 4
@@ -222,28 +222,28 @@ class _ProxyEndpoint(asyncio.Protocol):
                 if delay > 0:
                     self._delay_packet(packet, delay)
                 else:
-                    out.append(packet)
+                    outgoing.append(packet)
             return
         if kind == CONNECT and self._up:
             self._client = self.peer._client = read_client_identity(packet)
-        if kind == DISCONNECT and self._held:
+        if kind == DISCONNECT and self._delayed:
             # DISCONNECT must not overtake delayed messages.
-            self._delay_packet(packet, max(self._held)[0] - self._loop.time() + 1e-4)
+            self._delay_packet(packet, max(self._delayed)[0] - self._loop.time() + 1e-4)
         else:
-            out.append(packet)
+            outgoing.append(packet)
 
     def _delay_packet(self, packet: bytes, delay: float) -> None:
-        if self._held_bytes + len(packet) > self._proxy._workload.scale(MAX_DELAYED_BYTES):
+        if self._delayed_bytes + len(packet) > self._proxy._workload.scale(MAX_DELAYED_BYTES):
             self._proxy.counts["overflow"] += 1
             return
         self._proxy.counts["delayed"] += 1
-        self._held_bytes += len(packet)
+        self._delayed_bytes += len(packet)
         self._order += 1
-        heapq.heappush(self._held, (self._loop.time() + delay, self._order, packet))
+        heapq.heappush(self._delayed, (self._loop.time() + delay, self._order, packet))
         self._set_timer()
 
     def _set_timer(self) -> None:
-        due = self._held[0][0]
+        due = self._delayed[0][0]
         if self._timer is not None:
             if self._timer.when() <= due:
                 return
@@ -252,12 +252,12 @@ class _ProxyEndpoint(asyncio.Protocol):
 
     def _send_due_packets(self) -> None:
         self._timer = None
-        now, out = self._loop.time(), []
-        while self._held and self._held[0][0] <= now:
-            out.append(heapq.heappop(self._held)[2])
-            self._held_bytes -= len(out[-1])
-        self.peer._write(b"".join(out))
-        if self._held:
+        now, outgoing = self._loop.time(), []
+        while self._delayed and self._delayed[0][0] <= now:
+            outgoing.append(heapq.heappop(self._delayed)[2])
+            self._delayed_bytes -= len(outgoing[-1])
+        self.peer._write(b"".join(outgoing))
+        if self._delayed:
             self._set_timer()
         elif self._closed:
             self.peer._close()
@@ -284,13 +284,13 @@ class _ProxyEndpoint(asyncio.Protocol):
         self.peer._drop_delayed_packets()
         # Close the other side now, unless delayed packets remain. In that case it is closed after their
         # delivery.
-        if not self._held:
+        if not self._delayed:
             self.peer._close()
 
     def _drop_delayed_packets(self) -> None:
         """Discard the delayed packets, because their receiver has disconnected."""
-        self._held.clear()
-        self._held_bytes = 0
+        self._delayed.clear()
+        self._delayed_bytes = 0
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None

@@ -119,28 +119,30 @@ class FaultyLinks:
         self._rates = rates
         self._by_link = dict(by_link or {})
         self._slow = dict(slow or {})
-        self._barriers = tuple(barriers)
+        self._outages = tuple(barriers)
         self._until = until
         self._base = base
         # The time from the start of the first link cut or partition to the end of the last one. Most messages
         # are sent outside this span, so they need not be checked against each cut and partition.
-        self._standing = (
-            min((b.start for b in self._barriers), default=math.inf),
-            max((b.end for b in self._barriers), default=-math.inf),
+        self._outage_span = (
+            min((outage.start for outage in self._outages), default=math.inf),
+            max((outage.end for outage in self._outages), default=-math.inf),
         )
         self.slowest = base[1] * max(self._slow.values(), default=1.0)
 
     def __call__(self, rng: random.Random, src: str, dst: str, topic: str, now: float) -> Sequence[float]:
         """Return the delay of each delivered copy. An empty result means that the message is lost."""
         if (
-            self._standing[0] <= now < self._standing[1]
+            self._outage_span[0] <= now < self._outage_span[1]
             and src != dst  # the echo of an agent's own message crosses no link
-            and any(b.start <= now < b.end and b.blocks_link(src, dst) for b in self._barriers)
+            and any(
+                outage.start <= now < outage.end and outage.blocks_link(src, dst) for outage in self._outages
+            )
         ):
             return ()
-        slower = self._slow.get(src, 1.0)
+        slowdown = self._slow.get(src, 1.0)
         if now >= self._until:
-            return (slower * rng.uniform(*self._base),)
+            return (slowdown * rng.uniform(*self._base),)
         rates = self._by_link.get((src, dst), self._rates) if self._by_link else self._rates
         delays = rates.sample_delays(rng, self._base, (0.0, REORDER_DELAY))
-        return delays if slower == 1.0 else [slower * delay for delay in delays]
+        return delays if slowdown == 1.0 else [slowdown * delay for delay in delays]

@@ -31,12 +31,12 @@ EXTRA_REQUIREMENTS = {
 
 def install_command(*arguments: str) -> str:
     """Return the command that runs ``pip install`` with these arguments for the running interpreter."""
-    python, wanted = _quote(sys.executable), " ".join(map(_quote, arguments))
+    python, quoted_arguments = _quote(sys.executable), " ".join(map(_quote, arguments))
     if find_spec("pip") is not None:
-        return f"{python} -m pip install {wanted}"
+        return f"{python} -m pip install {quoted_arguments}"
     if shutil.which("uv"):  # the environments that uv creates have no pip
-        return f"uv pip install --python {python} {wanted}"
-    return f"{python} -m ensurepip && {python} -m pip install {wanted}"
+        return f"uv pip install --python {python} {quoted_arguments}"
+    return f"{python} -m ensurepip && {python} -m pip install {quoted_arguments}"
 
 
 def install_extra_command(extra: str) -> str:

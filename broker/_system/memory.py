@@ -107,8 +107,8 @@ def _find_process_limits() -> list[MemoryLimit]:
     for name, used, flag in (("RLIMIT_AS", "VmSize", "-v"), ("RLIMIT_DATA", "VmData", "-d")):
         limit = resource.getrlimit(getattr(resource, name))[0]
         if limit != resource.RLIM_INFINITY:
-            left = max(0, limit - _read_size_table(PROC / "self/status").get(used, 0))
-            limits.append(MemoryLimit(left, f"ulimit {flag} is {format_size(limit)}", per_process=True))
+            available = max(0, limit - _read_size_table(PROC / "self/status").get(used, 0))
+            limits.append(MemoryLimit(available, f"ulimit {flag} is {format_size(limit)}", per_process=True))
     return limits
 
 
@@ -122,14 +122,16 @@ def _find_cgroup_limits(swap: int) -> list[MemoryLimit]:
         root, name = (CGROUP / "memory", "limit_in_bytes") if controllers else (CGROUP, "max")
         # Try every ancestor up to the root. In a container, `path` may be the cgroup's path on the host,
         # while the cgroup itself is mounted at the root.
-        own = Path(path.lstrip("/"))
-        for group in (root / relative for relative in (own, *own.parents)):
+        cgroup_path = Path(path.lstrip("/"))
+        for group in (root / relative for relative in (cgroup_path, *cgroup_path.parents)):
             if not (limit := _read_system_file(group / f"memory.{name}")).isdigit():
                 continue
             used = _read_size_table(group / "memory.stat").get("total_rss" if controllers else "anon", 0)
-            cap = _read_system_file(group / "memory.swap.max")
-            left = max(0, int(limit) - used) + (min(swap, int(cap)) if cap.isdigit() else swap)
-            limits.append(MemoryLimit(left, f"the control group's limit is {format_size(int(limit))}"))
+            swap_limit = _read_system_file(group / "memory.swap.max")
+            available = max(0, int(limit) - used) + (
+                min(swap, int(swap_limit)) if swap_limit.isdigit() else swap
+            )
+            limits.append(MemoryLimit(available, f"the control group's limit is {format_size(int(limit))}"))
     return limits
 
 

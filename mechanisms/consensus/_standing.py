@@ -38,9 +38,11 @@ class ValuesAdapter(StandingAdapter):
             raise invalid(
                 "value", f"got {format_for_error(values['value'])}", "a number or an array of numbers"
             )
-        spec = self.scenario_with_changes(
+        scenario = self.scenario_with_changes(
             {"environment.values": {member: values["value"]}, "environment.weights": None}
         )
-        own = self.environment.build(spec, self.network.graph.subgraph([member]), self.network.folder)[member]
+        private_input = self.environment.build(
+            scenario, self.network.graph.subgraph([member]), self.network.folder
+        )[member]
         weights = self.spec.environment.weights
-        return {**own, "weight": weights[member]} if weights else own
+        return {**private_input, "weight": weights[member]} if weights else private_input

@@ -74,13 +74,13 @@ class Consensus(Mechanism):
         rules = typed_rules(game.rules)
         if rules["primitive"] != "trimmed" or not rules["f"]:
             return None
-        need, (_, proven) = environment.assess_robustness(rules["f"], game.graph)
+        robustness, (_, proven) = environment.assess_robustness(rules["f"], game.graph)
         if proven:
             return None
         text = (
-            f"no guarantee: f = {rules['f']} Byzantine agents need a {need}-robust graph. Whether this "
+            f"no guarantee: f = {rules['f']} Byzantine agents need a {robustness}-robust graph. Whether this "
             "graph of "
-            f"{len(game.private)} agents is {need}-robust is neither proven nor refuted: "
+            f"{len(game.private)} agents is {robustness}-robust is neither proven nor refuted: "
             "no cut was found among "
             "balls around agents and eigenvector orderings, and the exhaustive search reached its "
             "limit. If a cut exists, agents on its two sides may keep different values. Estimates stay "
@@ -115,10 +115,12 @@ class Consensus(Mechanism):
         """Yield the quantities to display: estimates or counts of agents, and residuals."""
         from vicinal.mechanisms.consensus._evaluation.judge import expected_value_by_agent
 
-        several = len(found.components) > 1
+        has_several_components = len(found.components) > 1
         if found.primitive in COUNTING_ALGORITHMS:
             sizes = {agent: [float(size)] for agent, size in found.component_size.items()}
-            yield _count_quantities(sizes, "all agents of its component" if several else "all agents")
+            yield _count_quantities(
+                sizes, "all agents of its component" if has_several_components else "all agents"
+            )
             yield Quantity(
                 "found",
                 "values",
@@ -128,8 +130,8 @@ class Consensus(Mechanism):
                 expected_value_by_agent(found),
             )
         else:
-            wanted = {} if found.primitive == "trimmed" else expected_value_by_agent(found)
-            yield _estimate_quantities(found.primitive, found.values, wanted, several)
+            targets = {} if found.primitive == "trimmed" else expected_value_by_agent(found)
+            yield _estimate_quantities(found.primitive, found.values, targets, has_several_components)
         yield Quantity("residual", "residuals", "Residuals", "unit of the values", log=True)
 
     def target(self, game: Game) -> Quantity | None:
@@ -153,21 +155,23 @@ class Consensus(Mechanism):
     workloads = lazy_method("vicinal.mechanisms.consensus._experiments.workloads:WORKLOADS")
 
 
-def _count_quantities(targets: Amounts, whom: str) -> Quantity:
+def _count_quantities(targets: Amounts, target_label: str) -> Quantity:
     return Quantity(
         "known",
         "counts",
         "Agents counted",
         "agents",
         targets=targets,
-        target=whom,
+        target=target_label,
         relative=False,
         distance="agents not counted yet",
     )
 
 
-def _estimate_quantities(primitive: str, values: Amounts, targets: Amounts, several: bool) -> Quantity:
-    what = primitive if primitive in EXTREMUM_ALGORITHMS else "mean"
+def _estimate_quantities(
+    primitive: str, values: Amounts, targets: Amounts, has_several_components: bool
+) -> Quantity:
+    statistic = primitive if primitive in EXTREMUM_ALGORITHMS else "mean"
     if primitive not in EXTREMUM_ALGORITHMS and any(
         len(x) > MAX_RECORDED_COORDINATES for x in targets.values()
     ):
@@ -183,7 +187,7 @@ def _estimate_quantities(primitive: str, values: Amounts, targets: Amounts, seve
             relative=False,
             distance="largest error of a norm",
         )
-    loose = primitive == "trimmed"
+    is_trimmed = primitive == "trimmed"
     return Quantity(
         "estimate",
         "estimates",
@@ -191,9 +195,9 @@ def _estimate_quantities(primitive: str, values: Amounts, targets: Amounts, seve
         "unit of the values",
         values,
         targets,
-        target=f"the {what}" + (" of its component" if several else ""),
+        target=f"the {statistic}" + (" of its component" if has_several_components else ""),
         each="number",
         relative=False,
-        together=loose,
-        distance="largest difference between estimates" if loose else "largest error of an estimate",
+        together=is_trimmed,
+        distance="largest difference between estimates" if is_trimmed else "largest error of an estimate",
     )

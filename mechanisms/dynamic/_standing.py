@@ -37,10 +37,12 @@ class DynamicGameAdapter(StandingAdapter):
         self.run_precheck(self._placeholders)
 
     def read_input(self, member: str, values: Mapping[str, Any], fallback: Vector) -> PrivateInput:
-        own, section = self._placeholders[member], self.spec.environment
-        if "type" not in own:
+        private_input, section = self._placeholders[member], self.spec.environment
+        if "type" not in private_input:
             check_input_keys(values, ())
-            return own
-        key, types = ("cost", section.costs) if "cost" in own else ("name", section.players[member].types)
-        kind = read_choice_index(values, "type", types)
-        return {**own, "type": kind, key: types[kind]}
+            return private_input
+        key, types = (
+            ("cost", section.costs) if "cost" in private_input else ("name", section.players[member].types)
+        )
+        type_index = read_choice_index(values, "type", types)
+        return {**private_input, "type": type_index, key: types[type_index]}

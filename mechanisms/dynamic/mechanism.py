@@ -111,11 +111,11 @@ class DynamicGame(Mechanism):
         rules = cast("DynamicGameRules", self.rules(spec))
         game = rules["game"]
         if "agents" in game:
-            types = [len(own["types"]) for own in game["agents"].values()]
-            actions = [len(own["actions"]) for own in game["agents"].values()]
+            types = [len(player["types"]) for player in game["agents"].values()]
+            actions = [len(player["actions"]) for player in game["agents"].values()]
         else:
-            many = len(game.get("players", list(graph)))
-            types, actions = [len(game["costs"])] * many, [2] * many
+            player_count = len(game.get("players", list(graph)))
+            types, actions = [len(game["costs"])] * player_count, [2] * player_count
         if spec.mechanism.unexpected == "intuitive2" and (
             {*types, *actions} - {2} or _has_type_transitions(rules)
         ):
@@ -123,19 +123,21 @@ class DynamicGame(Mechanism):
             raise Invalid(Problem("mechanism.unexpected", 'got "intuitive2"', expected))
         patterns = math.prod((2**a - 1) ** k for k, a in zip(types, actions, strict=True))
         if patterns > MAX_SUPPORT_PATTERNS:
-            got = f"{len(types)} players with their types and actions have {patterns:,} support patterns"
+            description = (
+                f"{len(types)} players with their types and actions have {patterns:,} support patterns"
+            )
             expected = f"at most {MAX_SUPPORT_PATTERNS:,}: fewer players, types or actions"
-            raise Invalid(Problem("environment", got, expected))
+            raise Invalid(Problem("environment", description, expected))
         points = math.prod(math.comb(rules["grid"] + k - 1, k - 1) for k in types)
         bytes_ = 8 * points * (sum(types) + sum(k * a for k, a in zip(types, actions, strict=True)))
-        tried = points * math.prod(a**k for k, a in zip(types, actions, strict=True))
-        if bytes_ > MAX_TABLE_BYTES or tried > MAX_PURE_CANDIDATES:
-            got = (
+        candidates = points * math.prod(a**k for k, a in zip(types, actions, strict=True))
+        if bytes_ > MAX_TABLE_BYTES or candidates > MAX_PURE_CANDIDATES:
+            description = (
                 f"got {format_for_error(spec.mechanism.grid)}, "
                 f"which makes {points:,} beliefs about {len(types)} players"
             )
             expected = "a smaller number, or fewer players: all patterns are tried at all beliefs"
-            raise Invalid(Problem("mechanism.grid", got, expected))
+            raise Invalid(Problem("mechanism.grid", description, expected))
 
     def precheck_game(self, game: Game, *, thorough: bool = False) -> Precheck:
         """Solve the game before the run, and check that there is an equilibrium at every belief on the grid.
@@ -145,17 +147,17 @@ class DynamicGame(Mechanism):
 
         rules = dynamic_rules(game)
         players = select_players(rules, sorted(game.private))
-        solved = cached_solver(rules, players)
-        _solve_with_progress(solved)
-        book = solved.solve_policy()
-        found = book.measure_equilibrium_error()
+        solver = cached_solver(rules, players)
+        _solve_with_progress(solver)
+        policy = solver.solve_policy()
+        verification = policy.measure_equilibrium_error()
         return Precheck(
             facts={
                 "players": ", ".join(players),
-                "sweeps": len(solved.swept),
-                "residual": f"{found.residual:.1e}",
+                "sweeps": len(solver.swept),
+                "residual": f"{verification.residual:.1e}",
             },
-            doubt=why_not_equilibrium(book, found),
+            doubt=why_not_equilibrium(policy, verification),
         )
 
     judge = lazy_method("vicinal.mechanisms.dynamic._evaluation.judge:judge")
@@ -188,10 +190,10 @@ class DynamicGame(Mechanism):
 
 def _solve_with_progress(solver: DynamicGameSolver) -> None:
     """Run the solver to its end, and log its progress if that takes long."""
-    began = shown = time.monotonic()
+    began = last_notice = time.monotonic()
     while (sweep := solver.run_to_sweep(len(solver.swept))) is not None:
-        if (now := time.monotonic()) - shown >= PROGRESS_INTERVAL:
-            shown = now
+        if (now := time.monotonic()) - last_notice >= PROGRESS_INTERVAL:
+            last_notice = now
             logging.getLogger("vicinal").warning(
                 "searching for an equilibrium: sweep %d after %.0f s, regret %.1e",
                 len(solver.swept),
@@ -210,4 +212,4 @@ def public_game_description(spec: Scenario) -> Rules:
 
 
 def _has_type_transitions(rules: DynamicGameRules) -> bool:
-    return any("moves" in own for own in rules["game"].get("agents", {}).values())
+    return any("moves" in player for player in rules["game"].get("agents", {}).values())

@@ -47,11 +47,11 @@ def sufficient_rounds(rules: GoodsRules, bound: float, diameter: int) -> int | N
     return None
 
 
-def mark_if_stalled(played: PlayResult, limit: int | None) -> PlayResult:
+def mark_if_stalled(result: PlayResult, limit: int | None) -> PlayResult:
     """Mark the result as stalled if play ran until the round limit from ``sufficient_rounds``. Otherwise
     return it unchanged.
     """
-    return replace(played, satisfied=False, stalled=_STALL_REASON) if played.rounds == limit else played
+    return replace(result, satisfied=False, stalled=_STALL_REASON) if result.rounds == limit else result
 
 
 class AsynchronousStallDetector:

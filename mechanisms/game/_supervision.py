@@ -57,7 +57,7 @@ def play_with_stopping_rule(
     limit = sufficient_rounds(rules, bound, diameter)
     running = together(partial(play, limit or rules["stopping"].get("max_rounds")), stopping, resume)
     say = next(running)
-    played: PlayResult
+    result: PlayResult
     while True:
         if say.snapshot is not None:
             say.snapshot = (*setup, (say.snapshot, peak, previous) if window else say.snapshot)
@@ -65,8 +65,8 @@ def play_with_stopping_rule(
         try:
             say = running.send(heard)
         except StopIteration as stop:
-            played = stop.value
-            return mark_if_stalled(played, limit)
+            result = stop.value
+            return mark_if_stalled(result, limit)
         if not window:
             continue
         state = say.snapshot[0]
@@ -79,6 +79,6 @@ def play_with_stopping_rule(
             peak, previous = 0.0, peak
     # Play has stalled, so run one last round to get a result. In this round, a dummy protocol replaces the
     # stopping rule. The dummy takes no snapshots, so a restarted agent never resumes from this round.
-    played = yield from together(lambda _: play(rounds + 1, state), lambda _: maximum((), 2))
+    result = yield from together(lambda _: play(rounds + 1, state), lambda _: maximum((), 2))
     reason = f'best responses made no progress in {window} rounds; try mechanism.solver = "auto"'
-    return replace(played, satisfied=False, stalled=reason)
+    return replace(result, satisfied=False, stalled=reason)

@@ -71,7 +71,7 @@ def allocation_error_scale(rules: GoodsRules, agents: int) -> float:
     that much, so the tolerance also holds relative to the largest share. The default for a public good is 1,
     because its optimum is unknown in advance.
     """
-    given = rules["stopping"].get("scale")
-    if given is not None:
-        return float(given)
+    scale = rules["stopping"].get("scale")
+    if scale is not None:
+        return float(scale)
     return max(abs(c) for c in rules["capacities"]) / agents if "capacities" in rules else 1.0

@@ -131,49 +131,57 @@ def play_vectorised(
     Raises:
         Diverged: if messages grow without bound; a note names an agent.
     """
-    members, rest = setting.members, setting.rest
-    said = crowd.opening()
-    quiet, residual = np.zeros(len(members), dtype=bool), np.full(len(members), np.inf)
+    members, convergence_test = setting.members, setting.rest
+    messages = crowd.opening()
+    has_converged, residual = np.zeros(len(members), dtype=bool), np.full(len(members), np.inf)
     measured: _GroupMeasurements[Any] | None = None
     round_ = 0
     while True:
         says = MemberMessages(
-            setting.index, partial(_build_outgoing_message, setting, crowd, said, counters, measured)
+            setting.index, partial(_build_outgoing_message, setting, crowd, messages, counters, measured)
         )
         outside = yield BlockMessages(setting.kind, says, _measure=measured.columns if measured else None)
         heard = {j: say.body for j, say in outside.items()}
-        over = counters.process_round(quiet, {j: counted for j, (_, counted) in heard.items()}, round_)
-        view = crowd.view(said, {j: message for j, (message, _) in heard.items()})
+        should_stop = counters.process_round(
+            has_converged, {j: counted for j, (_, counted) in heard.items()}, round_
+        )
+        view = crowd.view(messages, {j: message for j, (message, _) in heard.items()})
         round_ += 1
-        if over or round_ == setting.max_rounds:
-            last = _GroupMeasurements(crowd, said, view, residual)
+        if should_stop or round_ == setting.max_rounds:
+            last = _GroupMeasurements(crowd, messages, view, residual)
             return {
                 i: PlayResult(
-                    last.outcome(k), round_, float(residual[k]), over or bool(quiet[k]), crowd.of(said, k)
+                    last.outcome(k),
+                    round_,
+                    float(residual[k]),
+                    should_stop or bool(has_converged[k]),
+                    crowd.of(messages, k),
                 )
                 for k, i in enumerate(members)
             }
         reply = crowd.best_response(view)
-        residual = crowd.residual(reply, said, view)
+        residual = crowd.residual(reply, messages, view)
         if not (residual < DIVERGED).all():
             worst = int(np.argmin(residual < DIVERGED))
             diverged = Diverged(f"the residual has grown to {residual[worst]:g}")
             diverged.add_note(f"agent {members[worst]}, round {round_ - 1} of play")
             raise diverged
-        quiet = residual <= rest.threshold
-        if not quiet.all():
-            quiet |= residual <= ROUNDING * crowd.size(reply)
-        measured = _GroupMeasurements(crowd, said, view, residual)
-        said = reply
+        has_converged = residual <= convergence_test.threshold
+        if not has_converged.all():
+            has_converged |= residual <= ROUNDING * crowd.size(reply)
+        measured = _GroupMeasurements(crowd, messages, view, residual)
+        messages = reply
 
 
 class _GroupMeasurements(Generic[View]):
     """The allocations, prices and taxes of a group of agents in one round, computed on first use."""
 
-    def __init__(self, crowd: ContractBatch[View], said: Matrix, view: View, residual: Vector) -> None:
+    def __init__(
+        self, contracts: ContractBatch[View], messages: Matrix, view: View, residual: Vector
+    ) -> None:
         self.residual = residual
-        self._crowd = crowd
-        self._said = said
+        self._contracts = contracts
+        self._messages = messages
         self._view = view
 
     def outcome(self, k: int) -> Outcome:
@@ -192,13 +200,13 @@ class _GroupMeasurements(Generic[View]):
 
     @cached_property
     def _all(self) -> tuple[Matrix, Matrix, Vector]:
-        return self._crowd.outcomes(self._said, self._view)
+        return self._contracts.outcomes(self._messages, self._view)
 
 
 def _build_outgoing_message(
-    setting: VectorisedPlaySetup,
-    crowd: ContractBatch[View],
-    said: Matrix,
+    setup: VectorisedPlaySetup,
+    contracts: ContractBatch[View],
+    messages: Matrix,
     counters: StopCounters,
     measured: _GroupMeasurements[View] | None,
     k: int,
@@ -207,14 +215,14 @@ def _build_outgoing_message(
     measurements.
     """
     if measured is None:
-        record = setting.facts
-    elif setting.members[k] in setting.measured:
+        record = setup.facts
+    elif setup.members[k] in setup.measured:
         record = measurements(measured.outcome(k), float(measured.residual[k]))
     else:
         record = {"residual": float(measured.residual[k])}
-    body = (crowd.of(said, k), counters.message_of(k))
+    body = (contracts.of(messages, k), counters.message_of(k))
     return Say(
-        body, kind=setting.kind, accepts=pair_validator(crowd.accepts(k), is_counter_message), record=record
+        body, kind=setup.kind, accepts=pair_validator(contracts.accepts(k), is_counter_message), record=record
     )
 
 

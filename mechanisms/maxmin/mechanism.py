@@ -132,4 +132,4 @@ class Maxmin(Mechanism):
 
 def list_inapplicable_checks() -> Iterator[Check]:
     """Yield a "not applicable" entry, with its reason, for each check that does not apply to maxmin."""
-    yield from (inapplicable(name, why) for name, why in Maxmin.not_applicable.items())
+    yield from (inapplicable(name, reason) for name, reason in Maxmin.not_applicable.items())

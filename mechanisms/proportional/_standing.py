@@ -72,24 +72,28 @@ class MarketAdapter(StandingAdapter):
         if member == self.spec.environment.resource:
             check_input_keys(values, ())
             return {"role": RESOURCE}
-        own = listed_private_inputs(
+        private_input = listed_private_inputs(
             self.scenario_with_changes({"environment.players": {member: dict(values)}}).environment, [member]
         )[member]
-        reject_features_after_0_1({member: own}, self.spec.defaults)
+        reject_features_after_0_1({member: private_input}, self.spec.defaults)
         # The total supply is not yet known, so validate the valuation only for amounts from 0 to 1.
         # ``_MarketBid.run_protocol`` validates it again once the participants have been counted.
-        validate_player_curve(member, own, 1.0, "input")
-        covered = self.rules.get("guarantee") and own["role"] == SUPPLIER
+        validate_player_curve(member, private_input, 1.0, "input")
+        covered = self.rules.get("guarantee") and private_input["role"] == SUPPLIER
         if covered and (
-            why := find_marginal_cost_violation(build_curve(own["cost"]), own.get("capacity", 1.0))
+            reason := find_marginal_cost_violation(
+                build_curve(private_input["cost"]), private_input.get("capacity", 1.0)
+            )
         ):
-            raise invalid("cost", why, "a convex slope that starts at 0, because mechanism.guarantee = true")
-        return dict(own)
+            raise invalid(
+                "cost", reason, "a convex slope that starts at 0, because mechanism.guarantee = true"
+            )
+        return dict(private_input)
 
     def create_mechanism_run(
-        self, member: str, private: PrivateInput, occasion: DecisionContext
+        self, member: str, private: PrivateInput, context: DecisionContext
     ) -> MechanismRun:
-        bid = _MarketBid(self.mechanism, self.rules, private, occasion)
+        bid = _MarketBid(self.mechanism, self.rules, private, context)
         capacity = private.get("capacity", 1.0)
         if private["role"] == SUPPLIER:
             bid.terms = AggregationTerms((0.0, 1.0, capacity), (capacity, -capacity))
@@ -126,8 +130,8 @@ class _MarketBid(RepeatedMechanismRun):
     on several players' inputs, such as whether there are enough suppliers.
     """
 
-    def run_protocol(self, config: AgentConfig, roll: RollCall) -> Generator[Say, Heard, Proposal]:
-        (consumers, suppliers, supply), (largest, negated) = roll.totals.sums, roll.totals.maxima
+    def run_protocol(self, config: AgentConfig, roll_call: RollCall) -> Generator[Say, Heard, Proposal]:
+        (consumers, suppliers, supply), (largest, negated) = roll_call.totals.sums, roll_call.totals.maxima
         needed = minimum_suppliers(cast("MarketRules", {"answers": None, **self.rules}))
         if not consumers or suppliers < needed:
             raise NoDecision(
@@ -142,7 +146,7 @@ class _MarketBid(RepeatedMechanismRun):
                 validate_player_curve(config.agent, cast("MarketInput", self.private), supply, "valuation")
             except Invalid as error:
                 raise AgentError(str(error)) from None
-        return (yield from super().run_protocol(config, roll))
+        return (yield from super().run_protocol(config, roll_call))
 
 
 def _well_formed_players(section: Mapping[str, Any]) -> dict[str, dict[str, Any]]:

@@ -65,9 +65,9 @@ class ProportionalMarket(Mechanism):
             expected = f"at least {MIN_TOLERANCE:g}, or rounding keeps players from ever converging"
             raise Invalid(Problem("stopping.tolerance", f"got {spec.stopping.tolerance!r}", expected))
         if mechanism.answers == "price-taking" and mechanism.dynamics != "posting":
-            got = f"got {format_for_error(mechanism.dynamics)}"
+            description = f"got {format_for_error(mechanism.dynamics)}"
             expected = '"posting", because mechanism.answers = "price-taking": best bids are strategic'
-            raise Invalid(Problem("mechanism.dynamics", got, expected))
+            raise Invalid(Problem("mechanism.dynamics", description, expected))
 
     def check_graph(self, spec: Scenario, graph: nx.DiGraph, directed: bool) -> None:
         """Raise Invalid unless the graph is a star centred on the resource agent, which sums the bids."""
@@ -98,29 +98,29 @@ class ProportionalMarket(Mechanism):
             return refusal
         rules = market_rules(game)
         needs_curvature = rules["answers"] == "price-taking" and not rules.get("safeguarded")
-        if needs_curvature and (straight := _find_linear_player(game)) is not None:
+        if needs_curvature and (agent := _find_linear_player(game)) is not None:
             return Precheck(
                 refuse='mechanism.answers: got "price-taking", and the curve of '
-                f'{straight} is linear, so its amount is not unique at one price; expected "strategic", or '
+                f'{agent} is linear, so its amount is not unique at one price; expected "strategic", or '
                 "nonlinear curves, or defaults = 2"
             )
         if not (thorough or rules["guarantee"]):
             return None
         players = MarketPlayers.from_game(game)
-        why = why_guarantee_does_not_apply(game, players)
-        if why is not None and rules["guarantee"]:
+        reason = why_guarantee_does_not_apply(game, players)
+        if reason is not None and rules["guarantee"]:
             return Precheck(
-                refuse=f"mechanism.guarantee: got true, and {why}; expected strategic answers, power = 1, "
+                refuse=f"mechanism.guarantee: got true, and {reason}; expected strategic answers, power = 1, "
                 "equal capacities and costs whose slope starts at 0 and is convex"
             )
-        best = players.optimum()
-        nash = best if rules["answers"] == "price-taking" else players.nash_equilibrium()
-        least = worst_welfare_ratio(players.market.suppliers) if why is None else f"not proved: {why}"
+        optimum = players.optimum()
+        nash = optimum if rules["answers"] == "price-taking" else players.nash_equilibrium()
+        least = worst_welfare_ratio(players.market.suppliers) if reason is None else f"not proved: {reason}"
         facts = {
             "suppliers": players.market.suppliers,
             "equilibrium price": nash.price,
-            "optimal price": best.price,
-            "welfare ratio": nash.welfare / best.welfare if best.welfare > 0.0 else "nothing to gain",
+            "optimal price": optimum.price,
+            "welfare ratio": nash.welfare / optimum.welfare if optimum.welfare > 0.0 else "nothing to gain",
             "least ratio": least,
         }
         return Precheck(title="predicted outcome of the market", facts=facts)
@@ -143,14 +143,14 @@ class ProportionalMarket(Mechanism):
         """Yield the quantities to display: amounts, price, payments and residuals."""
         yield _amounts_quantity(found.allocation, found.target, price_taking=found.price_taking)
         price, target = found.price[0], found.target_price[0]
-        there = found.components[0].reported
+        reported = found.components[0].reported
         yield Quantity(
             "price",
             "prices",
             "Price",
             "money per unit",
-            {i: [price] for i in there if i in found.allocation},
-            {i: [target] for i in there if i in found.allocation},
+            {i: [price] for i in reported if i in found.allocation},
+            {i: [target] for i in reported if i in found.allocation},
             target="the optimum" if found.price_taking else "the equilibrium",
             distance="price error",
         )
@@ -164,9 +164,9 @@ class ProportionalMarket(Mechanism):
         """
         from vicinal.mechanisms.proportional._evaluation.equilibrium import MarketPlayers
 
-        taking, players = market_rules(game)["answers"] == "price-taking", MarketPlayers.from_game(game)
-        cleared = players.optimum() if taking else players.nash_equilibrium()
-        return _amounts_quantity({}, {i: [x] for i, x in cleared.amounts.items()}, price_taking=taking)
+        price_taking, players = market_rules(game)["answers"] == "price-taking", MarketPlayers.from_game(game)
+        clearing = players.optimum() if price_taking else players.nash_equilibrium()
+        return _amounts_quantity({}, {i: [x] for i, x in clearing.amounts.items()}, price_taking=price_taking)
 
     workloads = lazy_method("vicinal.mechanisms.proportional._experiments.workloads:WORKLOADS")
 
@@ -195,8 +195,8 @@ class GossipMarket(ProportionalMarket):
                 "players only; "
                 f"the resource agent belongs to mechanism.name = {format_for_error(ProportionalMarket.name)}"
             )
-            got = f"has the resource agent {format_for_error(spec.environment.resource)}"
-            raise Invalid(Problem("topology", got, expected))
+            description = f"has the resource agent {format_for_error(spec.environment.resource)}"
+            raise Invalid(Problem("topology", description, expected))
 
     def rules(self, spec: Scenario) -> Rules:
         """Return the settings that all players know. No central agent sums the bids, so none is named."""
@@ -230,7 +230,11 @@ def check_capacity_spread(game: Game) -> Precheck | None:
     """Check that no supplier's capacity is so small that rounding would hide it in the sum of bids. Return a
     ``Precheck`` that refuses the run if capacities differ too much, and None otherwise.
     """
-    capacities = {i: own.get("capacity", 1.0) for i, own in market_inputs(game).items() if "cost" in own}
+    capacities = {
+        i: private_input.get("capacity", 1.0)
+        for i, private_input in market_inputs(game).items()
+        if "cost" in private_input
+    }
     small, large = (pick(capacities, key=capacities.__getitem__) for pick in (min, max))
     needed = MIN_TOLERANCE * capacities[large] / capacities[small]
     if small == large or needed <= market_rules(game)["stopping"]["tolerance"]:
@@ -259,8 +263,8 @@ def _amounts_quantity(values: Amounts, targets: Amounts, *, price_taking: bool) 
 
 def _find_linear_player(game: Game) -> str | None:
     """Return the id of a player whose valuation or cost is linear, or None if there is none."""
-    for i, own in market_inputs(game).items():
-        curve = own.get("valuation") or own.get("cost") or {"form": ""}
+    for i, private_input in market_inputs(game).items():
+        curve = private_input.get("valuation") or private_input.get("cost") or {"form": ""}
         if curve["form"] == "linear" or curve.get("exponent") == 1.0:
             return i
     return None

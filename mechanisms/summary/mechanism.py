@@ -123,9 +123,9 @@ class TreeSummary(GoodsMechanism):
             expected = "an undirected graph; the spanning tree carries sums both ways on every edge"
             raise invalid("topology", "has one-way edges", expected)
         if cap is not None and cap * len(graph) < 1:
-            got, least = f"got {format_for_error(cap)} for {len(graph)} agents", 1 / len(graph)
-            expected = f"at least 1/N = {least:.6g}: the weights have to sum to 1"
-            raise invalid("mechanism.cap", got, expected)
+            description, min_cap = f"got {format_for_error(cap)} for {len(graph)} agents", 1 / len(graph)
+            expected = f"at least 1/N = {min_cap:.6g}: the weights have to sum to 1"
+            raise invalid("mechanism.cap", description, expected)
 
     def rules(self, spec: Scenario) -> Rules:
         """Return the public rules that all agents receive, omitting unset options. ``cap``, the limit on an
@@ -150,23 +150,27 @@ class TreeSummary(GoodsMechanism):
         if reason := why_price_search(goods_rules(game.rules), game.private.values()):
             return Precheck(facts={"solver": f"price-search, because {reason}"})
         try:
-            agreed = predict_parameters(game)
+            parameters = predict_parameters(game)
         except ValueError as error:
             return Precheck(refuse=f"mechanism: {error}")
-        delta = " ".join(f"{x:.4f}" for x in agreed.delta.tolist())
+        delta = " ".join(f"{x:.4f}" for x in parameters.delta.tolist())
         doubt = None
         rules = goods_rules(game.rules)
         if rules.get("bounded"):
             from vicinal.mechanisms.goods._evaluation.judge import bounds_convergence_warning
 
             doubt = bounds_convergence_warning(game)
-        if not agreed.guaranteed:
+        if not parameters.guaranteed:
             doubt = (
-                f"no guarantee: variant {rules['variant']!r} at delta = {agreed.delta.tolist()} has the "
-                f"certificate L = {agreed.limit:.9g}; expected below 1"
+                f"no guarantee: variant {rules['variant']!r} at delta = {parameters.delta.tolist()} has the "
+                f"certificate L = {parameters.limit:.9g}; expected below 1"
             )
         return Precheck(
-            facts={"delta": delta, "L": agreed.limit, "guaranteed": agreed.guaranteed and doubt is None},
+            facts={
+                "delta": delta,
+                "L": parameters.limit,
+                "guaranteed": parameters.guaranteed and doubt is None,
+            },
             doubt=doubt,
         )
 
@@ -193,5 +197,8 @@ def predict_parameters(game: Game) -> SummaryParameters:
     if (joined := join_quadratics(game.private.values())) is not None:
         low, high = weights.stacked_curvature_bounds(joined, len(game.private), rules)
         return weights.compute_shared_parameters(low, high, True, rules, "features" in rules, diameter=2)
-    everybody = [weights.curvature_bounds_of_utility(build(own), rules) for own in game.private.values()]
-    return weights.compute_parameters_centrally(everybody, rules, "features" in rules)
+    all_bounds = [
+        weights.curvature_bounds_of_utility(build(private_input), rules)
+        for private_input in game.private.values()
+    ]
+    return weights.compute_parameters_centrally(all_bounds, rules, "features" in rules)

@@ -27,55 +27,59 @@ MAX_DEVIATION_ROUNDS = 30
 
 
 def check_no_lie_pays(loaded: LoadedScenario) -> Finding:
-    """Let the scenario's first agent lie, while the others keep their honest messages.
+    """Let the scenario's first agent misreport, while the others keep their honest messages.
 
     It tries each of the mechanism's strategies at each default size. In a user's one-class mechanism, it then
     tries the false inputs of ``vicinal deviate --search``.
     """
-    lies = loaded.family.plugin_hooks.deviations
-    if lies is None:
+    deviations = loaded.family.plugin_hooks.deviations
+    if deviations is None:
         return Finding(_NAME, None, PROFITABLE_GAIN_FRACTION, "the mechanism has no deviation model")
     if loaded.spec.synchrony.mode == "free":
         return Finding(_NAME, None, PROFITABLE_GAIN_FRACTION, "not checked in asynchronous mode")
-    liar = _Liar(loaded)
-    for name, kind in lies.strategies.items():
-        liar.try_strategy(name, kind)
-    if not liar.finding().broken and _has_default_misreports(loaded):
-        liar.try_false_inputs()
-    finding = liar.finding()
+    deviator = _Liar(loaded)
+    for name, strategy_class in deviations.strategies.items():
+        deviator.try_strategy(name, strategy_class)
+    if not deviator.finding().broken and _has_default_misreports(loaded):
+        deviator.try_false_inputs()
+    finding = deviator.finding()
     if finding.broken:
         return finding
-    if liar.gaps:
-        for gap in liar.gaps:
+    if deviator.gaps:
+        for gap in deviator.gaps:
             log_unchecked(gap)
-        return replace(finding, reason=NOT_CHECKED + "; ".join(liar.gaps))
+        return replace(finding, reason=NOT_CHECKED + "; ".join(deviator.gaps))
     evidence = Evidence()
-    cause = f"no report of {liar.agent} was changed"
-    if liar.failures:
-        cause = f"the lies of {liar.agent} failed, such as {liar.failures[0]}"
-    evidence.count(f"{cause}, so no misreport was tested", liar.changed_reports)
+    cause = f"no report of {deviator.agent} was changed"
+    if deviator.failures:
+        cause = f"the lies of {deviator.agent} failed, such as {deviator.failures[0]}"
+    evidence.count(f"{cause}, so no misreport was tested", deviator.changed_reports)
     evidence.report()
     if gaps := evidence.list_gaps():
         return replace(finding, reason=NOT_CHECKED + gaps[0])
-    return replace(finding, reason=liar.describe_attempts())
+    return replace(finding, reason=deviator.describe_attempts())
 
 
 def _has_default_misreports(loaded: LoadedScenario) -> bool:
-    """Return whether the mechanism is a user's one-class mechanism that leaves the choice of lies to vicinal.
-    One that overrides ``misreport`` or ``deviations`` has said which lies are possible.
+    """Return whether the mechanism is a user's one-class mechanism that lets vicinal choose its misreports.
+    One that overrides ``misreport`` or ``deviations`` has declared which misreports are possible.
     """
     from vicinal.runner._deviate.input_trials import states_its_lies
 
-    family = loaded.family
-    return isinstance(family, DirectMechanism) and not is_bundled(family) and not states_its_lies(family)
+    mechanism = loaded.family
+    return (
+        isinstance(mechanism, DirectMechanism)
+        and not is_bundled(mechanism)
+        and not states_its_lies(mechanism)
+    )
 
 
 class _Liar:
-    """The first agent of a scenario, with the lies that it has tried and the best of them.
+    """The first agent of a scenario, with the misreports that it has tried and the best of them.
 
     Attributes:
         gaps: why there is no verdict. One reason is a gain from changing a record, in which some fields may
-            be public, such as the size in a knapsack auction. Only the author knows if that is a lie.
+            be public, such as the size in a knapsack auction. Only the author knows if that is a misreport.
         failures: the strategies and sizes that raised, each with its error.
     """
 
@@ -98,13 +102,13 @@ class _Liar:
 
     @property
     def changed_reports(self) -> int:
-        """The number of usable lies that differed from the truth."""
+        """The number of usable misreports that differed from the truth."""
         return self._changing_sizes + self._false_inputs
 
     def finding(self) -> Finding:
         return self._worst.finding(_NAME, PROFITABLE_GAIN_FRACTION)
 
-    def try_strategy(self, name: str, kind: Any) -> None:
+    def try_strategy(self, name: str, strategy_class: Any) -> None:
         """Measure the gain from a strategy at each of its default sizes."""
         from vicinal.runner._deviate.experiment import (
             DeviateOptions,
@@ -115,7 +119,11 @@ class _Liar:
 
         agent = self.agent
         # Whole runs are slow, so only the extreme sizes get one.
-        extremes = {*kind.sizes[:1], *kind.sizes[-1:], *([] if kind.honest is None else [kind.honest])}
+        extremes = {
+            *strategy_class.sizes[:1],
+            *strategy_class.sizes[-1:],
+            *([] if strategy_class.honest is None else [strategy_class.honest]),
+        }
         options = DeviateOptions((agent,), name, tuple(sorted(extremes)), rounds=MAX_DEVIATION_ROUNDS)
         baseline = (self._honest, self._payoffs)
         try:
@@ -123,16 +131,16 @@ class _Liar:
         except (Exception, SystemExit) as error:
             if is_interrupt(error) or type(self._setup.lies) is not MisreportDeviations:
                 raise
-            # The protocol refuses an extreme report, as a budget does. Below, that counts as a failed lie.
-            extremes = {kind.honest}
+            # The protocol refuses an extreme report, as a budget does. Below, that counts as a failure.
+            extremes = {strategy_class.honest}
             report = measure_deviation_gains(
-                self._setup, replace(options, sizes=(kind.honest,)), known=baseline
+                self._setup, replace(options, sizes=(strategy_class.honest,)), known=baseline
             )
         gains = {point.size: point.held[agent] for point in report.points}
-        for size in sorted(set(kind.sizes) - extremes):
+        for size in sorted(set(strategy_class.sizes) - extremes):
             try:
                 gains[size] = measure_unilateral_gain(self._setup, options, size, self._payoffs[agent])
-            except (Exception, SystemExit) as error:  # a lie that the mechanism refuses gains nothing
+            except (Exception, SystemExit) as error:  # a refused misreport gains nothing
                 if is_interrupt(error):
                     raise
                 self.failures.append(f"{name} {size:g} ({error})")
@@ -141,7 +149,7 @@ class _Liar:
         changing = {point.size for point in report.effective_deviations}
         for size, gain in gains.items():
             self._see(gain, f"by {name} {size:g}")
-            if size != kind.honest and (size in changing or gain or self._changes_input(size)):
+            if size != strategy_class.honest and (size in changing or gain or self._changes_input(size)):
                 self._changing_sizes += 1
 
     def _changes_input(self, factor: float) -> bool:
@@ -149,9 +157,9 @@ class _Liar:
         if type(self._setup.lies) is not MisreportDeviations:
             return False
         game = self._loaded.game()
-        true = game.private[self.agent]["value"]
-        false = instantiate_mechanism(game.rules).misreport(copy.deepcopy(true), factor)
-        return repr(false) != repr(true)  # comparing an array gives no single truth value
+        true_value = game.private[self.agent]["value"]
+        false_value = instantiate_mechanism(game.rules).misreport(copy.deepcopy(true_value), factor)
+        return repr(false_value) != repr(true_value)  # comparing an array gives no single truth value
 
     def try_false_inputs(self) -> None:
         """Search as ``vicinal deviate --search`` does, among inputs of the same kind as the true ones."""
@@ -187,12 +195,12 @@ class _Liar:
                 0, coverage.describe_open_question(trials, self.agent, climb.gain, climb.best_entry)
             )
         else:
-            lie = format_values(trials.list_false_values(self.agent, climb.best_entry))
-            self._see(climb.gain, f"with {lie}")
+            false_input = format_values(trials.list_false_values(self.agent, climb.best_entry))
+            self._see(climb.gain, f"with {false_input}")
 
-    def _see(self, gain: float, how: str) -> None:
+    def _see(self, gain: float, description: str) -> None:
         # If nobody has a payoff or pays anything, there is no scale, and the gain counts as it is.
-        self._worst.see(gain / (self._payoff_scale or 1.0), f"{self.agent} gains {gain:.3g} {how}")
+        self._worst.see(gain / (self._payoff_scale or 1.0), f"{self.agent} gains {gain:.3g} {description}")
 
     def describe_attempts(self) -> str:
         """Return what a pass rests on."""

@@ -60,24 +60,28 @@ def undetected_alterations(
     """
     from vicinal.runner._judge.recorded_run import load_recorded_run
 
-    evidence = load_recorded_run(Path(directory))
-    if failed := _find_rejection_reason(evidence):
+    recorded_run = load_recorded_run(Path(directory))
+    if failed := _find_rejection_reason(recorded_run):
         raise ValueError(f"{directory}: the unaltered run fails ({failed}); use a run that passes")
-    results = evidence.results
+    results = recorded_run.results
     reported = {name for result in results.values() for name in result}
     if unknown := set(fields or ()) - reported:
         raise ValueError(f"no agent reports {sorted(unknown)}; expected some of {sorted(reported)}")
-    outcome = reported - evidence.loaded.family.plugin_hooks.diagnostics - _UNCHECKED_COUNT_FIELDS
+    outcome = reported - recorded_run.loaded.family.plugin_hooks.diagnostics - _UNCHECKED_COUNT_FIELDS
     largest = max(_measure_field_magnitude(results, name) for name in outcome) or 1.0
     alterations: list[Alteration] = []
     for name in sorted(outcome if fields is None else fields):
         size = _measure_field_magnitude(results, name)
         step = shift * (size if size > _NEGLIGIBLE_FRACTION * largest else largest)
         alterations += _generate_alterations(results, name, step)
-    return [one for one in alterations if not _find_rejection_reason(_apply_alteration(one, evidence))]
+    return [
+        alteration
+        for alteration in alterations
+        if not _find_rejection_reason(_apply_alteration(alteration, recorded_run))
+    ]
 
 
-def _find_rejection_reason(evidence: RecordedRun) -> str | None:
+def _find_rejection_reason(recorded_run: RecordedRun) -> str | None:
     """Return why ``vicinal check`` rejects the agents' recorded results, or None if it accepts them."""
     from vicinal.runner._check.consistency import check_final_reports
     from vicinal.runner._check.run_checks import final_report_checks
@@ -85,11 +89,13 @@ def _find_rejection_reason(evidence: RecordedRun) -> str | None:
 
     try:
         failures = (
-            f"{line.name}: {line.flaw or line.text}"
-            for line in final_report_checks(evidence)
-            if line.verdict == "fail"
+            f"{check.name}: {check.flaw or check.text}"
+            for check in final_report_checks(recorded_run)
+            if check.verdict == "fail"
         )
-        flaws = (check_final_reports(part).flaw for part in evidence.components or (evidence,))
+        flaws = (
+            check_final_reports(component).flaw for component in recorded_run.components or (recorded_run,)
+        )
         return next(filter(None, flaws), None) or next(failures, None)
     except UserError as error:
         return str(error)
@@ -143,12 +149,15 @@ def _shift_scalar(value: Any, step: float) -> Any:
     return value + step
 
 
-def _apply_alteration(alteration: Alteration, evidence: RecordedRun) -> RecordedRun:
-    accounts = copy.deepcopy(evidence.accounts)
+def _apply_alteration(alteration: Alteration, recorded_run: RecordedRun) -> RecordedRun:
+    final_reports = copy.deepcopy(recorded_run.accounts)
     for agent, value in alteration.values.items():
-        container = accounts[agent]["result"]
+        container = final_reports[agent]["result"]
         for key in alteration.keys[:-1]:
             container = container[key]
         container[alteration.keys[-1]] = value
-    parts = (replace(part, accounts={i: accounts[i] for i in part.agents}) for part in evidence.components)
-    return replace(evidence, accounts=accounts, components=tuple(parts))
+    components = (
+        replace(component, accounts={i: final_reports[i] for i in component.agents})
+        for component in recorded_run.components
+    )
+    return replace(recorded_run, accounts=final_reports, components=tuple(components))

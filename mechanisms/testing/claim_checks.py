@@ -113,11 +113,11 @@ class _CounterexampleSearch:
             "graph-independence": (self._compare_graphs(), "the scenario accepts no other graph"),
             "solver-independence": (self._compare_solvers(), "the scenario accepts fewer than two solvers"),
         }[name]
-        worst, found = WorstCase(), list(differences)
-        for difference in found:
+        worst, all_differences = WorstCase(), list(differences)
+        for difference in all_differences:
             worst.see(*difference)
         skipped = Finding(name, None, self.tolerance, f"not checked: {missing}")
-        return worst.finding(name, self.tolerance) if found else skipped
+        return worst.finding(name, self.tolerance) if all_differences else skipped
 
     def _anybody_pays(self) -> bool:
         """Return whether money changes hands in some run. A one-class mechanism has a column of payments
@@ -182,10 +182,10 @@ class _CounterexampleSearch:
 
     def _compare_names(self) -> Iterator[_Difference]:
         agents = self.loaded.agents
-        for how, order in (("reversed", agents[::-1]), ("rotated", (*agents[1:], agents[0]))):
+        for reordering, order in (("reversed", agents[::-1]), ("rotated", (*agents[1:], agents[0]))):
             names = dict(zip(agents, order, strict=True))
             if outcome := self._run_variant(variants.rename_agents(self.sections, names)):
-                yield from self._compare(self.original, outcome, f"with the names {how}", names)
+                yield from self._compare(self.original, outcome, f"with the names {reordering}", names)
 
     def _compare_graphs(self) -> Iterator[_Difference]:
         for graph, sections in variants.list_other_graphs(self.sections).items():
@@ -209,10 +209,10 @@ class _CounterexampleSearch:
             yield np.inf, f"{condition}, only one of the runs fails: {actual.failure or expected.failure}"
             return
         for column, values in expected.columns.items():
-            for agent, due in values.items():
-                got = actual.columns.get(column, {}).get(names.get(agent, agent), [])
-                text = f"{condition}, {agent} has the {column} {got} instead of {due}"
-                yield relative_difference(got, due, self._scales[column]), text
+            for agent, expected_value in values.items():
+                actual_value = actual.columns.get(column, {}).get(names.get(agent, agent), [])
+                text = f"{condition}, {agent} has the {column} {actual_value} instead of {expected_value}"
+                yield relative_difference(actual_value, expected_value, self._scales[column]), text
 
 
 def _run_scenario(loaded: LoadedScenario) -> _Outcome:

@@ -92,22 +92,24 @@ def check_mechanism(
         build, hears, utilities, problem, contraction, seed, draw, contracts, nash, "as given"
     )
     findings = [message_checks.check_messages_well_formed(instance)]
-    others = [law for law in CONTRACT_CHECKS if law != findings[0].law]
+    others = [check_name for check_name in CONTRACT_CHECKS if check_name != findings[0].law]
     if findings[0].broken:
-        findings += [Finding(law, None, 0, "messages are not well formed") for law in others]
+        findings += [Finding(check_name, None, 0, "messages are not well formed") for check_name in others]
         return Report(_describe_instance(instance), tuple(findings))
     if nash is None:
-        found, how = find_nash(instance)
-        instance = replace(instance, nash=found, found=how if found is None else f"found by {how}")
-    for law in others:
-        if law in without or (law == "contraction" and contraction is None):
-            findings.append(Finding(law, None, 0, "not claimed"))
-        elif law in _CHECKS_NEEDING_PROBLEM and problem is None:
-            findings.append(Finding(law, None, 0, "no problem was given"))
-        elif law in _CHECKS_NEEDING_NASH and instance.nash is None:
-            findings.append(Finding(law, None, 0, "there is no Nash message"))
+        equilibrium, method = find_nash(instance)
+        instance = replace(
+            instance, nash=equilibrium, found=method if equilibrium is None else f"found by {method}"
+        )
+    for check_name in others:
+        if check_name in without or (check_name == "contraction" and contraction is None):
+            findings.append(Finding(check_name, None, 0, "not claimed"))
+        elif check_name in _CHECKS_NEEDING_PROBLEM and problem is None:
+            findings.append(Finding(check_name, None, 0, "no problem was given"))
+        elif check_name in _CHECKS_NEEDING_NASH and instance.nash is None:
+            findings.append(Finding(check_name, None, 0, "there is no Nash message"))
         else:
-            findings.append(CONTRACT_CHECKS[law](instance))
+            findings.append(CONTRACT_CHECKS[check_name](instance))
     return Report(_describe_instance(instance), tuple(findings))
 
 

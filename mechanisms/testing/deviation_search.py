@@ -60,14 +60,14 @@ def find_best_deviation(instance: Instance, agent: AgentId, profile: Profile, sa
         The largest gain found, relative to the payoff's largest term, and a description of the deviation.
     """
     search, message = UnilateralPayoff(instance, agent, profile, salt), profile[agent]
-    rest = search.utility(message)
+    payoff = search.utility(message)
     others = [instance.contracts[agent].opening(), *profile.values()]
     if instance.draw is not None:
         others += [instance.draw(agent, search.rng) for _ in range(20)]
     same = [other.copy() for other in others if other.shape == message.shape]
-    best, how = search.find_highest_payoff(
+    best, description = search.find_highest_payoff(
         message, "its message", search.candidate_messages(message, same, STEP_SIZES)
     )
-    return (best - rest) / search.rounding_error_scale(message), (
-        f"{agent} gains {best - rest:.3g} (on a payoff of {rest:.6g}) by {how}"
+    return (best - payoff) / search.rounding_error_scale(message), (
+        f"{agent} gains {best - payoff:.3g} (on a payoff of {payoff:.6g}) by {description}"
     )

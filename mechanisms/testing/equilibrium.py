@@ -26,8 +26,8 @@ def measure_nash_residual(instance: Instance, profile: Profile) -> float:
     This is the largest difference between any agent's message and its best response. It is divided by the
     largest magnitude in the messages, or by 1 if that is larger.
     """
-    off = flatten_profile(instance.replies(profile)) - flatten_profile(profile)
-    return float(np.abs(off).max()) / max(1.0, max_abs_entry(profile))
+    gap = flatten_profile(instance.replies(profile)) - flatten_profile(profile)
+    return float(np.abs(gap).max()) / max(1.0, max_abs_entry(profile))
 
 
 def find_nash(instance: Instance, accuracy: float = 1e-12) -> tuple[Profile | None, str]:
@@ -42,14 +42,14 @@ def find_nash(instance: Instance, accuracy: float = 1e-12) -> tuple[Profile | No
         The profile and the method that found it, or None and a description of the failure.
     """
     profile: Profile = instance.opening()
-    profile, rest, rounds = _iterate_best_responses(instance, profile, _WARM_UP_ROUNDS, accuracy)
-    if rest <= accuracy:
+    profile, residual, rounds = _iterate_best_responses(instance, profile, _WARM_UP_ROUNDS, accuracy)
+    if residual <= accuracy:
         return profile, f"{rounds} rounds of best response"
-    solved, rest = _refine_by_newton(instance, profile, accuracy)
-    if rest <= 1e-9:
+    solved, residual = _refine_by_newton(instance, profile, accuracy)
+    if residual <= 1e-9:
         return solved, "Newton's method"
-    profile, rest, rounds = _iterate_best_responses(instance, profile, _MAX_FINAL_ROUNDS, accuracy)
-    if rest <= 1e-9:
+    profile, residual, rounds = _iterate_best_responses(instance, profile, _MAX_FINAL_ROUNDS, accuracy)
+    if residual <= 1e-9:
         return profile, f"{_WARM_UP_ROUNDS + rounds} rounds of best response"
     return (
         None,
@@ -61,16 +61,16 @@ def best_response_jacobian(instance: Instance, profile: Profile) -> Matrix | Non
     """Return the Jacobian of all agents' best responses with respect to all messages, by forward differences.
     Return None if the messages hold more than 1500 numbers in total.
     """
-    at, step = flatten_profile(profile), 1e-4 * max(1.0, max_abs_entry(profile))
-    if at.size > _MAX_JACOBIAN_SIZE:
+    point, step = flatten_profile(profile), 1e-4 * max(1.0, max_abs_entry(profile))
+    if point.size > _MAX_JACOBIAN_SIZE:
         return None
     origin = flatten_profile(instance.replies(profile))
-    columns = np.empty((at.size, at.size))
-    for k in range(at.size):
-        moved = at.copy()
+    columns = np.empty((point.size, point.size))
+    for k in range(point.size):
+        moved = point.copy()
         moved[k] += step
         columns[:, k] = (flatten_profile(instance.replies(unflatten_profile(moved, profile))) - origin) / (
-            moved[k] - at[k]
+            moved[k] - point[k]
         )
     return columns
 
@@ -78,43 +78,43 @@ def best_response_jacobian(instance: Instance, profile: Profile) -> Matrix | Non
 def _iterate_best_responses(
     instance: Instance, profile: Profile, rounds: int, accuracy: float
 ) -> tuple[Profile, float, int]:
-    rest = float("inf")
+    residual = float("inf")
     for k in range(rounds):
         replies = instance.replies(profile)
-        rest = float(np.abs(flatten_profile(replies) - flatten_profile(profile)).max()) / max(
+        residual = float(np.abs(flatten_profile(replies) - flatten_profile(profile)).max()) / max(
             1.0, max_abs_entry(profile)
         )
         # Stop on convergence or divergence. Writing "not <" makes NaN count as divergence.
-        if rest <= accuracy or not rest < 1e12:
-            return profile, rest, k
+        if residual <= accuracy or not residual < 1e12:
+            return profile, residual, k
         profile = replies
-    return profile, rest, rounds
+    return profile, residual, rounds
 
 
 def _refine_by_newton(instance: Instance, profile: Profile, accuracy: float) -> tuple[Profile, float]:
-    rest = measure_nash_residual(instance, profile)
-    if not rest < 1.0:  # best responses diverged, so restart from the opening messages
+    residual = measure_nash_residual(instance, profile)
+    if not residual < 1.0:  # best responses diverged, so restart from the opening messages
         profile = instance.opening()
-        rest = measure_nash_residual(instance, profile)
-    while rest > accuracy:
+        residual = measure_nash_residual(instance, profile)
+    while residual > accuracy:
         slope = best_response_jacobian(instance, profile)
         if slope is None or not np.isfinite(slope).all():
             break
-        off = flatten_profile(instance.replies(profile)) - flatten_profile(profile)
+        gap = flatten_profile(instance.replies(profile)) - flatten_profile(profile)
         # Solve for the Newton step by least squares, because the system can be singular, for example when a
         # best response copies another message. If it copies and adds a constant, the system has no solution.
         # In that case the fit is poor, and Newton's method is abandoned.
-        system = np.eye(off.size) - slope
-        step = np.linalg.lstsq(system, off, rcond=1e-9)[0]
-        if np.abs(system @ step - off).max() > 1e-3 * np.abs(off).max():
+        system = np.eye(gap.size) - slope
+        step = np.linalg.lstsq(system, gap, rcond=1e-9)[0]
+        if np.abs(system @ step - gap).max() > 1e-3 * np.abs(gap).max():
             break
-        before = rest
-        for part in 0.5 ** np.arange(12):
-            following = unflatten_profile(flatten_profile(profile) + part * step, profile)
-            new = measure_nash_residual(instance, following)
-            if new < rest:
-                profile, rest = following, new
+        previous_residual = residual
+        for fraction in 0.5 ** np.arange(12):
+            candidate = unflatten_profile(flatten_profile(profile) + fraction * step, profile)
+            new_residual = measure_nash_residual(instance, candidate)
+            if new_residual < residual:
+                profile, residual = candidate, new_residual
                 break
-        if not rest < 0.9 * before:  # too little progress to continue
+        if not residual < 0.9 * previous_residual:  # too little progress to continue
             break
-    return profile, rest
+    return profile, residual

@@ -38,7 +38,7 @@ def check_payoff_concave(instance: Instance) -> Finding:
         for i in instance.some:
             search = UnilateralPayoff(instance, i, profile, salt)
             for middle, half in _generate_test_segments(search, profile[i]):
-                points = [search.utility(middle + part * half) for part in (-1.0, 0.0, 1.0)]
+                points = [search.utility(middle + offset * half) for offset in (-1.0, 0.0, 1.0)]
                 if not np.isfinite(points).all():
                     continue  # one of the points is not a valid message
                 sag = 0.5 * (points[0] + points[2]) - points[1]
@@ -68,15 +68,18 @@ def _generate_test_segments(search: UnilateralPayoff, message: Matrix) -> Iterat
     if message.size <= _MAX_HESSIAN_SIZE:
         step = 0.1 * size
         cells = [unit.reshape(message.shape) for unit in step * np.eye(message.size)]
-        here, single = search.utility(message), [search.utility(message + unit) for unit in cells]
-        bends = np.array(
+        payoff, single = search.utility(message), [search.utility(message + unit) for unit in cells]
+        hessian = np.array(
             [
-                [search.utility(message + a + b) - single[j] - single[k] + here for k, b in enumerate(cells)]
+                [
+                    search.utility(message + a + b) - single[j] - single[k] + payoff
+                    for k, b in enumerate(cells)
+                ]
                 for j, a in enumerate(cells)
             ]
         )
-        if np.isfinite(bends).all():
-            top = np.linalg.eigh(0.5 * (bends + bends.T))[1][:, -1].reshape(message.shape)
+        if np.isfinite(hessian).all():
+            top = np.linalg.eigh(0.5 * (hessian + hessian.T))[1][:, -1].reshape(message.shape)
             yield from ((message, scale * size * top) for scale in (0.1, 1.0))
 
 
@@ -108,9 +111,9 @@ def check_nash_is_fixed_point(instance: Instance) -> Finding:
 
 
 def _find_largest_response_gap(instance: Instance, profile: Profile) -> str:
-    off = {i: float(np.abs(instance.reply(i, profile) - profile[i]).max()) for i in instance.agents}
-    agent = max(off, key=lambda i: off[i])
-    return f"the best response of {agent} is {off[agent]:.3g} away from its message"
+    gaps = {i: float(np.abs(instance.reply(i, profile) - profile[i]).max()) for i in instance.agents}
+    agent = max(gaps, key=lambda i: gaps[i])
+    return f"the best response of {agent} is {gaps[agent]:.3g} away from its message"
 
 
 def check_no_profitable_deviation(instance: Instance) -> Finding:
@@ -136,14 +139,14 @@ def check_contraction_claim(instance: Instance) -> Finding:
     for salt, scale in ((130, 1.0), (131, 0.1), (132, 5.0)):
         profile = instance.random(salt, scale)
         replies = instance.replies(profile)
-        for words, step in _generate_perturbations(instance, claim, profile, salt):
+        for description, step in _generate_perturbations(instance, claim, profile, salt):
             moved = {i: profile[i] + step[i] for i in profile}
             if not all(instance.admissible(i, moved[i]) for i in instance.agents):
                 continue
             before = claim.norm({i: moved[i] - profile[i] for i in profile})
-            answers = instance.replies(moved)
-            after = claim.norm({i: answers[i] - replies[i] for i in profile})
-            worst.see(after / before, f"a distance of {before:.3g} becomes {after:.3g}, along {words}")
+            moved_replies = instance.replies(moved)
+            after = claim.norm({i: moved_replies[i] - replies[i] for i in profile})
+            worst.see(after / before, f"a distance of {before:.3g} becomes {after:.3g}, along {description}")
     return worst.finding("contraction", claim.bound * (1 + 1e-9))
 
 
@@ -198,8 +201,8 @@ def _find_steepest_perturbation(slopes: Matrix, k: int, goods: int, scale: Vecto
         along = np.einsum("k,kbl->bl", direction, blocks)
         lengths = np.linalg.norm(along, axis=1, keepdims=True)
         along = np.divide(along, lengths, out=np.zeros_like(along), where=lengths > 0)
-        answer = np.einsum("kbl,bl->k", blocks, along)
-        if not (length := np.linalg.norm(answer)) > 0:
+        movement = np.einsum("kbl,bl->k", blocks, along)
+        if not (length := np.linalg.norm(movement)) > 0:
             break
-        direction = answer / length
+        direction = movement / length
     return np.asarray(along.ravel())

@@ -123,14 +123,14 @@ class Instance:
         rng = np.random.default_rng([self.seed, 2, salt])
         profile = {}
         for i, opening in self.opening().items():
-            drawn = (
+            message = (
                 rng.normal(0.0, scale * self.size, opening.shape) if self.draw is None else self.draw(i, rng)
             )
-            if not self.admissible(i, drawn):
+            if not self.admissible(i, message):
                 raise ValueError(
                     f"{i}: its neighbours reject a random message; pass `draw` to generate valid ones"
                 )
-            profile[i] = drawn
+            profile[i] = message
         return profile
 
     def admissible(self, agent: AgentId, message: Matrix) -> bool:

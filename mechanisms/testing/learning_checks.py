@@ -47,19 +47,19 @@ def _draw_message_history(seed: int, rounds: int) -> list[MessagesBySender]:
     return [{j: rng.normal(0, 10, shape) for j, shape in _MESSAGE_SHAPES.items()} for _ in range(rounds)]
 
 
-def _copy_messages(said: Mapping[AgentId, Matrix]) -> MessagesBySender:
-    return {j: np.array(message) for j, message in said.items()}
+def _copy_messages(messages: Mapping[AgentId, Matrix]) -> MessagesBySender:
+    return {j: np.array(message) for j, message in messages.items()}
 
 
-def _are_messages_identical(one: Mapping[AgentId, Matrix], other: Mapping[AgentId, Matrix]) -> bool:
-    return sorted(one) == sorted(other) and all(are_bit_identical(one[j], other[j]) for j in one)
+def _are_messages_identical(first: Mapping[AgentId, Matrix], second: Mapping[AgentId, Matrix]) -> bool:
+    return sorted(first) == sorted(second) and all(are_bit_identical(first[j], second[j]) for j in first)
 
 
 def _collect_beliefs(learning: Learning, history: list[MessagesBySender]) -> list[MessagesBySender]:
     """Feed the messages in ``history`` to a learning rule, and return its beliefs after each round. They are
     copied, because the rule may return its internal state.
     """
-    return [_copy_messages(learning.update(_copy_messages(said))) for said in history]
+    return [_copy_messages(learning.update(_copy_messages(messages))) for messages in history]
 
 
 def check_beliefs_well_formed(make: Callable[[], Learning], seed: int) -> Finding:
@@ -67,17 +67,17 @@ def check_beliefs_well_formed(make: Callable[[], Learning], seed: int) -> Findin
     be a finite float64 array with the shape of that sender's message.
     """
     worst, learning = WorstCase(), make()
-    for k, said in enumerate(_draw_message_history(seed, _BURN_IN_ROUNDS)):
-        belief = learning.update(_copy_messages(said))
-        if sorted(belief) != sorted(said):
-            worst.count(f"round {k}: beliefs about {sorted(belief)}, but messages from {sorted(said)}")
+    for k, messages in enumerate(_draw_message_history(seed, _BURN_IN_ROUNDS)):
+        belief = learning.update(_copy_messages(messages))
+        if sorted(belief) != sorted(messages):
+            worst.count(f"round {k}: beliefs about {sorted(belief)}, but messages from {sorted(messages)}")
             continue
         for j, message in belief.items():
             good = isinstance(message, np.ndarray) and message.dtype == np.float64
-            if not good or message.shape != said[j].shape or not np.isfinite(message).all():
+            if not good or message.shape != messages[j].shape or not np.isfinite(message).all():
                 worst.count(
                     f"round {k}: the belief about {j!r} is {message!r}, but the message has shape "
-                    f"{said[j].shape}"
+                    f"{messages[j].shape}"
                 )
     return worst.finding("well formed", 0)
 
@@ -88,12 +88,12 @@ def check_beliefs_deterministic(make: Callable[[], Learning], seed: int) -> Find
     """
     worst, history = WorstCase(), _draw_message_history(seed, _BURN_IN_ROUNDS)
     expected = _collect_beliefs(make(), history)
-    one, other = make(), make()
-    for k, (said, noise) in enumerate(
+    first, second = make(), make()
+    for k, (messages, noise) in enumerate(
         zip(history, _draw_message_history(seed + 1, _BURN_IN_ROUNDS), strict=True)
     ):
-        belief = _copy_messages(one.update(_copy_messages(said)))
-        other.update(noise)
+        belief = _copy_messages(first.update(_copy_messages(messages)))
+        second.update(noise)
         if not _are_messages_identical(belief, expected[k]):
             worst.count(f"round {k}: the same messages gave a different belief; do instances share state?")
     return worst.finding("deterministic", 0)
@@ -104,11 +104,11 @@ def check_history_unmodified(make: Callable[[], Learning], seed: int) -> Finding
     worst = WorstCase()
     learning = make()
     history = _draw_message_history(seed, _BURN_IN_ROUNDS)
-    handed = [_copy_messages(said) for said in history]
-    for said in handed:
-        learning.update(said)
-    for k, (said, before) in enumerate(zip(handed, history, strict=True)):
-        if not _are_messages_identical(said, before):
+    copies = [_copy_messages(messages) for messages in history]
+    for messages in copies:
+        learning.update(messages)
+    for k, (messages, before) in enumerate(zip(copies, history, strict=True)):
+        if not _are_messages_identical(messages, before):
             worst.count(f"the messages of round {k} were modified")
     return worst.finding("messages untouched", 0)
 
@@ -121,15 +121,15 @@ def check_beliefs_in_convex_hull(make: Callable[[], Learning], seed: int) -> Fin
     learning = make()
     history = _draw_message_history(seed, _BURN_IN_ROUNDS)
     rng = np.random.default_rng([seed, 6])
-    for k, said in enumerate(history):
-        belief = learning.update(_copy_messages(said))
+    for k, messages in enumerate(history):
+        belief = learning.update(_copy_messages(messages))
         for j, message in belief.items():
-            heard = np.array([past[j].ravel() for past in history[: k + 1]])
+            received = np.array([past[j].ravel() for past in history[: k + 1]])
             directions = np.vstack([np.eye(message.size), rng.normal(size=(300, message.size))])
-            values, at = heard @ directions.T, directions @ np.asarray(message).ravel()
-            outside = np.maximum(at - values.max(axis=0), values.min(axis=0) - at).max()
+            values, projections = received @ directions.T, directions @ np.asarray(message).ravel()
+            outside = np.maximum(projections - values.max(axis=0), values.min(axis=0) - projections).max()
             worst.see(
-                float(outside) / float(np.abs(heard).max()),
+                float(outside) / float(np.abs(received).max()),
                 f"round {k}: the belief about {j} is {outside:.3g} outside the convex hull of its messages",
             )
     return worst.finding("within what was heard", 1e-12)
@@ -138,16 +138,17 @@ def check_beliefs_in_convex_hull(make: Callable[[], Learning], seed: int) -> Fin
 def check_learns_repeated_message(make: Callable[[], Learning], seed: int, rounds: int) -> Finding:
     """Check that if a neighbour repeats one message, the learning rule's prediction converges to it."""
     worst, learning = WorstCase(), make()
-    for said in _draw_message_history(seed, _BURN_IN_ROUNDS):
-        belief = learning.update(said)
+    for messages in _draw_message_history(seed, _BURN_IN_ROUNDS):
+        belief = learning.update(messages)
     constant = _draw_message_history(seed + 2, 1)[0]
     first = {j: float(np.abs(belief[j] - constant[j]).max()) for j in constant}
     for _ in range(rounds):
         belief = learning.update(_copy_messages(constant))
     for j, before in first.items():
-        left = float(np.abs(belief[j] - constant[j]).max()) / before
+        remaining = float(np.abs(belief[j] - constant[j]).max()) / before
         worst.see(
-            left, f"{rounds} rounds after {j!r} changed its message, {left:.3g} of the old belief remains"
+            remaining,
+            f"{rounds} rounds after {j!r} changed its message, {remaining:.3g} of the old belief remains",
         )
     return worst.finding("adaptive", _MAX_REMAINING_ERROR)
 
@@ -162,18 +163,19 @@ def check_spread_bounds_memory(make: Callable[[], Learning], seed: int, rounds: 
     worst, history = WorstCase(), _draw_message_history(seed, 2 * _BURN_IN_ROUNDS)
     for k in range(1, len(history) + 1):
         learning = make()
-        for said in history[:k]:
-            learning.update(_copy_messages(said))
-        spread = {j: learning.spread(j) for j in said}
+        for messages in history[:k]:
+            learning.update(_copy_messages(messages))
+        spread = {j: learning.spread(j) for j in messages}
         for _ in range(min(rounds, 30)):
-            belief = learning.update(_copy_messages(said))
-            for j, promised in spread.items():
-                off = float(np.abs(belief[j] - said[j]).max())
+            belief = learning.update(_copy_messages(messages))
+            for j, reported_spread in spread.items():
+                error = float(np.abs(belief[j] - messages[j]).max())
                 # Allow 1e-9 for rounding, since some learning rules accumulate sums over many rounds.
-                excess = off - promised - 1e-9 * float(np.abs(said[j]).max())
+                excess = error - reported_spread - 1e-9 * float(np.abs(messages[j]).max())
                 worst.see(
-                    excess if promised >= 0 else float("inf"),
-                    f"round {k}: spread is {promised:.3g} for {j!r}, and a later belief is off by {off:.3g}",
+                    excess if reported_spread >= 0 else float("inf"),
+                    f"round {k}: spread is {reported_spread:.3g} for {j!r}, "
+                    f"and a later belief is off by {error:.3g}",
                 )
     return worst.finding("spread", 0)
 
@@ -185,12 +187,12 @@ def check_state_restores(make: Callable[[], Learning], seed: int) -> Finding:
     worst, history = WorstCase(), _draw_message_history(seed, 3 * _BURN_IN_ROUNDS)
     expected = _collect_beliefs(make(), history)
     learning = make()
-    for k, said in enumerate(history):
+    for k, messages in enumerate(history):
         state = learning.state()
         if state is None:
             worst.count(f"round {k}: the state is None, which is reserved for a missing snapshot")
         packed = codec.pack(state)
-        learning.update(_copy_messages(said))
+        learning.update(_copy_messages(messages))
         fresh = make()
         fresh.restore(codec.unpack(packed))
         if not _are_messages_identical(
@@ -207,17 +209,20 @@ def check_converges_to_nash(make: Callable[[], Learning], play: Instance, rounds
     profile = play.opening()
     start = distance = float(np.abs(flatten_profile(profile) - flatten_profile(play.nash)).max())
     for _ in range(rounds):
-        said = {
+        messages = {
             i: {OWN: profile[i].copy(), **{j: profile[j].copy() for j in play.hears[i]}} for i in play.agents
         }
-        beliefs = {i: learnings[i].update(said[i]) for i in play.agents}
+        beliefs = {i: learnings[i].update(messages[i]) for i in play.agents}
         profile = {
             i: play.contracts[i].best_response(play.contracts[i].view(beliefs[i])) for i in play.agents
         }
         distance = float(np.abs(flatten_profile(profile) - flatten_profile(play.nash)).max())
-    left = distance / start
+    remaining = distance / start
     worst = WorstCase()
-    worst.see(left, f"after {rounds} rounds of play {left:.3g} of the distance to the Nash message is left")
+    worst.see(
+        remaining,
+        f"after {rounds} rounds of play {remaining:.3g} of the distance to the Nash message is left",
+    )
     return worst.finding("converges", _MAX_REMAINING_ERROR)
 
 
@@ -264,12 +269,12 @@ def check_learning(
         utilities = {
             i: Quadratic(np.array([-0.5]), np.array([10.0 + k])) for k, i in enumerate(sorted(hears))
         }
-    play = Instance(build, hears, utilities, None, None, seed, None, build(hears, utilities))
-    nash, how = find_nash(play)
+    instance = Instance(build, hears, utilities, None, None, seed, None, build(hears, utilities))
+    nash, method = find_nash(instance)
     if nash is None:
-        raise ValueError(f"the contracts have no Nash message to converge to: {how}")
-    play = replace(play, nash=nash, found=how)
-    laws: dict[str, Callable[[], Finding]] = {
+        raise ValueError(f"the contracts have no Nash message to converge to: {method}")
+    instance = replace(instance, nash=nash, found=method)
+    checks: dict[str, Callable[[], Finding]] = {
         "well formed": lambda: check_beliefs_well_formed(make, seed),
         "deterministic": lambda: check_beliefs_deterministic(make, seed),
         "messages untouched": lambda: check_history_unmodified(make, seed),
@@ -277,6 +282,6 @@ def check_learning(
         "adaptive": lambda: check_learns_repeated_message(make, seed, rounds),
         "spread": lambda: check_spread_bounds_memory(make, seed, rounds),
         "snapshot and restore": lambda: check_state_restores(make, seed),
-        "converges": lambda: check_converges_to_nash(make, play, rounds),
+        "converges": lambda: check_converges_to_nash(make, instance, rounds),
     }
-    return Report.of(f"{type(make()).__name__}, seed {seed}", laws, without)
+    return Report.of(f"{type(make()).__name__}, seed {seed}", checks, without)

@@ -1,6 +1,4 @@
-"""Conformance checks on how an agent's part of a mechanism (its contract) reads, produces and validates
-messages.
-"""
+"""Conformance checks on how an agent's contract reads, produces and validates messages."""
 
 from __future__ import annotations
 
@@ -25,8 +23,8 @@ def compute_response_and_outcome(instance: Instance, agent: AgentId, profile: Pr
     return instance.reply(agent, profile), instance.outcome(agent, profile)
 
 
-def _are_results_identical(one: tuple[Any, ...], other: tuple[Any, ...]) -> bool:
-    return all(are_bit_identical(a, b) for a, b in zip(one, other, strict=True))
+def _are_results_identical(first: tuple[Any, ...], second: tuple[Any, ...]) -> bool:
+    return all(are_bit_identical(a, b) for a, b in zip(first, second, strict=True))
 
 
 def check_contract_deterministic(instance: Instance) -> Finding:
@@ -59,16 +57,18 @@ def check_messages_unmodified(instance: Instance) -> Finding:
     profile = instance.random(20)
     for i in instance.agents:
         contract = instance.contracts[i]
-        heard = TrackedMessages(profile, instance.hears[i])
-        own = profile[i].copy()
-        view = contract.view(heard)
-        steady = are_bit_identical(contract.outcome(own, view), before := contract.outcome(own, view))
+        inbox = TrackedMessages(profile, instance.hears[i])
+        own_message = profile[i].copy()
+        view = contract.view(inbox)
+        steady = are_bit_identical(
+            contract.outcome(own_message, view), before := contract.outcome(own_message, view)
+        )
         contract.best_response(view)
-        after = contract.outcome(own, view)
-        for j, message in heard.messages.items():
+        after = contract.outcome(own_message, view)
+        for j, message in inbox.messages.items():
             if not are_bit_identical(message, profile[j]):
                 worst.count(f"{i} writes into the message of {j}")
-        if not are_bit_identical(own, profile[i]):
+        if not are_bit_identical(own_message, profile[i]):
             worst.count(f"{i} writes into its own message")
         # Report a changed outcome only if the mechanism is deterministic. A separate check reports
         # nondeterminism.
@@ -138,14 +138,16 @@ def check_invalid_messages_rejected(instance: Instance) -> Finding:
     worst = WorstCase()
     for i in instance.agents:
         for j in instance.hears[i]:
-            for words, body in _generate_invalid_messages(instance.contracts[j].opening()):
+            for description, body in _generate_invalid_messages(instance.contracts[j].opening()):
                 try:
                     accepted = instance.contracts[i].accepts(body, j)
                 except Exception as error:  # a validator must reject a bad message without raising
-                    worst.count(f"{i}.accepts raises {type(error).__name__} ({error}) on {words} from {j}")
+                    worst.count(
+                        f"{i}.accepts raises {type(error).__name__} ({error}) on {description} from {j}"
+                    )
                     continue
                 if accepted:
-                    worst.count(f"{i} accepts {words} from {j}")
+                    worst.count(f"{i} accepts {description} from {j}")
     return worst.finding("refuses other bodies", 0)
 
 
@@ -177,26 +179,28 @@ def check_uses_only_neighbours(instance: Instance) -> Finding:
     worst = WorstCase()
     profile = instance.random(50)
     noise = instance.random(51)
-    more = instance.random(52)
+    unrelated = instance.random(52)
     for i in instance.agents:
-        contract, heard = instance.contracts[i], TrackedMessages(profile, instance.hears[i])
-        view = contract.view(heard)
+        contract, inbox = instance.contracts[i], TrackedMessages(profile, instance.hears[i])
+        view = contract.view(inbox)
         first = contract.best_response(view), contract.outcome(profile[i].copy(), view)
-        for j in heard.strangers:
-            own = "its own message" if j == i else f"the message of {j}, which is not its in-neighbour"
-            worst.count(f"{i} reads {own}")
+        for j in inbox.strangers:
+            description = (
+                "its own message" if j == i else f"the message of {j}, which is not its in-neighbour"
+            )
+            worst.count(f"{i} reads {description}")
         if not _are_results_identical(first, compute_response_and_outcome(instance, i, profile)):
             return Finding("distributed", None, 0, f"{i} is not deterministic")
         # Look for state that leaks between agents: run all other agents on unrelated messages, then check
         # that this agent's results are unchanged.
-        near = {i, *instance.hears[i]}
-        scrambled = {j: message if j in near else noise[j] for j, message in profile.items()}
+        neighbourhood = {i, *instance.hears[i]}
+        scrambled = {j: message if j in neighbourhood else noise[j] for j, message in profile.items()}
         for j in instance.agents:
             if j != i:
-                compute_response_and_outcome(instance, j, more)
+                compute_response_and_outcome(instance, j, unrelated)
         if not _are_results_identical(first, compute_response_and_outcome(instance, i, scrambled)):
             worst.count(f"{i} responds differently when non-neighbours change their messages")
-        contract.outcome(more[i].copy(), view)
+        contract.outcome(unrelated[i].copy(), view)
         if not are_bit_identical(first[0], contract.best_response(view)):
             worst.count(f"the best response of {i} depends on its own message")
     return worst.finding("distributed", 0)

@@ -36,12 +36,12 @@ def check_nash_feasible(instance: Instance) -> Finding:
     """Check that the allocation at the Nash equilibrium is feasible."""
     assert instance.problem is not None
     allocation = {i: outcome.allocation for i, outcome in compute_nash_outcomes(instance).items()}
-    off = instance.problem.infeasibility(allocation)
+    error = instance.problem.infeasibility(allocation)
     return Finding(
         "feasible",
-        off,
+        error,
         OUTCOME_TOLERANCE,
-        f"allocation {_format_rows(allocation)}" if not off <= OUTCOME_TOLERANCE else "",
+        f"allocation {_format_rows(allocation)}" if not error <= OUTCOME_TOLERANCE else "",
     )
 
 
@@ -49,21 +49,21 @@ def check_nash_efficient(instance: Instance) -> Finding:
     """Check that no allocation of the same total has higher welfare than the one at the Nash equilibrium."""
     assert instance.problem is not None
     allocation = {i: outcome.allocation for i, outcome in compute_nash_outcomes(instance).items()}
-    off = instance.problem.inefficiency(allocation, instance.utilities)
+    error = instance.problem.inefficiency(allocation, instance.utilities)
     slopes = {i: instance.utilities[i].gradient(x) for i, x in allocation.items()}
     return Finding(
         "efficient",
-        off,
+        error,
         OUTCOME_TOLERANCE,
-        f"marginal values {_format_rows(slopes)}" if not off <= OUTCOME_TOLERANCE else "",
+        f"marginal values {_format_rows(slopes)}" if not error <= OUTCOME_TOLERANCE else "",
     )
 
 
 def check_budget_balance(instance: Instance) -> Finding:
     """Check that taxes sum to zero at the Nash equilibrium."""
-    got = compute_nash_outcomes(instance)
-    taxes = [float(outcome.tax) for outcome in got.values()]
-    paid = math.fsum(float(np.abs(o.price * o.allocation).sum()) for o in got.values())
+    outcomes = compute_nash_outcomes(instance)
+    taxes = [float(outcome.tax) for outcome in outcomes.values()]
+    paid = math.fsum(float(np.abs(outcome.price * outcome.allocation).sum()) for outcome in outcomes.values())
     scale = max(1.0, paid, math.fsum(abs(tax) for tax in taxes))
     total = math.fsum(taxes)
     worst = WorstCase()
@@ -76,10 +76,10 @@ def check_individual_rationality(instance: Instance) -> Finding:
     assert instance.problem is not None
     worst = WorstCase()
     for i, outcome in compute_nash_outcomes(instance).items():
-        alone = instance.utilities[i].value(instance.problem.outside(i, len(instance.agents)))
-        got = instance.utility(i, outcome)
-        loss = (alone - got) / max(1.0, abs(alone), abs(got))
-        worst.see(loss, f"{i} has payoff {got:.6g} with the mechanism and {alone:.6g} without")
+        outside_payoff = instance.utilities[i].value(instance.problem.outside(i, len(instance.agents)))
+        payoff = instance.utility(i, outcome)
+        loss = (outside_payoff - payoff) / max(1.0, abs(outside_payoff), abs(payoff))
+        worst.see(loss, f"{i} has payoff {payoff:.6g} with the mechanism and {outside_payoff:.6g} without")
     return worst.finding("individual rationality", OUTCOME_TOLERANCE)
 
 
@@ -104,17 +104,17 @@ def check_residual_method(instance: Instance) -> Finding:
     ones = max(instance.contracts[i].size(np.ones(message.shape)) for i, message in nash.items())
     size = max(size, ones)
     for i in instance.agents:
-        rest = _compute_agent_residual(instance, i, nash)
-        worst.see(rest / size, f"the residual of {i} is {rest:.3g} at the Nash message")
+        residual = _compute_agent_residual(instance, i, nash)
+        worst.see(residual / size, f"the residual of {i} is {residual:.3g} at the Nash message")
     for i in instance.some:
         contract, message = instance.contracts[i], nash[i]
         for factor in (0.0, -1.0, 2.0):
-            scaled, once = contract.size(factor * message), contract.size(message)
-            words = (
-                f"the message of {i} has size {once:.3g}, but {factor:g} times that message has "
+            scaled, unscaled = contract.size(factor * message), contract.size(message)
+            description = (
+                f"the message of {i} has size {unscaled:.3g}, but {factor:g} times that message has "
                 f"size {scaled:.3g}"
             )
-            worst.see(abs(scaled - abs(factor) * once) / size, words)
+            worst.see(abs(scaled - abs(factor) * unscaled) / size, description)
         for cell in np.ndindex(message.shape):
             moved = message.copy()
             moved[cell] += instance.size
@@ -122,8 +122,10 @@ def check_residual_method(instance: Instance) -> Finding:
                 continue
             profile = {**nash, i: moved}
             # Check only agent i and the receivers of its message, because no other agent sees the change.
-            seen = max(_compute_agent_residual(instance, j, profile) for j in (i, *instance.listeners(i)))
-            if not seen > FIXED_POINT_TOLERANCE * size:
+            largest_residual = max(
+                _compute_agent_residual(instance, j, profile) for j in (i, *instance.listeners(i))
+            )
+            if not largest_residual > FIXED_POINT_TOLERANCE * size:
                 worst.see(1.0, f"no residual detects a change in entry {cell} of the message of {i}")
     return worst.finding("residual", FIXED_POINT_TOLERANCE)
 
@@ -139,32 +141,34 @@ def check_spread_method(instance: Instance) -> Finding:
     if missing := _describe_missing_methods(instance, "spread"):
         return Finding("spread", float("inf"), 0, missing)
     worst = WorstCase()
-    for who in instance.agents:
+    for sender in instance.agents:
         totals = []
         for amount in (1.0, 2.0):
-            told = []
+            spreads = []
             for i in instance.agents:
                 asked: set[AgentId] = set()
-                told.append(_probe_spread(instance, i, who, amount, asked))
+                spreads.append(_probe_spread(instance, i, sender, amount, asked))
                 for stranger in sorted(asked - {OWN, *instance.hears[i]}):
                     worst.count(f"{i} asks for the spread of {stranger!r}, which is not its in-neighbour")
-            totals.append(max(told))
+            totals.append(max(spreads))
         if not totals[0] > 0:
-            worst.count(f"all spreads are 0 although the remembered messages of {who} differ from its latest")
+            worst.count(
+                f"all spreads are 0 although the remembered messages of {sender} differ from its latest"
+            )
         elif not abs(totals[1] - 2 * totals[0]) <= FIXED_POINT_TOLERANCE * totals[0]:
             worst.count(
-                f"doubling the variation in the remembered messages of {who} multiplies the spread "
+                f"doubling the variation in the remembered messages of {sender} multiplies the spread "
                 f"by {totals[1] / totals[0]:g}, not 2"
             )
     return worst.finding("spread", 0)
 
 
 def _probe_spread(
-    instance: Instance, agent: AgentId, who: AgentId, amount: float, asked: set[AgentId]
+    instance: Instance, agent: AgentId, sender: AgentId, amount: float, asked: set[AgentId]
 ) -> float:
     def remembered(key: AgentId) -> float:
         asked.add(key)
-        return amount if (agent if key == OWN else key) == who else 0.0
+        return amount if (agent if key == OWN else key) == sender else 0.0
 
     return instance.contracts[agent].spread(remembered)
 

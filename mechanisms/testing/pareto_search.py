@@ -74,8 +74,8 @@ def _list_nearby_allocations(amounts: Amounts) -> Iterator[Amounts]:
         if i < j:
             yield {**amounts, i: amounts[j], j: amounts[i]}
         for good, step in itertools.product(range(len(amounts[i])), _STEPS):
-            gift = ((i, good, -step * amounts[i][good]), (j, good, step * amounts[i][good]))
-            yield move(*gift)
-            for other, held in enumerate(amounts[j]):
-                if i < j and other != good and held:
-                    yield move(*gift, (j, other, -step * held), (i, other, step * held))
+            transfer = ((i, good, -step * amounts[i][good]), (j, good, step * amounts[i][good]))
+            yield move(*transfer)
+            for other, amount in enumerate(amounts[j]):
+                if i < j and other != good and amount:
+                    yield move(*transfer, (j, other, -step * amount), (i, other, step * amount))

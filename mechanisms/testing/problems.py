@@ -76,12 +76,12 @@ class Shares:
         """
         agents = sorted(allocation)
         slopes = np.array([utilities[i].gradient(allocation[i]) for i in agents])
-        least = np.array([utilities[i].curvature[0].min() for i in agents])
-        middle = (slopes / least[:, None]).sum(axis=0) / (1 / least).sum()
-        spread = math.sqrt(float((np.square(slopes - middle).sum(axis=1) / least).sum()))
+        min_curvature = np.array([utilities[i].curvature[0].min() for i in agents])
+        middle = (slopes / min_curvature[:, None]).sum(axis=0) / (1 / min_curvature).sum()
+        spread = math.sqrt(float((np.square(slopes - middle).sum(axis=1) / min_curvature).sum()))
         return (
             spread
-            / math.sqrt(float(least.min()))
+            / math.sqrt(float(min_curvature.min()))
             / _allocation_scale(np.array([allocation[i] for i in agents]))
         )
 
@@ -121,8 +121,8 @@ class Common:
         middle = rows.mean(axis=0)
         slopes = np.array([utilities[i].gradient(middle) for i in agents])
         total = np.array([math.fsum(column) for column in slopes.T.tolist()])
-        least = math.fsum(float(utilities[i].curvature[0].min()) for i in agents)
-        return float(np.linalg.norm(total)) / least / _allocation_scale(rows)
+        min_curvature = math.fsum(float(utilities[i].curvature[0].min()) for i in agents)
+        return float(np.linalg.norm(total)) / min_curvature / _allocation_scale(rows)
 
     def outside(self, agent: AgentId, agents: int) -> Vector:
         """Return what an agent gets if it opts out: none of the public good."""

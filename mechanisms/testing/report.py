@@ -93,10 +93,12 @@ class Report:
         if unknown := without - set(laws):
             raise ValueError(f"unknown checks {sorted(unknown)}; expected some of {list(laws)}")
         findings: list[Finding] = []
-        for law, check in laws.items():
+        for check_name, check in laws.items():
             malformed = bool(findings) and findings[0].broken
-            why = "skipped because the first check failed" if malformed else "not claimed"
-            findings.append(Finding(law, None, 0, why) if malformed or law in without else check())
+            reason = "skipped because the first check failed" if malformed else "not claimed"
+            findings.append(
+                Finding(check_name, None, 0, reason) if malformed or check_name in without else check()
+            )
         return cls(subject, tuple(findings))
 
     @property
@@ -109,16 +111,16 @@ class Report:
         """The names of the checks that were skipped, on request or for lack of a prerequisite."""
         return tuple(finding.law for finding in self.findings if finding.number is None)
 
-    def __getitem__(self, law: str) -> Finding:
+    def __getitem__(self, name: str) -> Finding:
         """Return the finding with this name or printed label.
 
         Raises:
             KeyError: if there is no such finding.
         """
         for finding in self.findings:
-            if law in (finding.law, _label_from_finding_name(finding.law)):
+            if name in (finding.law, _label_from_finding_name(finding.law)):
                 return finding
-        raise KeyError(f"no finding {law!r}; expected one of {[finding.law for finding in self.findings]}")
+        raise KeyError(f"no finding {name!r}; expected one of {[finding.law for finding in self.findings]}")
 
     def raise_if_broken(self) -> None:
         """Raise an error if any check failed.

@@ -107,9 +107,9 @@ def sample_coupled_quadratics(
         eta: > 1; the eigenvalues of -Hess v are spread from 1/eta to eta.
         seed: the random seed.
     """
-    rng, found = np.random.default_rng([seed, 2]), {}
+    rng, utilities = np.random.default_rng([seed, 2]), {}
     for i in sorted(agents):
         basis, _ = np.linalg.qr(rng.normal(size=(goods, goods)))
         hessian = -(basis * np.geomspace(1 / eta, eta, goods)) @ basis.T
-        found[i] = QuadraticForm(0.5 * (hessian + hessian.T), rng.uniform(10, 20, goods))
-    return found
+        utilities[i] = QuadraticForm(0.5 * (hessian + hessian.T), rng.uniform(10, 20, goods))
+    return utilities

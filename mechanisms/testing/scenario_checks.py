@@ -57,10 +57,13 @@ def _check_no_slow_imports(loaded: LoadedScenario) -> Finding:
     from vicinal.interface.plugins import find_slow_import
     from vicinal.interface.registry import protocol_path
 
-    life = protocol_path(loaded.contract(), free=loaded.spec.synchrony.mode == "free")
-    found = find_slow_import(life.partition(":")[0])
+    protocol = protocol_path(loaded.contract(), free=loaded.spec.synchrony.mode == "free")
+    slow_import = find_slow_import(protocol.partition(":")[0])
     return Finding(
-        "agents start fast", float(found is not None), 0.0, f"{life} imports {found}" if found else ""
+        "agents start fast",
+        float(slow_import is not None),
+        0.0,
+        f"{protocol} imports {slow_import}" if slow_import else "",
     )
 
 
@@ -74,10 +77,10 @@ def _check_saved_scenario_reloads(loaded: LoadedScenario) -> Finding:
     with tempfile.TemporaryDirectory() as folder:
         path = Path(folder) / "resolved.json"
         path.write_text(json.dumps(loaded.resolved(), allow_nan=False), "utf-8")
-        again = load_scenario(path)
-    for what in ("hash", "utilities", "rules"):
-        if getattr(again, what) != getattr(loaded, what):
-            worst.count(f"Environment.resolve changes the scenario's {what}")
+        reloaded = load_scenario(path)
+    for attribute in ("hash", "utilities", "rules"):
+        if getattr(reloaded, attribute) != getattr(loaded, attribute):
+            worst.count(f"Environment.resolve changes the scenario's {attribute}")
     return worst.finding("loads again", 0.0)
 
 
@@ -95,10 +98,10 @@ def _check_displayed_quantities(result: Result) -> Finding:
     """Check the data that the mechanism offers for display, such as allocations. It must name only existing
     agents, and each vector must be as long as the reference vector that it is compared with.
     """
-    worst, there = WorstCase(), {agent for part in result.components for agent in part.agents}
+    worst, agents = WorstCase(), {agent for component in result.components for agent in component.agents}
     for quantity in result.quantities:
-        if quantity.of == "agent" and (strange := set(quantity.values) - there):
-            worst.count(f"{quantity.name}: {sorted(strange)[0]} is not an agent")
+        if quantity.of == "agent" and (unknown := set(quantity.values) - agents):
+            worst.count(f"{quantity.name}: {sorted(unknown)[0]} is not an agent")
         for name, values in quantity.values.items():
             if name in quantity.targets and len(quantity.targets[name]) != len(values):
                 worst.count(
@@ -110,13 +113,15 @@ def _check_displayed_quantities(result: Result) -> Finding:
 
 def _collect_run_findings(result: Result) -> Iterator[Finding]:
     """Yield a finding for convergence and one for each of the mechanism's own checks."""
-    restless = result.stopped_unsatisfied
-    yield Finding("converged", float(restless), 0.0, "agents stopped without converging" if restless else "")
-    for law in result.list_run_checks():
-        if law.verdict in ("pass", "fail"):
-            number = law.number if law.number is not None else 1.0
-            allowed = (law.tolerance or 0.0) if law.flaw is None else -1.0
-            yield Finding(f"law: {law.name}", number, allowed, law.flaw or law.reason)
+    not_converged = result.stopped_unsatisfied
+    yield Finding(
+        "converged", float(not_converged), 0.0, "agents stopped without converging" if not_converged else ""
+    )
+    for check in result.list_run_checks():
+        if check.verdict in ("pass", "fail"):
+            number = check.number if check.number is not None else 1.0
+            allowed = (check.tolerance or 0.0) if check.flaw is None else -1.0
+            yield Finding(f"law: {check.name}", number, allowed, check.flaw or check.reason)
 
 
 def _check_message_validators(loaded: LoadedScenario) -> Finding:
@@ -126,12 +131,12 @@ def _check_message_validators(loaded: LoadedScenario) -> Finding:
     return validator_fuzzing.check_validators_never_raise(loaded.parts("malformed"))
 
 
-def _check_same_result_under_faults(loaded: LoadedScenario, storms: int) -> Finding:
+def _check_same_result_under_faults(loaded: LoadedScenario, schedule_count: int) -> Finding:
     """Check that runs under random faults give the same result as a fault-free run, bit for bit."""
     from vicinal.runner._simulate.run_cases import run_seed
 
     worst = WorstCase()
-    for seed in range(storms):
+    for seed in range(schedule_count):
         verdict = run_seed(seed, [loaded])
         if verdict.violations:
             worst.count(f"vicinal simulate --seeds {seed}: {verdict.violations[0]}")

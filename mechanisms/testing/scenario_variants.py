@@ -30,8 +30,8 @@ def _rename(value: object, names: Mapping[str, str]) -> object:
 
 
 def find_identical_agents(sections: Sections) -> Iterator[tuple[str, str]]:
-    """Yield pairs of agents whose names can be exchanged without changing the problem. Their places in the
-    communication graph may differ. Each agent is paired with the first that is identical to it.
+    """Yield pairs of agents whose names can be exchanged without changing the problem. Their positions in
+    the communication graph may differ. Each agent is paired with the first that is identical to it.
     """
     agents = sections["topology"]["nodes"]
     problem = [sections.get(key) for key in _PROBLEM_SECTIONS]

@@ -92,7 +92,9 @@ def check_case(case: Case, *, overrides: Overrides = ()) -> Report:
         for agent, error_, amounts in _measure_allocation_errors(case, result, amount):
             worst["correct answer"].see(error_, f"{units}: {agent} has {amounts}, not {case.answer[agent]}")
         verdicts = {
-            f"run: {law.name}: {law.verdict}" for law in result.list_run_checks() if law.verdict != "shown"
+            f"run: {check.name}: {check.verdict}"
+            for check in result.list_run_checks()
+            if check.verdict != "shown"
         }
         verdicts |= {f"check: {line.name}: {line.verdict}" for line in lines}
         taxes = [tax / money for _, tax in sorted(result.numbers.get("taxes", {}).items())]

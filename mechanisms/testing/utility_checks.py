@@ -213,10 +213,11 @@ def check_separability_claim(domain: UtilityTestRegion) -> Finding:
         for k in range(u.goods):
             other = domain.sample_points(1, 6)[0]
             other[k] = x[k]
-            here, there = float(u.gradient(x)[k]), float(u.gradient(other)[k])
+            slope, other_slope = float(u.gradient(x)[k]), float(u.gradient(other)[k])
             worst.see(
-                abs(here - there) / max(1.0, abs(here)),
-                f"the marginal value of good {k} moves from {here:.6g} to {there:.6g} with the other goods",
+                abs(slope - other_slope) / max(1.0, abs(slope)),
+                f"the marginal value of good {k} moves from {slope:.6g} to {other_slope:.6g} "
+                "with the other goods",
             )
     return worst.finding("separable", 1e-13)
 
@@ -234,26 +235,26 @@ def check_demand_optimal(domain: UtilityTestRegion) -> Finding:
         ridge = (0.0, 10 ** rng.uniform(-3, 3), 10 ** rng.uniform(-3, 3, u.goods))[k % 3]
         price = u.gradient(x) - ridge * x
         try:
-            got = u.demand(price, ridge)
+            demand = u.demand(price, ridge)
         except UtilityError as error:
             worst.see(float("inf"), f"at price {price} and ridge {ridge}: {error}")
             continue
-        if not _is_vector(got, u.goods):
+        if not _is_vector(demand, u.goods):
             worst.see(
-                float("inf"), f"at price {price} the demand is {got!r}, expected {u.goods} finite numbers"
+                float("inf"), f"at price {price} the demand is {demand!r}, expected {u.goods} finite numbers"
             )
             continue
-        off = u.gradient(got) - ridge * got - price
+        residual = u.gradient(demand) - ridge * demand - price
         size = (
             1.0
             + np.abs(price).max()
-            + np.abs(u.gradient(got)).max()
-            + (high + np.max(ridge)) * np.abs(got).max()
+            + np.abs(u.gradient(demand)).max()
+            + (high + np.max(ridge)) * np.abs(demand).max()
         )
         worst.see(
-            float(np.abs(off).max() / size),
-            f"at price {price} and ridge {ridge} the demand is {got}, where the marginal value "
-            f"is off by {off}",
+            float(np.abs(residual).max() / size),
+            f"at price {price} and ridge {ridge} the demand is {demand}, where the marginal value "
+            f"is off by {residual}",
         )
     return worst.finding("demand", _DEMAND_TOLERANCE)
 
@@ -296,6 +297,6 @@ def check_utility(
     name = type(utility).__name__
     checked = cast("Utility", utility) if goods is None else Custom(cast("UserUtility", utility), goods, name)
     middle = np.zeros(checked.goods) if around is None else np.asarray(around, dtype=np.float64)
-    domain = UtilityTestRegion(checked, middle, size, seed)
-    laws = {law: partial(check, domain) for law, check in UTILITY_CHECKS.items()}
-    return Report.of(f"{name}, K = {checked.goods}, seed {seed}", laws, without)
+    region = UtilityTestRegion(checked, middle, size, seed)
+    checks = {check_name: partial(check, region) for check_name, check in UTILITY_CHECKS.items()}
+    return Report.of(f"{name}, K = {checked.goods}, seed {seed}", checks, without)

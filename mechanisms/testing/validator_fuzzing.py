@@ -45,48 +45,51 @@ def check_validators_never_raise(parts: Mapping[AgentId, AgentConfig]) -> Findin
     would let a neighbour crash an agent with a single message.
     """
     worst = WorstCase()
-    for where, accepts, word, src in _collect_sample_messages(parts):
-        for wrong in mutate_message(word):
+    for location, accepts, body, src in _collect_sample_messages(parts):
+        for mutated in mutate_message(body):
             try:
-                bool(accepts(wrong, src))
+                bool(accepts(mutated, src))
             except Exception as error:  # any exception from the mechanism's validator is a finding
-                worst.count(f"{where}: {type(error).__name__}: {error}, when {src} sends {wrong!r:.200}")
+                worst.count(f"{location}: {type(error).__name__}: {error}, when {src} sends {mutated!r:.200}")
     return worst.finding(VALIDATOR_CHECK_NAME, 0.0)
 
 
 def _collect_sample_messages(
-    parts: Mapping[AgentId, AgentConfig],
+    configs: Mapping[AgentId, AgentConfig],
 ) -> Iterator[tuple[str, Accepts, Any, AgentId]]:
     """Run the agents to collect real messages for the fuzzer to mutate, one of each kind and structure.
 
     Yield each as (where it was received, the receiver's validator, the message body, the sender).
     """
-    hears = {i: part.in_neighbours for i, part in parts.items()}
-    block = step_protocols_in_turn({i: protocol_of(part) for i, part in parts.items()}, hears)
-    spoken, seen = next(block), set()
+    in_neighbours = {i: config.in_neighbours for i, config in configs.items()}
+    block = step_protocols_in_turn({i: protocol_of(config) for i, config in configs.items()}, in_neighbours)
+    outgoing, sampled_forms = next(block), set()
     for round_ in range(MAX_SAMPLED_ROUNDS):
-        for i, say in spoken.says.items():
-            for j in hears[i]:
-                heard = (say.accepts, spoken.says[j].body), (say.accepts_told, spoken.says[j].to.get(i))
-                for told, (accepts, word) in enumerate(heard):
+        for i, say in outgoing.says.items():
+            for j in in_neighbours[i]:
+                incoming = (
+                    (say.accepts, outgoing.says[j].body),
+                    (say.accepts_told, outgoing.says[j].to.get(i)),
+                )
+                for is_direct, (accepts, body) in enumerate(incoming):
                     if (
                         accepts is not None
-                        and (form := (say.kind, told, _describe_structure(word))) not in seen
+                        and (form := (say.kind, is_direct, _describe_structure(body))) not in sampled_forms
                     ):
-                        seen.add(form)
-                        arrived = codec.unpack(codec.pack(word))
+                        sampled_forms.add(form)
+                        arrived = codec.unpack(codec.pack(body))
                         yield format_round(i, round_, say.kind), accepts, arrived, j
         try:
-            spoken = block.send({})
+            outgoing = block.send({})
         except StopIteration:
             return
 
 
-def _describe_structure(word: Any) -> object:
+def _describe_structure(body: Any) -> object:
     return (
-        frozenset(map(_describe_structure, word[:MAX_MUTATED_ELEMENTS]))
-        if type(word) is tuple
-        else type(word)
+        frozenset(map(_describe_structure, body[:MAX_MUTATED_ELEMENTS]))
+        if type(body) is tuple
+        else type(body)
     )
 
 
@@ -95,8 +98,8 @@ def mutate_message(word: Any) -> Iterator[Any]:
     yield from REPLACEMENT_VALUES
     if type(word) is dict:
         for key, piece in word.items():
-            yield from ({**word, key: wrong} for wrong in mutate_message(piece))
+            yield from ({**word, key: mutated} for mutated in mutate_message(piece))
     if type(word) is tuple:
         yield from (word[:-1], (*word, *word[-1:]))
         for k, piece in enumerate(word[:MAX_MUTATED_ELEMENTS]):
-            yield from ((*word[:k], wrong, *word[k + 1 :]) for wrong in mutate_message(piece))
+            yield from ((*word[:k], mutated, *word[k + 1 :]) for mutated in mutate_message(piece))

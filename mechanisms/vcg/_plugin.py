@@ -105,11 +105,11 @@ class VcgMechanism(Mechanism, ABC):
             raise invalid("synchrony.mode", f"got {format_for_error(spec.synchrony.mode)}", expected)
         needs_all = f"{because}: every tax needs the claims of all agents"
         if leaving := departing_agents(spec.faults.event if spec.faults is not None else ()):
-            got = f"{next(iter(leaving))} is removed permanently"
-            raise invalid("faults.event", got, f"no leave or permanent crash, {needs_all}")
+            description = f"{next(iter(leaving))} is removed permanently"
+            raise invalid("faults.event", description, f"no leave or permanent crash, {needs_all}")
         if spec.recovery.on_down != "wait":
-            got = f"got {format_for_error(spec.recovery.on_down)}"
-            raise invalid("recovery.on_down", got, f'"wait", {needs_all}')
+            description = f"got {format_for_error(spec.recovery.on_down)}"
+            raise invalid("recovery.on_down", description, f'"wait", {needs_all}')
         if spec.recovery.capacity == "members":
             raise invalid("recovery.capacity", 'got "members"', f"no such key, {needs_all}")
         self.market.check(spec)
@@ -138,13 +138,13 @@ class VcgMechanism(Mechanism, ABC):
 
     def estimate_footprint(self, spec: Scenario, size: ProblemSize) -> Footprint:
         """Return the market's estimate, times the number of markets that are solved at once."""
-        one = self.market.estimate_footprint(spec, size)
+        footprint = self.market.estimate_footprint(spec, size)
         copies = size.agents + 1 if self.solves_economies else 1
         return replace(
-            one,
-            agent=copies * one.agent,
-            lockstep_agent=one.lockstep_agent and copies * one.lockstep_agent,
-            message=copies * one.message,
+            footprint,
+            agent=copies * footprint.agent,
+            lockstep_agent=footprint.lockstep_agent and copies * footprint.lockstep_agent,
+            message=copies * footprint.message,
         )
 
     def precheck_game(self, game: Game, *, thorough: bool = False) -> Precheck | None:
@@ -231,9 +231,9 @@ class VcgMechanism(Mechanism, ABC):
 
     def verify(self, evidence: RecordedRun) -> Iterator[Check]:
         """Yield the market's recomputed checks, and compare the taxes with central solves."""
-        spec = evidence.loaded.spec
-        mechanism = spec.mechanism.model_copy(update={"payments": None})
-        loaded = replace(evidence.loaded, spec=spec.model_copy(update={"mechanism": mechanism}))
+        scenario = evidence.loaded.spec
+        mechanism = scenario.mechanism.model_copy(update={"payments": None})
+        loaded = replace(evidence.loaded, spec=scenario.model_copy(update={"mechanism": mechanism}))
         reports = {i: {**r, "result": _with_market_tax(r["result"])} for i, r in evidence.accounts.items()}
         market = replace(evidence, loaded=loaded, whole=loaded, rules=loaded.contract(), accounts=reports)
         yield from _rename_market_checks(self.market.verify(market))
@@ -253,7 +253,7 @@ class VcgMechanism(Mechanism, ABC):
                 key="market taxes",
                 title="Market taxes",
                 money=False,
-                read=lambda record, game, part: record.series("tax"),
+                read=lambda record, game, component: record.series("tax"),
             )
             values = {i: [tax] for i, tax in found.taxes.items()}
             yield Quantity(
@@ -280,9 +280,9 @@ def _with_market_tax(result: Mapping[str, Any]) -> dict[str, Any]:
     return {**result, "tax": result["market_tax"]}
 
 
-def _market_result(found: Result) -> Result:
-    numbers = {**found.numbers, **found.market_values, "taxes": found.market_taxes, "payment_rule": None}
-    return replace(found, numbers=numbers)
+def _market_result(result: Result) -> Result:
+    numbers = {**result.numbers, **result.market_values, "taxes": result.market_taxes, "payment_rule": None}
+    return replace(result, numbers=numbers)
 
 
 def _rename_market_checks(checks: Iterable[Check]) -> Iterator[Check]:

@@ -39,28 +39,28 @@ class Stakes:
     highest_price: float = 0.0
 
 
-def unsupported_mechanism(spec: Scenario) -> Invalid:
+def unsupported_mechanism(scenario: Scenario) -> Invalid:
     """Return the error for VCG payments with a mechanism that has none."""
     expected = (
-        f'"market" with {format_for_error(spec.mechanism.name)}; VCG payments exist for {VCG_MECHANISMS}'
+        f'"market" with {format_for_error(scenario.mechanism.name)}; VCG payments exist for {VCG_MECHANISMS}'
     )
-    return invalid("mechanism.payments", f"got {format_for_error(spec.mechanism.payments)}", expected)
+    return invalid("mechanism.payments", f"got {format_for_error(scenario.mechanism.payments)}", expected)
 
 
 def summarise_payments(rules: Mapping[str, Any], imbalance: float, stakes: Stakes) -> list[str]:
     """Return a sentence on the deficit or surplus, and a warning if a market price exceeds the cap."""
     # Round away the error of the taxes, which may also have the wrong sign.
     size = abs(imbalance) if abs(imbalance) > rules["stopping"]["tolerance"] * stakes.scale else 0.0
-    what = f"a {'deficit' if imbalance < 0 else 'surplus'} of {size:.5g}"
+    balance_text = f"a {'deficit' if imbalance < 0 else 'surplus'} of {size:.5g}"
     if not size:
         lines = ["the VCG taxes leave neither a deficit nor a surplus"]
     elif rules["payments"] == "vcg-balanced":
-        each = f"{'pays' if imbalance < 0 else 'gets back'} {size / len(stakes.utilities):.5g}"
-        lines = [f"{what} is shared equally: each agent {each}, which is included in its tax"]
+        share_text = f"{'pays' if imbalance < 0 else 'gets back'} {size / len(stakes.utilities):.5g}"
+        lines = [f"{balance_text} is shared equally: each agent {share_text}, which is included in its tax"]
     elif imbalance < 0:
-        lines = [f"{what} must be paid from outside"]
+        lines = [f"{balance_text} must be paid from outside"]
     else:
-        lines = [f"{what} must go to someone outside; a refund would reward false inputs"]
+        lines = [f"{balance_text} must go to someone outside; a refund would reward false inputs"]
     if stakes.highest_price > (cap := rules.get("price_cap", stakes.highest_price)):
         lines.append(
             f"warning: a market price of {stakes.highest_price:.6g} exceeds environment.price_cap = "
@@ -69,28 +69,28 @@ def summarise_payments(rules: Mapping[str, Any], imbalance: float, stakes: Stake
     return lines
 
 
-def list_payment_checks(found: Result) -> Iterator[Check]:
+def list_payment_checks(result: Result) -> Iterator[Check]:
     """Yield the comparison of the taxes with central solves, and the check of their sum."""
-    group, scale = "VCG payments", found.numbers.get("payment_scale", 0.0)
-    if (error := found.numbers.get("payment_error")) is None:
+    group, scale = "VCG payments", result.numbers.get("payment_scale", 0.0)
+    if (error := result.numbers.get("payment_error")) is None:
         reason = "the central solver found no optimum" if scale else "the run has no complete outcome"
         yield unchecked(PAYOFF_CHECK, reason)
     else:
-        tolerance = max(found.payment_tolerance, _ROUNDING_TOLERANCE)
-        count = f"{found.payment_agents:,} of {len(found.taxes):,} agents"
+        tolerance = max(result.payment_tolerance, _ROUNDING_TOLERANCE)
+        count = f"{result.payment_agents:,} of {len(result.taxes):,} agents"
         reason = f"largest distance from a central solve without the agent, relative to {scale:.3g}; {count}"
-        whose = "" if found.payment_agents == len(found.taxes) else f" of {count}"
-        flaw = None if error <= tolerance else f"the tax of {found.payment_error_agent} is not its VCG tax"
-        statement = f"the taxes{whose} are the central VCG taxes"
+        scope = "" if result.payment_agents == len(result.taxes) else f" of {count}"
+        flaw = None if error <= tolerance else f"the tax of {result.payment_error_agent} is not its VCG tax"
+        statement = f"the taxes{scope} are the central VCG taxes"
         yield measured(PAYOFF_CHECK, error, tolerance, reason, flaw, group=group, statement=statement)
-        if unsolved := found.numbers.get("payment_unsolved"):
+        if unsolved := result.numbers.get("payment_unsolved"):
             reason = f"no central solve succeeded for the tax of {format_name_list(unsolved)}"
             yield replace(unchecked("vcg-unsolved", reason), group=group)
-    balanced, summary = found.payment_rule == "vcg-balanced", "".join(found.payment_summary[:1])
-    error = relative_error(found.tax_sum - (0.0 if balanced else found.imbalance), found.tax_scale, scale)
+    balanced, summary = result.payment_rule == "vcg-balanced", "".join(result.payment_summary[:1])
+    error = relative_error(result.tax_sum - (0.0 if balanced else result.imbalance), result.tax_scale, scale)
     if balanced:
-        value = f"{found.tax_sum:.1e}"
+        value = f"{result.tax_sum:.1e}"
         yield measured(TAXES, error, _ROUNDING_TOLERANCE, f"their sum; {summary}", value=value, group=group)
     else:
-        value = f"{found.imbalance:.5g}"
+        value = f"{result.imbalance:.5g}"
         yield measured("imbalance", error, _ROUNDING_TOLERANCE, summary, value=value, group=group)

@@ -21,10 +21,10 @@ if TYPE_CHECKING:
 
 
 class VcgBid(MechanismRun):
-    """One member's part in a decision whose payments are VCG taxes.
+    """One member's run of a decision whose payments are VCG taxes.
 
     Args:
-        market: its part in the market. The first sum of that part's proposal must be its payment.
+        market: its run of the market. The first sum of that run's proposal must be its payment.
         compute_payment: the protocol that computes its payment for the market's proposal.
         rule: "vcg" or "vcg-balanced".
     """
@@ -35,9 +35,9 @@ class VcgBid(MechanismRun):
         self._rule = rule
         self.terms, self.fingerprint = market.terms, market.fingerprint
 
-    def run_protocol(self, config: AgentConfig, roll: RollCall) -> Generator[Say, Heard, Proposal]:
-        proposal = yield from self._market.run_protocol(config, roll)
-        payment = yield from self._compute_payment(config, roll, proposal)
+    def run_protocol(self, config: AgentConfig, roll_call: RollCall) -> Generator[Say, Heard, Proposal]:
+        proposal = yield from self._market.run_protocol(config, roll_call)
+        payment = yield from self._compute_payment(config, roll_call, proposal)
         failed = payment.failure is not None
         return replace(
             proposal,
@@ -53,9 +53,9 @@ class VcgBid(MechanismRun):
             },
         )
 
-    def verify_outcome(self, roll: RollCall, totals: AggregationTerms) -> OutcomeVerdict:
+    def verify_outcome(self, roll_call: RollCall, totals: AggregationTerms) -> OutcomeVerdict:
         *maxima, failed, imbalance = totals.maxima
-        verdict = self._market.verify_outcome(roll, AggregationTerms(totals.sums, tuple(maxima)))
+        verdict = self._market.verify_outcome(roll_call, AggregationTerms(totals.sums, tuple(maxima)))
         faults = verdict.faults or (("a member could not compute its VCG tax",) if failed else ())
         # The figure "imbalance" is what the payments sum to, so a shared one needs another name.
         key = "imbalance" if self._rule == "vcg" else "shared_imbalance"

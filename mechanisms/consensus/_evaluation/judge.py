@@ -67,27 +67,27 @@ def judge(run: FinishedRun) -> dict[str, object]:
     results = typed_results(run.results)
     compared = {component.agents: _compare_component(run, component) for component in run.finished_components}
     comparisons = list(compared.values())
-    errors = [error for own in comparisons for error in own.errors]
+    errors = [error for comparison in comparisons for error in comparison.errors]
     values = {i: list(result["value"]) for i, result in results.items()}
     rounds = max(int(result["rounds"]) for result in results.values())
     by_component = [compared.get(component.agents) for component in run.components]
-    input_ranges = [own.input_range if own else [] for own in by_component]
+    input_ranges = [comparison.input_range if comparison else [] for comparison in by_component]
     numbers: dict[str, Any] = {
         "primitive": primitive,
         "primitive_rounds": rounds,
         "values": values,
         "expected": comparisons[0].expected,
         "error": max(errors) if all(map(math.isfinite, errors)) else None,
-        "spread": max(own.spread for own in comparisons) if all(values.values()) else None,
-        "identical": all(own.identical for own in comparisons),
+        "spread": max(comparison.spread for comparison in comparisons) if all(values.values()) else None,
+        "identical": all(comparison.identical for comparison in comparisons),
         "exact": primitive in EXACT_ALGORITHMS,
-        "tolerance": max(own.tolerance for own in comparisons),
+        "tolerance": max(comparison.tolerance for comparison in comparisons),
         "rounds_to_tolerance": None,
-        "expected_in": [own.expected if own else [] for own in by_component],
+        "expected_in": [comparison.expected if comparison else [] for comparison in by_component],
         "inputs_in": input_ranges if primitive == "trimmed" else [],
         "play_rounds": rounds,
     }
-    if scaled_errors := omit_none(own.scaled_error for own in comparisons):
+    if scaled_errors := omit_none(comparison.scaled_error for comparison in comparisons):
         numbers["scaled_error"] = min(max(scaled_errors), sys.float_info.max)
     numbers |= _describe_inputs_and_graph(run)
     if run.record is not None:
@@ -112,19 +112,19 @@ class _ConsensusComparison:
 def _compare_component(run: FinishedRun, component: Component) -> _ConsensusComparison:
     rules = typed_rules(run.game.rules)
     primitive = rules["primitive"]
-    truth = build_reference_solution(typed_inputs(run.game.private), component.agents)
+    problem = build_reference_solution(typed_inputs(run.game.private), component.agents)
     values = [list(run.results[i]["value"]) for i in component.reported]
-    bounds = error_bounds_per_coordinate(rules, truth)
+    bounds = error_bounds_per_coordinate(rules, problem)
     scaled_error = None
     spread = 0.0
     if all(values):
         spread = max(max(coordinate) - min(coordinate) for coordinate in zip(*values, strict=True))
         if primitive not in EXACT_ALGORITHMS and len(bounds) > 1:
-            scaled_error = float((np.abs(np.subtract(values, truth.mean)) / bounds).max())
+            scaled_error = float((np.abs(np.subtract(values, problem.mean)) / bounds).max())
     return _ConsensusComparison(
-        expected=list(truth.exact_result(primitive, component.diameter)),
-        input_range=[truth.minimum[0], truth.maximum[0]],
-        errors=[truth.max_error(primitive, value, component.diameter) for value in values],
+        expected=list(problem.exact_result(primitive, component.diameter)),
+        input_range=[problem.minimum[0], problem.maximum[0]],
+        errors=[problem.max_error(primitive, value, component.diameter) for value in values],
         tolerance=max(bounds),
         scaled_error=scaled_error,
         spread=spread,
@@ -165,15 +165,17 @@ def _diameter_without_edges(graph: nx.DiGraph, bypassed: Iterable[tuple[str, ...
     """Return the graph's diameter after removing the ``bypassed`` edges, or None if it is then
     disconnected.
     """
-    rest = nx.DiGraph(graph.edges) if bypassed else graph
+    remaining_graph = nx.DiGraph(graph.edges) if bypassed else graph
     for a, b in bypassed:
-        rest.remove_edges_from([(a, b), (b, a)])
-    return int(nx.diameter(rest)) if nx.is_strongly_connected(rest) else None
+        remaining_graph.remove_edges_from([(a, b), (b, a)])
+    return int(nx.diameter(remaining_graph)) if nx.is_strongly_connected(remaining_graph) else None
 
 
-def error_bounds_per_coordinate(rules: ConsensusRules, truth: ConsensusProblem) -> list[float]:
+def error_bounds_per_coordinate(rules: ConsensusRules, problem: ConsensusProblem) -> list[float]:
     """Return the guaranteed bound on the absolute error of each coordinate of the consensus value."""
-    return [absolute_error_bound(rules, *bounds) for bounds in zip(truth.minimum, truth.maximum, strict=True)]
+    return [
+        absolute_error_bound(rules, *bounds) for bounds in zip(problem.minimum, problem.maximum, strict=True)
+    ]
 
 
 def absolute_error_bound(rules: ConsensusRules, low: float, high: float) -> float:
@@ -193,31 +195,31 @@ def _excess_beyond_input_range(run: FinishedRun) -> float | None:
     rules = typed_rules(run.game.rules)
     if run.record is None or rules["primitive"] not in CONVEX_ALGORITHMS or rules.get("rho") is not None:
         return None
-    if "accelerate" in rules or any(len(own["value"]) > 1 for own in private.values()):
+    if "accelerate" in rules or any(len(private_input["value"]) > 1 for private_input in private.values()):
         return None
     series = (piece.series("estimate")[1] for piece in run.record._scan())
     extremes = [float(f(values)) for values in series if values.size for f in (np.nanmin, np.nanmax)]
-    inputs = [own["value"][0] for own in private.values()]
+    inputs = [private_input["value"][0] for private_input in private.values()]
     if not extremes:
         return None
-    off = max(min(inputs) - min(extremes), max(extremes) - max(inputs), 0.0)
-    return min(relative_error(off, *inputs), sys.float_info.max)
+    excess = max(min(inputs) - min(extremes), max(extremes) - max(inputs), 0.0)
+    return min(relative_error(excess, *inputs), sys.float_info.max)
 
 
-def _rounds_to_tolerance(run: FinishedRun, found: dict[str, Any]) -> int | None:
+def _rounds_to_tolerance(run: FinishedRun, numbers: dict[str, Any]) -> int | None:
     assert run.record is not None
     if (
-        found["exact"]
-        or found["primitive"] == "trimmed"
+        numbers["exact"]
+        or numbers["primitive"] == "trimmed"
         or len(run.components) > 1
-        or len(found["expected"]) > 1
+        or len(numbers["expected"]) > 1
     ):
         return None
     if len(run.record.agents) != len(run.results):
         return None
     for piece in run.record._scan():
         rounds, values, _ = piece.series("estimate")
-        close = (np.abs(values - found["expected"][0]) <= found["tolerance"]).all(axis=1)
+        close = (np.abs(values - numbers["expected"][0]) <= numbers["tolerance"]).all(axis=1)
         if close.any():
             break
     else:
@@ -225,8 +227,10 @@ def _rounds_to_tolerance(run: FinishedRun, found: dict[str, Any]) -> int | None:
     first = int(rounds[np.argmax(close)])
     # An estimate is recorded in the round that computes it, but sent in the next. Add 1 to get the round in
     # which it was sent.
-    before = max(part.rounds or 0 for part in run.finished_components) - int(found["primitive_rounds"])
-    return first + 1 - before
+    setup_rounds = max(component.rounds or 0 for component in run.finished_components) - int(
+        numbers["primitive_rounds"]
+    )
+    return first + 1 - setup_rounds
 
 
 def list_checks(found: Result) -> Iterator[Check]:
@@ -239,9 +243,13 @@ def list_checks(found: Result) -> Iterator[Check]:
         names = ", ".join(f"{a} - {b}" for a, b in edges)
         yield shown("bypassed", len(edges), f"silent edges: {names}", value=str(len(edges)), group=group)
     if found.rounds_to_tolerance is not None:
-        after = f"{found.rounds_to_tolerance} rounds"
+        rounds_text = f"{found.rounds_to_tolerance} rounds"
         yield shown(
-            "converged", found.rounds_to_tolerance, f"to {found.tolerance:.1e}", value=after, group=group
+            "converged",
+            found.rounds_to_tolerance,
+            f"to {found.tolerance:.1e}",
+            value=rounds_text,
+            group=group,
         )
     yield _check_values(found, group)
     if (beyond := found.numbers.get("beyond")) is not None:
@@ -256,87 +264,93 @@ def list_checks(found: Result) -> Iterator[Check]:
             group=group,
             statement="recorded estimates are in the inputs' range",
         )
-    same = "identical at every agent" if found.identical else "largest difference between two agents"
+    spread_note = "identical at every agent" if found.identical else "largest difference between two agents"
     spread = "-" if found.spread is None else f"{found.spread:.1e}"
-    yield shown("spread", found.spread, same, value=spread, group=group)
+    yield shown("spread", found.spread, spread_note, value=spread, group=group)
 
 
-def _check_values(found: Result, group: str) -> Check:
+def _check_values(result: Result, group: str) -> Check:
     """Check that every agent's value is within the guaranteed distance of the exact one."""
-    if found.inputs_in:
+    if result.inputs_in:
         text = "distance from the range of the inputs, which must be 0; the mean is not guaranteed"
     else:
-        promised = f"tolerance {found.tolerance:.1e}" if found.tolerance else "must be exact"
-        text = f"largest error; {promised}"
-        if found.error is not None and found.error > found.tolerance:
-            text += f"; {_describe_worst_value(found)}"
+        guarantee = f"tolerance {result.tolerance:.1e}" if result.tolerance else "must be exact"
+        text = f"largest error; {guarantee}"
+        if result.error is not None and result.error > result.tolerance:
+            text += f"; {_describe_worst_value(result)}"
     return measured(
         EFFICIENCY,
-        math.inf if found.error is None else found.error,
-        found.tolerance,
+        math.inf if result.error is None else result.error,
+        result.tolerance,
         text,
-        _find_flaw(found),
-        value="an agent has no value" if found.error is None else f"{found.error:.1e}",
+        _find_flaw(result),
+        value="an agent has no value" if result.error is None else f"{result.error:.1e}",
         group=group,
         statement="every agent has the expected value",
     )
 
 
-def _find_flaw(found: Result) -> str | None:
+def _find_flaw(result: Result) -> str | None:
     """Describe a defect that the largest error does not show, or return None."""
-    if found.error is None:
+    if result.error is None:
         return "an agent has no value"
-    if found.exact and not found.identical:
+    if result.exact and not result.identical:
         return "the agents' values are not identical"
-    if found.numbers.get("diameters"):
-        return f"agents found the diameters {found.diameters}, which do not match the graph"
-    if found.error <= found.tolerance and found.numbers.get("scaled_error", 0.0) > 1.0:
-        return f"the error of a coordinate is {found.scaled_error:.3g} times the tolerance for its range"
+    if result.numbers.get("diameters"):
+        return f"agents found the diameters {result.diameters}, which do not match the graph"
+    if result.error <= result.tolerance and result.numbers.get("scaled_error", 0.0) > 1.0:
+        return f"the error of a coordinate is {result.scaled_error:.3g} times the tolerance for its range"
     return None
 
 
-def _describe_worst_value(found: Result) -> str:
-    expected = expected_value_by_agent(found)
-    agent = max(found.values, key=lambda i: math.dist(found.values[i], expected[i]))
-    value = found.values[agent]
+def _describe_worst_value(result: Result) -> str:
+    expected = expected_value_by_agent(result)
+    agent = max(result.values, key=lambda i: math.dist(result.values[i], expected[i]))
+    value = result.values[agent]
     text = value if len(value) <= MAX_RECORDED_COORDINATES else _format_numbers(value)
     return f"agent {agent} reports value = {text}"
 
 
-def _list_component_values(found: Result, group: str) -> Iterator[Check]:
+def _list_component_values(result: Result, group: str) -> Iterator[Check]:
     """Yield output lines that show the computed and the expected value in each connected component."""
-    word, wanted = ("inputs from", found.inputs_in) if found.inputs_in else ("expected", found.expected_in)
-    parts = [
-        (part, own) for part, own in zip(found.components, wanted, strict=False) if own and part.reported
+    label, expected_by_component = (
+        ("inputs from", result.inputs_in) if result.inputs_in else ("expected", result.expected_in)
+    )
+    components = [
+        (component, reference)
+        for component, reference in zip(result.components, expected_by_component, strict=False)
+        if reference and component.reported
     ]
-    if len(parts) < 2:
-        values = next(iter(found.values.values()))
-        expected = parts[0][1] if parts else found.expected
+    if len(components) < 2:
+        values = next(iter(result.values.values()))
+        expected = components[0][1] if components else result.expected
         yield shown(
             "found",
             None,
-            f"{word} {_format_range(expected, word)}",
+            f"{label} {_format_range(expected, label)}",
             value=_format_numbers(values),
             group=group,
         )
         return
-    for part, expected in parts[:MAX_LISTED_COMPONENTS]:
-        of = (
-            f"of {part.size} agents with {part.reported[0]}"
-            if part.size > 1
-            else f"of {part.reported[0]} alone"
+    for component, expected in components[:MAX_LISTED_COMPONENTS]:
+        members = (
+            f"of {component.size} agents with {component.reported[0]}"
+            if component.size > 1
+            else f"of {component.reported[0]} alone"
         )
-        value = _format_numbers(found.values[part.reported[0]])
-        yield shown("found", None, f"{word} {_format_range(expected, word)}, {of}", value=value, group=group)
-    if len(parts) > MAX_LISTED_COMPONENTS:
-        text = f"in {len(parts) - MAX_LISTED_COMPONENTS} more components; see result.json"
+        value = _format_numbers(result.values[component.reported[0]])
+        yield shown(
+            "found", None, f"{label} {_format_range(expected, label)}, {members}", value=value, group=group
+        )
+    if len(components) > MAX_LISTED_COMPONENTS:
+        text = f"in {len(components) - MAX_LISTED_COMPONENTS} more components; see result.json"
         yield shown("found", None, text, value="...", group=group)
 
 
-def _format_range(expected: list[float], word: str) -> str:
+def _format_range(expected: list[float], label: str) -> str:
     return (
         " to ".join(_format_numbers([x]) for x in expected)
-        if word == "inputs from"
+        if label == "inputs from"
         else _format_numbers(expected)
     )
 
@@ -345,8 +359,8 @@ def expected_value_by_agent(found: Result) -> dict[str, list[float]]:
     """Return each agent's expected value, which depends on its connected component."""
     if not found.expected_in:
         return dict.fromkeys(found.values, found.expected)
-    parts = zip(found.components, found.expected_in, strict=True)
-    return {agent: expected for part, expected in parts if expected for agent in part.agents}
+    components = zip(found.components, found.expected_in, strict=True)
+    return {agent: expected for component, expected in components if expected for agent in component.agents}
 
 
 def _format_numbers(values: list[float]) -> str:

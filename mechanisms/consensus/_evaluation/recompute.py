@@ -28,20 +28,20 @@ def compare_outcome(run: FinishedRun, numbers: Mapping[str, object]) -> Check:
     return compare_result_fields(run.results, _recompute_trimmed_values(run.game))
 
 
-def recompute_result_fields(evidence: RecordedRun) -> Iterator[ExpectedField]:
+def recompute_result_fields(recorded_run: RecordedRun) -> Iterator[ExpectedField]:
     """Yield the expected result fields for the scenario's graph and values.
 
     The computed value is included only for trimmed averaging. The ``efficiency`` check covers the others.
     """
-    game = evidence.loaded.game()
+    game = recorded_run.loaded.game()
     rules, private = typed_rules(game.rules), typed_inputs(game.private)
     primitive = rules["primitive"]
     tree = _build_breadth_first_tree(game.graph) if primitive == "tree" else {}
-    for i, result in typed_results(evidence.results).items():
+    for i, result in typed_results(recorded_run.results).items():
         expected = {"primitive": primitive, "exact": primitive in EXACT_ALGORITHMS}
         expected |= tree.get(i, dict.fromkeys(("root", "parent", "height")))
-        if not evidence.free:
-            expected["rounds"] = evidence.accounts[i]["rounds"] - _count_setup_rounds(
+        if not recorded_run.free:
+            expected["rounds"] = recorded_run.accounts[i]["rounds"] - _count_setup_rounds(
                 rules, private[i], result["diameter"]
             )
         for name, value in expected.items():
@@ -53,7 +53,7 @@ def _recompute_trimmed_values(game: Game) -> Iterator[ExpectedField]:
     """Yield each agent's value if the primitive is trimmed averaging, and otherwise nothing."""
     if typed_rules(game.rules)["primitive"] != "trimmed":
         return
-    size = max(abs(own["value"][0]) for own in typed_inputs(game.private).values())
+    size = max(abs(private_input["value"][0]) for private_input in typed_inputs(game.private).values())
     for i, value in _replay_trimmed_averaging(game).items():
         yield ExpectedField(i, "value", [value], size)
 
@@ -81,21 +81,23 @@ def _build_breadth_first_tree(graph: nx.DiGraph) -> dict[str, dict[str, Any]]:
     """Return each agent's position in the breadth-first tree, with ties broken by the smallest id."""
     root = min(graph)
     hops = nx.single_source_shortest_path_length(graph, root)
-    places = {i: {"root": root, "parent": None, "height": 0} for i in graph}
+    positions = {i: {"root": root, "parent": None, "height": 0} for i in graph}
     for i in sorted(hops.keys() - {root}, key=hops.__getitem__, reverse=True):
-        parent = places[i]["parent"] = min(j for j in graph.successors(i) if hops[j] < hops[i])
-        places[parent]["height"] = max(places[parent]["height"], places[i]["height"] + 1)
-    return places
+        parent = positions[i]["parent"] = min(j for j in graph.successors(i) if hops[j] < hops[i])
+        positions[parent]["height"] = max(positions[parent]["height"], positions[i]["height"] + 1)
+    return positions
 
 
 def _replay_trimmed_averaging(game: Game) -> dict[str, float]:
     """Return the estimates of trimmed averaging after its fixed number of rounds."""
     rules = typed_rules(game.rules)
-    now = {i: float(own["value"][0]) for i, own in typed_inputs(game.private).items()}
+    estimates = {
+        i: float(private_input["value"][0]) for i, private_input in typed_inputs(game.private).items()
+    }
     for _ in range(rules["stopping"]["max_rounds"]):
         kept = {
-            i: [x, *drop_extreme_values(x, [now[j] for j in game.graph[i]], rules["f"])]
-            for i, x in now.items()
+            i: [x, *drop_extreme_values(x, [estimates[j] for j in game.graph[i]], rules["f"])]
+            for i, x in estimates.items()
         }
-        now = {i: math.fsum(values) / len(values) for i, values in kept.items()}
-    return now
+        estimates = {i: math.fsum(values) / len(values) for i, values in kept.items()}
+    return estimates

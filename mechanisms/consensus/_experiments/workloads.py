@@ -78,7 +78,7 @@ def check_synchronous_results(
     rules = typed_rules(next(iter(parts.values())).rules)
     primitive = rules["primitive"]
     columns = list(zip(*(typed_input(parts[i].private)["value"] for i in parts), strict=True))
-    found = {i: results[i].value for i in parts}
+    values_by_agent = {i: results[i].value for i in parts}
     exact: tuple[float, ...] | None = None
     match primitive:
         case "minimum":
@@ -90,9 +90,9 @@ def check_synchronous_results(
         case "diameter":
             exact = (float(graph_diameter(parts)),)
     if exact is not None:
-        wrong = [i for i in parts if found[i] != exact]
+        wrong = [i for i in parts if values_by_agent[i] != exact]
         if wrong:
-            yield f"{primitive}: {wrong[0]} has {found[wrong[0]]}, expected {exact} at every agent"
+            yield f"{primitive}: {wrong[0]} has {values_by_agent[wrong[0]]}, expected {exact} at every agent"
         return
     yield from check_converged_estimates(parts, results)
 
@@ -105,10 +105,14 @@ def check_asynchronous_results(
     """
     yield from check_synchronous_results(parts, results, records)
     first = next(iter(results.values()))
-    cut = {frozenset(edge) for edge in getattr(first, "bypassed", ())}
-    used = {i: tuple(j for j in part.hears if {i, j} not in cut) for i, part in parts.items()}
-    if cut:
-        parts = {i: replace(part, hears=used[i], heard_by=used[i]) for i, part in parts.items()}
+    bypassed_edges = {frozenset(edge) for edge in getattr(first, "bypassed", ())}
+    neighbours = {
+        i: tuple(j for j in config.hears if {i, j} not in bypassed_edges) for i, config in parts.items()
+    }
+    if bypassed_edges:
+        parts = {
+            i: replace(config, hears=neighbours[i], heard_by=neighbours[i]) for i, config in parts.items()
+        }
     if (first.agents, first.diameter) != (len(parts), graph_diameter(parts)):
         yield (
             f"N = {first.agents} and D = {first.diameter}, expected {len(parts)} and {graph_diameter(parts)}"
@@ -124,16 +128,16 @@ def check_converged_estimates(
     rules = typed_rules(next(iter(parts.values())).rules)
     primitive = rules["primitive"]
     values = [typed_input(parts[i].private)["value"][0] for i in parts]
-    found = {i: results[i].value for i in parts}
+    values_by_agent = {i: results[i].value for i in parts}
     if len({results[i].satisfied for i in parts}) != 1:
         yield f"{primitive}: only some agents had converged when they stopped"
     if not all(results[i].satisfied for i in parts):
         return  # The run hit max_rounds before converging, so there is no accuracy to check.
-    estimates = [value[0] for value in found.values() if value]
+    estimates = [value[0] for value in values_by_agent.values() if value]
     if len(estimates) != len(parts):
         yield f"{primitive}: converged without an estimate"
     elif needs_array_averaging(rules, next(iter(parts.values())).private):
-        yield from _find_inaccurate_arrays(rules, parts, found)
+        yield from _find_inaccurate_arrays(rules, parts, values_by_agent)
     elif primitive == "trimmed":
         if min(estimates) < min(values) or max(estimates) > max(values):
             yield f"trimmed: an estimate outside [{min(values)}, {max(values)}]"
@@ -142,15 +146,17 @@ def check_converged_estimates(
 
 
 def _find_inaccurate_arrays(
-    rules: ConsensusRules, parts: Mapping[AgentId, AgentConfig], estimates: Mapping[AgentId, Any]
+    rules: ConsensusRules, configs: Mapping[AgentId, AgentConfig], estimates: Mapping[AgentId, Any]
 ) -> Iterator[str]:
     """Yield a violation for each agent with a coordinate that is too far from the mean."""
     primitive = rules["primitive"]
-    truth = build_reference_solution({i: typed_input(part.private) for i, part in parts.items()}, parts)
-    limits = error_bounds_per_coordinate(rules, truth)
+    problem = build_reference_solution(
+        {i: typed_input(config.private) for i, config in configs.items()}, configs
+    )
+    limits = error_bounds_per_coordinate(rules, problem)
     for i, estimate in estimates.items():
-        if any(abs(x - mean) > limit for x, mean, limit in zip(estimate, truth.mean, limits, strict=True)):
-            error = truth.max_error(primitive, estimate)
+        if any(abs(x - mean) > limit for x, mean, limit in zip(estimate, problem.mean, limits, strict=True)):
+            error = problem.max_error(primitive, estimate)
             yield f"{primitive}: converged, but {i} is {error:.3g} off the mean"
 
 
@@ -169,9 +175,9 @@ def _find_inaccurate_means(
     error = max(abs(estimate - mean) for estimate in estimates)
     if error > allowed:
         yield f"{primitive}: converged, but {error:.3g} off the mean; tolerance {limit:g}"
-    apart = max((abs(a - b) for a, b in itertools.pairwise(sorted(estimates))), default=0.0)
-    if apart > allowed:
-        yield f"{primitive}: converged, but two estimates are {apart:.3g} apart; tolerance {limit:g}"
+    largest_gap = max((abs(a - b) for a, b in itertools.pairwise(sorted(estimates))), default=0.0)
+    if largest_gap > allowed:
+        yield f"{primitive}: converged, but two estimates are {largest_gap:.3g} apart; tolerance {limit:g}"
 
 
 def check_mass_conservation(part: AgentConfig, say: Say) -> str | None:
@@ -193,15 +199,15 @@ def check_mass_conservation(part: AgentConfig, say: Say) -> str | None:
     return None
 
 
-def _unwrap_message(part: AgentConfig, say: Say) -> Say | None:
+def _unwrap_message(config: AgentConfig, say: Say) -> Say | None:
     """Extract the consensus message from its wrapper. Agents add the wrapper when they are allowed to
     bypass unresponsive edges.
 
     Return None unless the message belongs to a scalar protocol that runs on the whole graph.
     """
-    if needs_array_averaging(part.rules, part.private):
+    if needs_array_averaging(config.rules, config.private):
         return None
-    if "bypass" not in part.rules:
+    if "bypass" not in config.rules:
         return say
     _, (view, _), _, _, body = say.body
     return None if view or body is None else replace(say, body=body)

@@ -82,9 +82,9 @@ def longest(part: AgentConfig, agents: int) -> int:
     return exact + max(agents // 8, (1 + len(part.in_neighbours)) * entry)
 
 
-def longest_shared(parts: Mapping[AgentId, AgentConfig]) -> int:
+def longest_shared(configs: Mapping[AgentId, AgentConfig]) -> int:
     """Return the bytes per round that a process needs to list its agents while they are counted."""
-    return sum(len(i) + 2 for i in parts)
+    return sum(len(i) + 2 for i in configs)
 
 
 def block(parts: Mapping[AgentId, AgentConfig]) -> Block:
@@ -98,30 +98,34 @@ def block(parts: Mapping[AgentId, AgentConfig]) -> Block:
     """
     parts = dict(sorted(parts.items()))
     first = next(iter(parts.values()))
-    hears = {i: part.in_neighbours for i, part in parts.items()}
-    edges = IncomingEdges(hears)
+    in_neighbours = {i: config.in_neighbours for i, config in parts.items()}
+    edges = IncomingEdges(in_neighbours)
     if "diameter" in first.contract:
         diameter = int(typed_rules(first.rules)["diameter"])
-        counted = yield from step_protocols_in_turn({i: confirm_diameter(i, diameter) for i in parts}, hears)
+        counted = yield from step_protocols_in_turn(
+            {i: confirm_diameter(i, diameter) for i in parts}, in_neighbours
+        )
         agents = counted[first.agent]
     else:
         agents, diameter = yield from discover_size_and_diameter(edges)
     if typed_rules(first.rules)["primitive"] in VECTORISED_ALGORITHMS:
         bounds: InputRange = ()
         if typed_rules(first.rules)["stopping"].get("relative"):
-            found = yield from step_protocols_in_turn(
-                {i: agree_on_input_range(part, diameter) for i, part in parts.items()}, hears
+            input_ranges = yield from step_protocols_in_turn(
+                {i: agree_on_input_range(config, diameter) for i, config in parts.items()}, in_neighbours
             )
-            bounds = found[first.agent]
-        centred = {i: centre_on_input_range(part, bounds) for i, part in parts.items()}
+            bounds = input_ranges[first.agent]
+        centred = {i: centre_on_input_range(config, bounds) for i, config in parts.items()}
         schedule = tolerance_schedule(first, bounds, diameter)
         return (yield from _run_averaging(centred, edges, agents, diameter, bounds, schedule))
-    protocols = {i: synchronous_run.run_after_discovery(part, agents, diameter) for i, part in parts.items()}
-    return (yield from step_protocols_in_turn(protocols, hears))
+    protocols = {
+        i: synchronous_run.run_after_discovery(config, agents, diameter) for i, config in parts.items()
+    }
+    return (yield from step_protocols_in_turn(protocols, in_neighbours))
 
 
 def _run_averaging(
-    parts: Mapping[AgentId, AgentConfig],
+    configs: Mapping[AgentId, AgentConfig],
     edges: IncomingEdges,
     agents: int,
     diameter: int,
@@ -129,45 +133,51 @@ def _run_averaging(
     schedule: Callable[[int], float] | None,
 ) -> Block:
     """Run an averaging algorithm and its stopping rule on arrays, and return each agent's result."""
-    first = next(iter(parts.values()))
+    first = next(iter(configs.values()))
     rules = typed_rules(first.rules)
     primitive = rules["primitive"]
     stopping = rules["stopping"]
     rule = synchronous_run.stopping_rule_name(first)
-    x = np.array([validate_input(synchronous_run.algorithm_and_input(part)[1][0]) for part in parts.values()])
-    main: VectorisedAveraging
+    x = np.array(
+        [validate_input(synchronous_run.algorithm_and_input(config)[1][0]) for config in configs.values()]
+    )
+    averaging: VectorisedAveraging
     if primitive == "metropolis":
-        main = VectorisedMetropolis(edges, x, rules.get("rho"))
+        averaging = VectorisedMetropolis(edges, x, rules.get("rho"))
     else:
-        main = (
+        averaging = (
             VectorisedRatioConsensus(edges, x) if primitive == "ratio" else VectorisedFlowUpdating(edges, x)
         )
     tolerance = float(stopping["tolerance"])
     progress = StallDetectorState(diameter, proved=True)
     windowed = VectorisedWindows(edges, diameter, tolerance)
-    side = StallMonitoredRule(
+    stopping_rule = StallMonitoredRule(
         edges,
         windowed if rule == "windows" else VectorisedCounters(edges, diameter),
         windows.is_range_message if rule == "windows" else is_counter_message,
         progress,
-        lambda k: () if math.isnan(main.estimate[k]) else (float(main.estimate[k]),),
+        lambda k: () if math.isnan(averaging.estimate[k]) else (float(averaging.estimate[k]),),
         enabled="detect_stall" in stopping,
     )
-    accepts = pair_validator(main.accepts, side.accepts)
+    accepts = pair_validator(averaging.accepts, stopping_rule.accepts)
     any_pair = pair_validator(None, None)
-    facts = synchronous_run.graph_size_measurements(agents, diameter)
+    initial_measurements = synchronous_run.graph_size_measurements(agents, diameter)
     round_ = 0
 
     def build_message(k: int) -> Say:
-        estimate = float(main.estimate[k])
-        known = None if math.isnan(estimate) else undo_centring(estimate, bounds)
+        estimate = float(averaging.estimate[k])
+        uncentred_estimate = None if math.isnan(estimate) else undo_centring(estimate, bounds)
         return Say(
-            (main.message_of(k), side.message_of(k)),
-            to={j: (told, None) for j, told in main.direct_messages_of(k).items()} if main.private else {},
+            (averaging.message_of(k), stopping_rule.message_of(k)),
+            to={j: (direct, None) for j, direct in averaging.direct_messages_of(k).items()}
+            if averaging.private
+            else {},
             kind=kind,
             accepts=accepts,
             accepts_told=any_pair,
-            record=round_measurements(known, float(main.residual[k]), None if round_ else facts),
+            record=round_measurements(
+                uncentred_estimate, float(averaging.residual[k]), None if round_ else initial_measurements
+            ),
         )
 
     def measurement_columns(estimate: Vector, residual: Callable[[], Vector]) -> dict[str, Vector]:
@@ -175,28 +185,34 @@ def _run_averaging(
 
     says = MemberMessages(edges.members, build_message)
     while True:
-        main.prepare_messages()
-        kind = f"{main.kind}+{rule}"
-        measure = partial(measurement_columns, main.estimate, main._residual) if round_ else None
-        outside = yield BlockMessages(kind, says, parts.keys() if main.private else (), _measure=measure)
-        beside = {j: outside[j].body[1] for j in edges.outside}
-        told = {(i, j): pair[0] for j in edges.outside for i, pair in outside[j].to.items()}
+        averaging.prepare_messages()
+        kind = f"{averaging.kind}+{rule}"
+        measure = partial(measurement_columns, averaging.estimate, averaging._residual) if round_ else None
+        outside = yield BlockMessages(
+            kind, says, configs.keys() if averaging.private else (), _measure=measure
+        )
+        stopping_messages = {j: outside[j].body[1] for j in edges.outside}
+        direct = {(i, j): pair[0] for j in edges.outside for i, pair in outside[j].to.items()}
         if schedule:
-            tolerance = windowed.tolerance = schedule(round_ if rule == "windows" else main.rounds)
+            tolerance = windowed.tolerance = schedule(round_ if rule == "windows" else averaging.rounds)
         # Ignore floating-point warnings, because np.where also evaluates the branch that it discards.
         with np.errstate(all="ignore"):
             if rule == "windows":
-                over = side.process_round(main.reported_estimates, beside, round_)
+                should_stop = stopping_rule.process_round(
+                    averaging.reported_estimates, stopping_messages, round_
+                )
             else:
-                over = side.process_round(main.residual <= tolerance / max(1, diameter), beside, round_)
-            main.process_round([outside[j].body[0] for j in edges.outside], told)
+                should_stop = stopping_rule.process_round(
+                    averaging.residual <= tolerance / max(1, diameter), stopping_messages, round_
+                )
+            averaging.process_round([outside[j].body[0] for j in edges.outside], direct)
         round_ += 1
-        if main.rounds and (over or main.rounds == stopping.get("max_rounds")):
+        if averaging.rounds and (should_stop or averaging.rounds == stopping.get("max_rounds")):
             stalled = None if schedule else progress.stalled
-            ending = main.rounds, over and not stalled, stalled
+            ending = averaging.rounds, should_stop and not stalled, stalled
             return {
                 i: synchronous_run.build_agent_result(
                     primitive, AverageResult(undo_centring(estimate, bounds), *ending), agents, diameter
                 )
-                for i, estimate in zip(parts, main.estimate.tolist(), strict=True)
+                for i, estimate in zip(configs, averaging.estimate.tolist(), strict=True)
             }

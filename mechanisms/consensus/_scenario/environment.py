@@ -55,10 +55,10 @@ def check_section_consistency(spec: Scenario) -> None:
     """
     environment, mechanism = spec.environment, spec.mechanism
     if spec.utilities != QuadraticFamily():
-        given = spec.utilities.model_dump(mode="json", exclude_none=True)
+        utilities = spec.utilities.model_dump(mode="json", exclude_none=True)
         raise invalid(
             "utilities",
-            f"got {format_for_error(given)}",
+            f"got {format_for_error(utilities)}",
             "no such section; environment.values takes its place",
         )
     if spec.learning.dynamics != "cournot":
@@ -101,12 +101,12 @@ def check_section_consistency(spec: Scenario) -> None:
         raise invalid("environment.weights", f"got weights for {mechanism.primitive}", expected)
 
 
-def _check_values(spec: Scenario, agent: str, values: Sequence[float]) -> None:
+def _check_values(scenario: Scenario, agent: str, values: Sequence[float]) -> None:
     """Raise Invalid if an agent's values are too many or too large for the chosen averaging algorithm."""
     key, count = f"environment.values.{agent}", f"got {len(values)} numbers"
-    if spec.mechanism.primitive == "trimmed" and len(values) > 1:
+    if scenario.mechanism.primitive == "trimmed" and len(values) > 1:
         raise invalid(key, count, "one number; trimmed averages one number per agent")
-    if spec.synchrony.mode == "free" and len(values) > MAX_COORDINATES:
+    if scenario.synchrony.mode == "free" and len(values) > MAX_COORDINATES:
         raise invalid(key, count, f'at most {MAX_COORDINATES}, or synchrony.mode = "rounds"')
     if abs(largest := max(values, key=abs)) > MAX_INPUT_MAGNITUDE:
         raise invalid(key, f"got {largest}", "numbers up to 2^960, because sums of larger ones can overflow")
@@ -137,12 +137,12 @@ def check_graph_suits_algorithm(spec: Scenario, graph: nx.DiGraph, directed: boo
                 f"at least the diameter of the graph, which is {diameter}",
             )
     if mechanism.primitive == "trimmed" and mechanism.f:
-        need, (cut, _) = assess_robustness(mechanism.f, graph)
+        robustness, (cut, _) = assess_robustness(mechanism.f, graph)
         if cut is not None:
             raise invalid(
                 "topology",
-                f"is not {need}-robust: no agent in {{{format_name_list(cut[0])}}} has {need} in-neighbours "
-                f"outside that set, and the same holds for {{{format_name_list(cut[1])}}}",
+                f"is not {robustness}-robust: no agent in {{{format_name_list(cut[0])}}} has {robustness} "
+                f"in-neighbours outside that set, and the same holds for {{{format_name_list(cut[1])}}}",
                 f"a (2f+1)-robust graph for mechanism.f = {mechanism.f}",
             )
 
@@ -151,8 +151,10 @@ def assess_robustness(f: int, graph: nx.DiGraph) -> tuple[int, tuple[Cut | None,
     """Test whether the graph is robust enough to tolerate ``f`` Byzantine agents. Return the required
     robustness, 2f + 1, and the result of ``find_non_robust_cut``, which searches for a counterexample.
     """
-    need = 2 * f + 1
-    return need, find_non_robust_cut({agent: sorted(graph.successors(agent)) for agent in graph}, need)
+    robustness = 2 * f + 1
+    return robustness, find_non_robust_cut(
+        {agent: sorted(graph.successors(agent)) for agent in graph}, robustness
+    )
 
 
 def build_private_inputs(
@@ -168,23 +170,23 @@ def build_private_inputs(
     """
     if isinstance(environment.values, Uniform):
         rng = np.random.default_rng(seed if environment.seed is None else environment.seed)
-        drawn = rng.uniform(*environment.values.uniform, (len(agents), *(environment.shape or [1])))
-        given = dict(zip(agents, drawn, strict=True))
+        samples = rng.uniform(*environment.values.uniform, (len(agents), *(environment.shape or [1])))
+        arrays = dict(zip(agents, samples, strict=True))
     else:
-        given = {a: np.atleast_1d(v) for a, v in environment.values.items()}
+        arrays = {a: np.atleast_1d(v) for a, v in environment.values.items()}
     weights = environment.weights
-    problems = find_agent_entry_problems("environment.values", given, agents, "a value")
-    for agent, array in given.items():
+    problems = find_agent_entry_problems("environment.values", arrays, agents, "a value")
+    for agent, array in arrays.items():
         for index in np.argwhere(~np.isfinite(array))[:1].tolist():
-            got = f"got {array[tuple(index)]} at index {index}"
-            problems.append(Problem(f"environment.values.{agent}", got, "finite numbers"))
+            description = f"got {array[tuple(index)]} at index {index}"
+            problems.append(Problem(f"environment.values.{agent}", description, "finite numbers"))
     if weights is not None:
         problems += find_agent_entry_problems("environment.weights", weights, agents, "a weight")
         if not problems and not any(weights.values()):
             problems = [Problem("environment.weights", "all are 0", "at least one positive weight")]
     if problems:
         raise Invalid(*problems)
-    shape = tuple(environment.shape or given[agents[0]].shape)
+    shape = tuple(environment.shape or arrays[agents[0]].shape)
     source = "as in environment.shape" if environment.shape else f"as for agent {agents[0]}"
     if problems := [
         Problem(
@@ -192,14 +194,14 @@ def build_private_inputs(
             f"got {_format_shape(v.shape)} numbers",
             f"{_format_shape(shape)}, {source}",
         )
-        for a, v in given.items()
+        for a, v in arrays.items()
         if v.shape != shape
     ]:
         raise Invalid(*problems)
     return {
         a: {
             "family": "value",
-            "value": given[a].ravel().tolist(),
+            "value": arrays[a].ravel().tolist(),
             **({"shape": list(shape)} if len(shape) > 1 else {}),
             **({"weight": weights[a]} if weights else {}),
         }
@@ -236,20 +238,20 @@ def build_public_rules(spec: Scenario) -> dict[str, object]:
     }
 
 
-def _stops_at_tolerance(spec: Scenario) -> bool:
+def _stops_at_tolerance(scenario: Scenario) -> bool:
     """Return whether the scenario runs an averaging algorithm that stops at a tolerance.
 
     The result is always False for a scenario that uses version 1 of the default settings.
     """
-    primitive = spec.mechanism.primitive if spec.mechanism.name == "consensus" else None
-    return spec.defaults > 1 and primitive in ("ratio", "metropolis", "flow")
+    primitive = scenario.mechanism.primitive if scenario.mechanism.name == "consensus" else None
+    return scenario.defaults > 1 and primitive in ("ratio", "metropolis", "flow")
 
 
-def has_relative_tolerance(spec: Scenario) -> bool:
+def has_relative_tolerance(scenario: Scenario) -> bool:
     """Return whether the scenario uses the default tolerance, which is relative to the range of the
     inputs.
     """
-    return _stops_at_tolerance(spec) and "tolerance" not in spec.stopping.model_fields_set
+    return _stops_at_tolerance(scenario) and "tolerance" not in scenario.stopping.model_fields_set
 
 
 class PrivateValues(Environment):
@@ -269,18 +271,19 @@ class PrivateValues(Environment):
         """Return each agent's values, either sampled or as listed in the scenario."""
         inputs = environment.build_private_inputs(spec.environment, tuple(graph), spec.seed)
         if spec.mechanism.name == "consensus" and spec.mechanism.primitive in AVERAGING_ALGORITHMS:
-            for agent, own in inputs.items():
-                _check_values(spec, agent, typed_input(own)["value"])
+            for agent, private_input in inputs.items():
+                _check_values(spec, agent, typed_input(private_input)["value"])
             # If the graph has any one-way edge, tell every agent, because an agent cannot always detect this
             # from its own edges.
             if spec.mechanism.primitive == "ratio" and not all(graph.has_edge(j, i) for i, j in graph.edges):
-                return {agent: {**own, "directed": True} for agent, own in inputs.items()}
+                return {agent: {**private_input, "directed": True} for agent, private_input in inputs.items()}
         return inputs
 
     def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, dict[str, object]]:
         """Return scenario sections that list every agent's values explicitly."""
         values = {
-            i: np.reshape(o["value"], o.get("shape", -1)).tolist() for i, o in typed_inputs(own).items()
+            i: np.reshape(private_input["value"], private_input.get("shape", -1)).tolist()
+            for i, private_input in typed_inputs(own).items()
         }
         sections: dict[str, dict[str, object]] = {"environment": {"kind": self.kind, "values": values}}
         if spec.environment.weights:

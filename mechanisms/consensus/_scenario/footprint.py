@@ -19,23 +19,23 @@ if TYPE_CHECKING:
 _BYTES_PER_FLOAT = 9  # bytes in MessagePack
 
 
-def measure_problem_size(spec: Scenario, size: ProblemSize) -> ProblemSize:
+def measure_problem_size(scenario: Scenario, size: ProblemSize) -> ProblemSize:
     """Return ``size``, updated with the number of input values if those will be generated at random."""
-    if not isinstance(spec.environment.values, Uniform):
+    if not isinstance(scenario.environment.values, Uniform):
         return size
-    return replace(size, numbers=size.agents * math.prod(spec.environment.shape or ()))
+    return replace(size, numbers=size.agents * math.prod(scenario.environment.shape or ()))
 
 
-def estimate_memory(spec: Scenario, size: ProblemSize) -> Footprint:
+def estimate_memory(scenario: Scenario, size: ProblemSize) -> Footprint:
     """Estimate the memory use of a consensus algorithm. Averaging algorithms send a long vector in several
     pieces, whereas the other algorithms send it in one message.
     """
-    primitive = spec.mechanism.primitive
+    primitive = scenario.mechanism.primitive
     width = nonzero = size.numbers // max(1, size.agents)
     if size.private:
-        vectors = [own["value"] for own in islice(size.private.values(), 2)]
+        vectors = [private_input["value"] for private_input in islice(size.private.values(), 2)]
         width, nonzero = len(vectors[0]), min(sum(map(bool, vector)) for vector in vectors)
-    elif nonzero and not any(spec.environment.values.uniform):
+    elif nonzero and not any(scenario.environment.values.uniform):
         nonzero = 0
     if primitive == "set":
         return Footprint(

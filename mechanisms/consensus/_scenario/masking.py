@@ -23,16 +23,16 @@ if TYPE_CHECKING:
 class ConsensusMasking(MaskingSupport):
     """Masked sums cover the sum on a spanning tree."""
 
-    def check_settings(self, spec: Scenario) -> None:
-        if (primitive := spec.mechanism.primitive) != "tree":
+    def check_settings(self, scenario: Scenario) -> None:
+        if (primitive := scenario.mechanism.primitive) != "tree":
             reason = "only its sum can be masked; divide it by the number of agents for an average"
             raise masking_conflict(
                 "mechanism.primitive", f"got {format_for_error(primitive)}", '"tree"', reason
             )
 
-    def check_inputs(self, spec: Scenario, private: Mapping[str, PrivateInput]) -> None:
-        for agent, own in typed_inputs(private).items():
-            key, values = f"environment.values.{agent}", own["value"]
+    def check_inputs(self, scenario: Scenario, private: Mapping[str, PrivateInput]) -> None:
+        for agent, private_input in typed_inputs(private).items():
+            key, values = f"environment.values.{agent}", private_input["value"]
             require_maskable_length(key, f"got {len(values):,} numbers", len(values))
             for extreme in (min, max):
                 require_maskable_magnitude(key, "got", extreme(filter(None, values), key=abs, default=0.0))

@@ -37,10 +37,10 @@ def check_graph_sequence(
                 raise invalid(f"mechanism.graphs[{k}]", f"got the edge [{a}, {b}]", expected)
             union.add_edges_from([(a, b)] if directed else [(a, b), (b, a)])
     if not nx.is_strongly_connected(union):
-        apart = min(map(sorted, nx.attracting_components(union)), key=len)
+        cut_off = min(map(sorted, nx.attracting_components(union)), key=len)
         raise invalid(
             "mechanism.graphs",
-            f"the sequence never connects: nothing reaches {format_name_list(apart)} from the other agents",
+            f"the sequence never connects: nothing reaches {format_name_list(cut_off)} from the other agents",
             f"graphs whose union is {'strongly ' if directed else ''}connected",
         )
 

@@ -64,23 +64,25 @@ def judge(run: FinishedRun) -> dict[str, object]:
         column_scales: the size by which the printed table rounds the expected payoffs.
         equilibrium, expected_payoffs: see ``tabulate_equilibrium``.
     """
-    part = run.finished_components[0]
-    game = run.game.among(part.agents)
-    first = cast("PlayHistory", run.results[part.reported[0]])
-    typed, players = paying.game_and_players(game)
-    book = cached_solver(dynamic_rules(game), players).solve_policy()
-    equilibrium_error = book.measure_equilibrium_error()
-    if not _is_well_formed(first, typed, book.terms.stages):
+    component = run.finished_components[0]
+    game = run.game.among(component.agents)
+    history = cast("PlayHistory", run.results[component.reported[0]])
+    typed_game, players = paying.game_and_players(game)
+    policy = cached_solver(dynamic_rules(game), players).solve_policy()
+    equilibrium_error = policy.measure_equilibrium_error()
+    if not _is_well_formed(history, typed_game, policy.terms.stages):
         # The agent's result is malformed, so compute the statistics from a central replay of the game. The
         # run still fails its checks, because the differences from the replay are recorded in `misreported`.
-        first = replay_honest_game(game)
-    actions = [tuple(map(int, profile)) for profile in first["actions"]]
-    final_types = paying.true_types_by_stage(typed, dynamic_inputs(game), actions)[-1]
-    truth = {i: [float(k == final_types[n]) for k in range(typed.types[n])] for n, i in enumerate(players)}
-    believed = {i: list(first["beliefs"][-1][n]) for n, i in enumerate(players)}
+        history = replay_honest_game(game)
+    actions = [tuple(map(int, profile)) for profile in history["actions"]]
+    final_types = paying.true_types_by_stage(typed_game, dynamic_inputs(game), actions)[-1]
+    truth = {
+        i: [float(k == final_types[n]) for k in range(typed_game.types[n])] for n, i in enumerate(players)
+    }
+    believed = {i: list(history["beliefs"][-1][n]) for n, i in enumerate(players)}
     actions_of = {i: [float(profile[n]) for profile in actions] for n, i in enumerate(players)}
     payoffs = paying.discounted_rewards(game, actions_of)
-    gain, explained_gain = _search_deviations(book)
+    gain, explained_gain = _search_deviations(policy)
     return {
         "players": list(players),
         "actions_of": actions_of,
@@ -92,20 +94,20 @@ def judge(run: FinishedRun) -> dict[str, object]:
         "optimal_welfare": _compute_optimal_welfare(game),
         "residual": equilibrium_error.residual,
         "bellman": equilibrium_error.bellman,
-        "reached": float(first["reached"]),
+        "reached": float(history["reached"]),
         "gain": gain,
         "approximate": explained_gain,
-        "scale": book.terms.reward_scale(typed),
-        **_follow_history(game, book, actions, first),
-        "allowed": book.terms.tolerance,
+        "scale": policy.terms.reward_scale(typed_game),
+        **_follow_history(game, policy, actions, history),
+        "allowed": policy.terms.tolerance,
         "unguaranteed": dynamic_rules(game).get("unguaranteed", False),
         "misreported": list(find_replay_mismatches(run)),
-        "column_scales": {"equilibrium": {"expected_payoff": typed.largest_reward}},
+        "column_scales": {"equilibrium": {"expected_payoff": typed_game.largest_reward}},
     }
 
 
 def _follow_history(
-    game: Game, book: EquilibriumPolicy, actions: Sequence[tuple[int, ...]], history: PlayHistory
+    game: Game, policy: EquilibriumPolicy, actions: Sequence[tuple[int, ...]], history: PlayHistory
 ) -> dict[str, object]:
     """Follow the reported actions stage by stage, and compare them and the reported beliefs with the policy.
 
@@ -113,11 +115,11 @@ def _follow_history(
         The numbers ``astray``, ``wrong``, ``same_table``, ``drift``, ``equilibrium`` and
         ``expected_payoffs`` of ``judge``.
     """
-    typed, players = paying.game_and_players(game)
+    typed_game, players = paying.game_and_players(game)
     inputs = dynamic_inputs(game)
-    types = paying.true_types_by_stage(typed, inputs, actions)
-    unexpected = book.terms.unexpected
-    beliefs = typed.prior
+    types = paying.true_types_by_stage(typed_game, inputs, actions)
+    unexpected = policy.terms.unexpected
+    beliefs = typed_game.prior
     belief_error = 0.0
     stages_astray = 0
     drift = 0.0
@@ -125,8 +127,8 @@ def _follow_history(
     for stage, profile in enumerate(actions):
         reached_beliefs.append(beliefs)
         belief_error = max(belief_error, _belief_distance(beliefs, history["beliefs"][stage]))
-        flat, _ = book.action_probabilities(stage, beliefs, tuple(actions[:stage]))
-        prescriptions = tuple(array[:, :, 0] for array in split_player_arrays(typed, flat[None]))
+        flat, _ = policy.action_probabilities(stage, beliefs, tuple(actions[:stage]))
+        prescriptions = tuple(array[:, :, 0] for array in split_player_arrays(typed_game, flat[None]))
         prescribed = tuple(
             sampling.sample_action(inputs[i]["secret"], stage, prescriptions[k][types[stage][k]])
             for k, i in enumerate(players)
@@ -134,25 +136,25 @@ def _follow_history(
         if profile != prescribed:
             stages_astray += 1
         before = tuple(map(np.array, beliefs))
-        if typed.has_constant_types:
-            drift = max(drift, _largest_belief_drift(typed, before, prescriptions, unexpected))
-        after = public.update_beliefs(typed, before, prescriptions, profile, unexpected)
+        if typed_game.has_constant_types:
+            drift = max(drift, _largest_belief_drift(typed_game, before, prescriptions, unexpected))
+        after = public.update_beliefs(typed_game, before, prescriptions, profile, unexpected)
         beliefs = tuple(tuple(map(float, belief)) for belief in after)
     return {
         "astray": stages_astray,
         "wrong": max(belief_error, _belief_distance(beliefs, history["beliefs"][-1])),
-        "same_table": history["table"] == book.mark,
+        "same_table": history["table"] == policy.mark,
         "drift": drift,
-        **tabulate_equilibrium(dynamic_rules(game)["game"], book, reached_beliefs, tuple(actions)),
+        **tabulate_equilibrium(dynamic_rules(game)["game"], policy, reached_beliefs, tuple(actions)),
     }
 
 
-def _search_deviations(book: EquilibriumPolicy) -> tuple[float | None, float]:
+def _search_deviations(policy: EquilibriumPolicy) -> tuple[float | None, float]:
     """Return the largest gain from deviating, and the gain that interpolation errors can explain.
 
     The first is None if too many beliefs are reachable.
     """
-    reachable = reachable_beliefs.enumerate_reachable_beliefs(book)
+    reachable = reachable_beliefs.enumerate_reachable_beliefs(policy)
     if reachable is None:
         return None, 0.0
     gain = reachable_beliefs.largest_deviation_gain(reachable)
@@ -171,12 +173,12 @@ def _shorten_binary_distributions(distributions: Mapping[str, list[float]]) -> d
     return {i: chances[:1] if len(chances) == 2 else chances for i, chances in distributions.items()}
 
 
-def _is_well_formed(result: PlayHistory, typed: TypedGame, stages: int) -> bool:
+def _is_well_formed(result: PlayHistory, typed_game: TypedGame, stages: int) -> bool:
     """Return whether a result has possible actions, and beliefs of the right shape, for every stage."""
-    profiles = typed.action_profiles()
+    profiles = typed_game.action_profiles()
     possible = [tuple(profile) in profiles for profile in result["actions"]]
     shapes = [tuple(map(len, pi)) for pi in result["beliefs"]]
-    return possible == [True] * stages and shapes == [typed.types] * (stages + 1)
+    return possible == [True] * stages and shapes == [typed_game.types] * (stages + 1)
 
 
 def _belief_distance(ours: Sequence[Sequence[float]], theirs: Sequence[Sequence[float]]) -> float:
@@ -185,31 +187,31 @@ def _belief_distance(ours: Sequence[Sequence[float]], theirs: Sequence[Sequence[
 
 
 def _largest_belief_drift(
-    typed: TypedGame, pi: Sequence[Array], gamma: Sequence[Array], unexpected: str
+    typed_game: TypedGame, pi: Sequence[Array], gamma: Sequence[Array], unexpected: str
 ) -> float:
     """Return the largest expected change of a belief. Bayesian beliefs are martingales, so it should be 0."""
     worst = 0.0
     for j, (belief, rule) in enumerate(zip(pi, gamma, strict=True)):
         joint, action = public.bayes_rule_terms(belief[:, None], rule[:, :, None])
-        told = public.posterior_by_action(belief[:, None], joint, action, unexpected)
-        mean = sum(action[a] * told[a] for a in range(typed.actions[j]))
+        posteriors = public.posterior_by_action(belief[:, None], joint, action, unexpected)
+        mean = sum(action[a] * posteriors[a] for a in range(typed_game.actions[j]))
         worst = max(worst, float(np.abs(mean[:, 0] - belief).max()))
     return worst
 
 
 def guarantee_checks(found: Result) -> Iterator[Check]:
     """Yield the checks of the equilibrium, the beliefs and the actions, followed by welfare figures."""
-    most = found.allowed * found.scale
+    max_gain = found.allowed * found.scale
     flaw = None if found.same_table else "the agents' policy tables differ from the recomputed ones"
     yield measured(
         EQUILIBRIUM,
         max(found.residual, found.bellman),
-        most,
+        max_gain,
         "largest regret or Bellman error of any type at any tabulated belief, recomputed",
         flaw,
         statement="an equilibrium at tabulated beliefs",
     )
-    yield _deviation_check(found, most)
+    yield _deviation_check(found, max_gain)
     yield measured(
         BELIEFS,
         max(found.wrong, found.drift),
@@ -225,7 +227,7 @@ def guarantee_checks(found: Result) -> Iterator[Check]:
         "; ".join(found.numbers.get("misreported", ())[:3]) or None,
         statement="every player acted as prescribed",
     )
-    yield from (inapplicable(name, why) for name, why in NOT_APPLICABLE.items())
+    yield from (inapplicable(name, reason) for name, reason in NOT_APPLICABLE.items())
     yield shown("welfare", found.welfare, "sum of discounted rewards")
     if found.optimal_welfare is not None:
         yield shown("optimal welfare", found.optimal_welfare, "for a central planner that knows all types")
@@ -236,16 +238,16 @@ def guarantee_checks(found: Result) -> Iterator[Check]:
     )
 
 
-def _deviation_check(found: Result, most: float) -> Check:
-    """Check that no deviation gains more than ``most``. With ``unguaranteed``, a larger gain gets no verdict
-    if interpolation errors explain it.
+def _deviation_check(result: Result, max_gain: float) -> Check:
+    """Check that no deviation gains more than ``max_gain``. With ``unguaranteed``, a larger gain gets no
+    verdict if interpolation errors explain it.
     """
-    if found.gain is None:
+    if result.gain is None:
         return unchecked(DEVIATION, "too many beliefs are reachable to search for the best strategy")
     reason = "largest expected gain of any type from its best unilateral deviation"
-    if found.approximate and most < found.gain <= found.approximate + most:
+    if result.approximate and max_gain < result.gain <= result.approximate + max_gain:
         reason = "no exact equilibrium was found, because values between grid points are interpolated"
-        if found.numbers.get("unguaranteed"):
-            return Check(DEVIATION, "does not apply", found.gain, None, f"{reason}; a deviation gains this")
+        if result.numbers.get("unguaranteed"):
+            return Check(DEVIATION, "does not apply", result.gain, None, f"{reason}; a deviation gains this")
         reason += "; try another mechanism.grid or fewer stages, or accept this gain with --unguaranteed"
-    return measured(DEVIATION, found.gain, most, reason)
+    return measured(DEVIATION, result.gain, max_gain, reason)

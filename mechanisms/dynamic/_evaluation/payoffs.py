@@ -30,32 +30,34 @@ def true_types_by_stage(
     typed: TypedGame, own: Mapping[str, DynamicGameInput], actions: Sequence[ActionProfile]
 ) -> list[ActionProfile]:
     """Return the true types of all players in every stage, and after the last stage."""
-    here = tuple(int(own[i]["type"]) for i in typed.agents)
-    found = [here]
+    types = tuple(int(own[i]["type"]) for i in typed.agents)
+    types_by_stage = [types]
     for stage, profile in enumerate(actions):
-        moved = []
-        for i, kind, kernel in zip(typed.agents, here, typed.kernels, strict=True):
-            pmf = None if kernel is None else kernel[profile][kind]
-            moved.append(kind if pmf is None else sampling.sample_next_type(own[i]["secret"], stage, pmf))
-        here = tuple(moved)
-        found.append(here)
-    return found
+        next_types = []
+        for i, type_index, kernel in zip(typed.agents, types, typed.kernels, strict=True):
+            pmf = None if kernel is None else kernel[profile][type_index]
+            next_types.append(
+                type_index if pmf is None else sampling.sample_next_type(own[i]["secret"], stage, pmf)
+            )
+        types = tuple(next_types)
+        types_by_stage.append(types)
+    return types_by_stage
 
 
 def discounted_rewards(game: Game, amounts: Amounts) -> dict[str, float]:
     """Return each agent's discounted reward. In an infinite-horizon game, the reward is multiplied by one
     minus the discount factor to give an average per stage.
     """
-    typed, players = game_and_players(game)
+    typed_game, players = game_and_players(game)
     actions = [tuple(map(int, profile)) for profile in zip(*(amounts[i] for i in players), strict=True)]
-    weight = 1.0 - typed.delta if dynamic_rules(game)["endless"] else 1.0
-    found = dict.fromkeys(amounts, 0.0)
-    for stage, (kind, profile) in enumerate(
-        zip(true_types_by_stage(typed, dynamic_inputs(game), actions), actions, strict=False)
+    weight = 1.0 - typed_game.delta if dynamic_rules(game)["endless"] else 1.0
+    rewards = dict.fromkeys(amounts, 0.0)
+    for stage, (types, profile) in enumerate(
+        zip(true_types_by_stage(typed_game, dynamic_inputs(game), actions), actions, strict=False)
     ):
         for k, i in enumerate(players):
-            found[i] += weight * typed.delta**stage * float(typed.rewards[k][kind + profile])
-    return found
+            rewards[i] += weight * typed_game.delta**stage * float(typed_game.rewards[k][types + profile])
+    return rewards
 
 
 def welfare_maximising_actions(game: Game) -> dict[str, list[float]] | None:
@@ -63,12 +65,13 @@ def welfare_maximising_actions(game: Game) -> dict[str, list[float]] | None:
     types can change between stages.
     """
     inputs = dynamic_inputs(game)
-    typed, players = game_and_players(game)
-    if not typed.has_constant_types:
+    typed_game, players = game_and_players(game)
+    if not typed_game.has_constant_types:
         return None
-    kind = tuple(int(inputs[i]["type"]) for i in players)
+    types = tuple(int(inputs[i]["type"]) for i in players)
     best = max(
-        typed.action_profiles(), key=lambda profile: sum(float(r[kind + profile]) for r in typed.rewards)
+        typed_game.action_profiles(),
+        key=lambda profile: sum(float(r[types + profile]) for r in typed_game.rewards),
     )
     chosen = dict(zip(players, best, strict=True))
     return {

@@ -27,21 +27,21 @@ REPLAY_TOLERANCE = 1e-12
 def replay_honest_game(game: Game) -> PlayHistory:
     """Play the game centrally with honest players, and return the result fields that all agents share."""
     inputs = dynamic_inputs(game)
-    typed, players = payoffs.game_and_players(game)
-    solved = cached_solver(dynamic_rules(game), players)
-    book = solved.solve_policy()
+    typed_game, players = payoffs.game_and_players(game)
+    solver = cached_solver(dynamic_rules(game), players)
+    policy = solver.solve_policy()
     actions: list[tuple[int, ...]] = []
-    beliefs, reached = [typed.prior], 0.0
-    for stage in range(book.terms.stages):
-        flat, regret = book.action_probabilities(stage, beliefs[-1], tuple(actions))
-        gamma = tuple(g[:, :, 0] for g in split_player_arrays(typed, flat[None]))
-        types = payoffs.true_types_by_stage(typed, inputs, actions)[-1]
+    beliefs, reached = [typed_game.prior], 0.0
+    for stage in range(policy.terms.stages):
+        flat, regret = policy.action_probabilities(stage, beliefs[-1], tuple(actions))
+        gamma = tuple(g[:, :, 0] for g in split_player_arrays(typed_game, flat[None]))
+        types = payoffs.true_types_by_stage(typed_game, inputs, actions)[-1]
         profile = tuple(
             sampling.sample_action(inputs[i]["secret"], stage, gamma[k][types[k]])
             for k, i in enumerate(players)
         )
         after = public.update_beliefs(
-            typed, tuple(map(np.array, beliefs[-1])), gamma, profile, book.terms.unexpected
+            typed_game, tuple(map(np.array, beliefs[-1])), gamma, profile, policy.terms.unexpected
         )
         actions.append(profile)
         beliefs.append(tuple(tuple(map(float, belief)) for belief in after))
@@ -50,27 +50,27 @@ def replay_honest_game(game: Game) -> PlayHistory:
         "players": players,
         "actions": actions,
         "beliefs": beliefs,
-        "residual": book.measure_equilibrium_error().residual,
+        "residual": policy.measure_equilibrium_error().residual,
         "reached": reached,
-        "sweeps": len(solved.swept),
-        "table": book.mark,
+        "sweeps": len(solver.swept),
+        "table": policy.mark,
     }
 
 
 def find_replay_mismatches(run: FinishedRun) -> Iterator[str]:
     """Yield a message for each field of each agent's result that differs from the replay."""
-    for part in run.finished_components:
-        game = run.game.among(part.agents)
-        typed, players = payoffs.game_and_players(game)
+    for component in run.finished_components:
+        game = run.game.among(component.agents)
+        typed_game, players = payoffs.game_and_players(game)
         history = replay_honest_game(game)
-        common = {**history, "play_rounds": 2 * dynamic_rules(game)["stages"] * (part.diameter or 0)}
-        scales = {"beliefs": 1.0, "residual": typed.largest_reward, "reached": typed.largest_reward}
-        for agent in part.reported:
-            own = [profile[players.index(agent)] for profile in history["actions"] if agent in players]
-            for field, expected in (common | {"allocation": own}).items():
+        common = {**history, "play_rounds": 2 * dynamic_rules(game)["stages"] * (component.diameter or 0)}
+        scales = {"beliefs": 1.0, "residual": typed_game.largest_reward, "reached": typed_game.largest_reward}
+        for agent in component.reported:
+            actions = [profile[players.index(agent)] for profile in history["actions"] if agent in players]
+            for field, expected in (common | {"allocation": actions}).items():
                 reported = run.results[agent].get(field)
-                if found := _describe_first_difference(field, reported, expected, scales.get(field)):
-                    yield f"agent {agent} reports {found}"
+                if difference := _describe_first_difference(field, reported, expected, scales.get(field)):
+                    yield f"agent {agent} reports {difference}"
 
 
 def _describe_first_difference(
@@ -82,11 +82,11 @@ def _describe_first_difference(
     if isinstance(expected, list | tuple):
         if not isinstance(reported, list | tuple) or len(reported) != len(expected):
             return f"{path} = {reported!r:.60}; expected {len(expected)} entries"
-        found = (
+        differences = (
             _describe_first_difference(f"{path}[{k}]", reported[k], item, scale)
             for k, item in enumerate(expected)
         )
-        return next(filter(None, found), None)
+        return next(filter(None, differences), None)
     if scale is not None and isinstance(reported, int | float) and isinstance(expected, int | float):
         same = relative_difference(reported, expected, scale) <= REPLAY_TOLERANCE
     else:

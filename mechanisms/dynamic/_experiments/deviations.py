@@ -38,27 +38,27 @@ class DynamicGameDeviations(DeviationModel):
         from vicinal.runner.errors import UserError
 
         _, players = game_and_players(game)
-        everything = reachable_beliefs.enumerate_reachable_beliefs(
+        reachable = reachable_beliefs.enumerate_reachable_beliefs(
             cached_solver(dynamic_rules(game), players).solve_policy()
         )
-        if everything is None:
+        if reachable is None:
             raise UserError(
                 f"the game can reach more than {reachable_beliefs.MAX_REACHABLE_BELIEFS} beliefs; "
                 "reduce environment.stages"
             )
-        if strangers := [i for i in agents if i not in players]:
-            raise UserError(f"--agent {strangers[0]}: this agent only relays messages; choose a player")
-        whole = everything
+        if relays := [i for i in agents if i not in players]:
+            raise UserError(f"--agent {relays[0]}: this agent only relays messages; choose a player")
+        reachable_states = reachable
 
         def held(agent: str) -> Payoff:
-            kind = int(dynamic_inputs(game)[agent]["type"])
+            type_index = int(dynamic_inputs(game)[agent]["type"])
 
             def payoff(strategy: Strategy, round_: int) -> float:
                 def choose(q: Array, gamma: Array, x: int, stage: int) -> float:
                     pmf = strategy.act(gamma, x, stage) if hasattr(strategy, "act") else gamma[x]
                     return float(q @ pmf)
 
-                return float(whole.expected_payoffs(players.index(agent), choose)[kind])
+                return float(reachable_states.expected_payoffs(players.index(agent), choose)[type_index])
 
             return payoff
 

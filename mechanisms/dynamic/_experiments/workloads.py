@@ -43,13 +43,13 @@ def _sample_game(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str
         "stopping": {"tolerance": 1e-6},
     }
     seed = rng.randrange(2**32)
-    own: dict[str, PrivateInput] = {
+    private_inputs: dict[str, PrivateInput] = {
         i: {"family": "type", "secret": derive_secret(seed, i)} for i in sorted(graph)
     }
     for i in players:
-        kind = rng.randint(0, 1)
-        own[i] |= {"type": kind, "cost": costs[kind]}
-    return rules, own
+        type_index = rng.randint(0, 1)
+        private_inputs[i] |= {"type": type_index, "cost": costs[type_index]}
+    return rules, private_inputs
 
 
 # No agent may leave: it could be one of the two players, which would end the game.

@@ -87,7 +87,7 @@ class _StageState:
     Fields not listed here are as in ``DynamicGameResult``.
 
     Attributes:
-        more, tables: the extra grid points and the (values, prescriptions) of the ``EquilibriumPolicy``.
+        more, tables: the extra grid points and the (values, probabilities) of the ``EquilibriumPolicy``.
         kind: the agent's current type.
     """
 
@@ -128,25 +128,29 @@ def play(
     me = part.agent
     secret = str(dynamic_input(part)["secret"])
     players = select_players(rules, state.agents)
-    mine = players.index(me) if me in players else None
-    game, terms = games.build_game(rules, players), SolverSettings.from_rules(rules)
-    book = build_policy(
-        game, terms, state.more, tuple(PolicyTable(np.array(v), np.array(t)) for v, t in state.tables)
+    player_index = players.index(me) if me in players else None
+    game, settings = games.build_game(rules, players), SolverSettings.from_rules(rules)
+    policy = build_policy(
+        game, settings, state.more, tuple(PolicyTable(np.array(v), np.array(t)) for v, t in state.tables)
     )
-    while state.stage < terms.stages:
+    while state.stage < settings.stages:
         stage, pi = state.stage, state.beliefs[-1]
-        flat, regret = book.action_probabilities(stage, pi, state.actions)
+        flat, regret = policy.action_probabilities(stage, pi, state.actions)
         gamma = tuple(g[:, :, 0] for g in split_player_arrays(game, flat[None]))
-        known, value = _hash_policy_and_beliefs(book, pi), None
-        if mine is not None:
-            pmf = gamma[mine][state.kind] if choice is None else choice(gamma[mine], state.kind, stage)
-            value = (sampling.sample_action(secret, stage, pmf), known)
+        fingerprint, value = _hash_policy_and_beliefs(policy, pi), None
+        if player_index is not None:
+            pmf = (
+                gamma[player_index][state.kind]
+                if choice is None
+                else choice(gamma[player_index], state.kind, stage)
+            )
+            value = (sampling.sample_action(secret, stage, pmf), fingerprint)
         context = part.context(f"stage {stage}")
         exchange = sealed(me, value, players, state.diameter, secret, context, _ACTION_SHAPE)
         say = next(exchange)
         # Forward messages by hand instead of using `yield from`, so that the stage's first message carries a
         # snapshot of the agent's state for restarts.
-        say.snapshot, say.record = astuple(state), _values_to_record(state, mine)
+        say.snapshot, say.record = astuple(state), _values_to_record(state, player_index)
         while True:
             heard = yield say
             try:
@@ -155,100 +159,104 @@ def play(
                 opened = stop.value
                 break
         if opened.broken:
-            who, how = next(iter(opened.broken.items()))
-            raise ValueError(f"stage {stage + 1}: agent {who} {how}; expected an action from every player")
-        profile = _validate_action_profile(opened.values, game, stage, known)
-        after = public.update_beliefs(game, tuple(map(np.array, pi)), gamma, profile, terms.unexpected)
-        kind = state.kind
-        if mine is not None and (kernel := game.kernels[mine]) is not None:
-            kind = sampling.sample_next_type(secret, stage, kernel[profile][kind])
+            violator, violation = next(iter(opened.broken.items()))
+            raise ValueError(
+                f"stage {stage + 1}: agent {violator} {violation}; expected an action from every player"
+            )
+        profile = _validate_action_profile(opened.values, game, stage, fingerprint)
+        after = public.update_beliefs(game, tuple(map(np.array, pi)), gamma, profile, settings.unexpected)
+        type_index = state.kind
+        if player_index is not None and (kernel := game.kernels[player_index]) is not None:
+            type_index = sampling.sample_next_type(secret, stage, kernel[profile][type_index])
         state = replace(
             state,
-            kind=kind,
+            kind=type_index,
             beliefs=(*state.beliefs, tuple(tuple(map(float, belief)) for belief in after)),
             actions=(*state.actions, profile),
             reached=max(state.reached, regret),
         )
     yield from _compare_final_beliefs(
-        me, _hash_policy_and_beliefs(book, state.beliefs[-1]), _values_to_record(state, mine)
+        me, _hash_policy_and_beliefs(policy, state.beliefs[-1]), _values_to_record(state, player_index)
     )
     return DynamicGameResult(
         agents=len(state.agents),
         diameter=state.diameter,
-        play_rounds=terms.stages * 2 * state.diameter,
+        play_rounds=settings.stages * 2 * state.diameter,
         satisfied=True,
-        allocation=() if mine is None else tuple(float(profile[mine]) for profile in state.actions),
+        allocation=()
+        if player_index is None
+        else tuple(float(profile[player_index]) for profile in state.actions),
         players=players,
         actions=state.actions,
         beliefs=state.beliefs,
         residual=state.residual,
         reached=state.reached,
         sweeps=state.sweeps,
-        table=book.mark,
+        table=policy.mark,
     )
 
 
-def _obtain_verified_strategies(part: AgentConfig) -> Generator[Say, Heard, _StageState]:
+def _obtain_verified_strategies(config: AgentConfig) -> Generator[Say, Heard, _StageState]:
     """Discover the other agents, compute or receive the strategies of all players, and verify that these form
     an equilibrium. Return the state before the first stage.
     """
-    rules = dynamic_rules(part)
-    routes = yield from survey(part.agent)
+    rules = dynamic_rules(config)
+    routes = yield from survey(config.agent)
     players = select_players(rules, routes.agents)
-    solved = cached_solver(rules, players)
-    book, sweeps = yield from broadcast_policy(part.agent, routes.agents[0], solved, routes.diameter)
-    found = book.measure_equilibrium_error()
-    if (doubt := why_not_equilibrium(book, found)) is not None and not rules.get("unguaranteed"):
+    solver = cached_solver(rules, players)
+    policy, sweeps = yield from broadcast_policy(config.agent, routes.agents[0], solver, routes.diameter)
+    verification = policy.measure_equilibrium_error()
+    if (doubt := why_not_equilibrium(policy, verification)) is not None and not rules.get("unguaranteed"):
         raise NoEquilibrium(doubt)
     return _StageState(
         agents=routes.agents,
         diameter=routes.diameter,
-        more=book.more,
-        tables=tuple((table.values, table.theta) for table in book.tables),
+        more=policy.more,
+        tables=tuple((table.values, table.theta) for table in policy.tables),
         sweeps=sweeps,
-        residual=found.residual,
-        kind=int(dynamic_input(part).get("type", 0)),
-        beliefs=(solved.game.prior,),
+        residual=verification.residual,
+        kind=int(dynamic_input(config).get("type", 0)),
+        beliefs=(solver.game.prior,),
     )
 
 
 def _compare_final_beliefs(
-    me: AgentId, known: str, record: Mapping[str, float]
+    me: AgentId, fingerprint: str, record: Mapping[str, float]
 ) -> Generator[Say, Heard, None]:
     """Compare the hash of the final beliefs with each neighbour's.
 
     Raises:
         ValueError: naming two agents that disagree.
     """
-    heard = yield Say(known, kind="closing", accepts=TEXT, record=record)
-    for j, theirs in heard.messages.items():
-        if theirs != known:
+    heard = yield Say(fingerprint, kind="closing", accepts=TEXT, record=record)
+    for j, received in heard.messages.items():
+        if received != fingerprint:
             raise ValueError(
-                f"the last beliefs of agent {j} have the fingerprint {theirs:.16}; expected {known}, as "
-                f"those of agent {me}"
+                f"the last beliefs of agent {j} have the fingerprint {received:.16}; "
+                f"expected {fingerprint}, as those of agent {me}"
             )
 
 
-def _values_to_record(state: _StageState, mine: int | None) -> dict[str, float]:
+def _values_to_record(state: _StageState, player_index: int | None) -> dict[str, float]:
     """Return the values to record for a player: its latest action and the public belief about its type.
     Return an empty dict for an agent that only relays messages.
     """
-    if mine is None:
+    if player_index is None:
         return {}
-    pi = state.beliefs[-1][mine]
-    found = {"belief": pi[0]} if len(pi) == 2 else {f"belief.{k}": p for k, p in enumerate(pi)}
+    pi = state.beliefs[-1][player_index]
+    record = {"belief": pi[0]} if len(pi) == 2 else {f"belief.{k}": p for k, p in enumerate(pi)}
     if state.stage:
-        found["allocation"] = float(state.actions[-1][mine])
-    return found
+        record["allocation"] = float(state.actions[-1][player_index])
+    return record
 
 
-def _hash_policy_and_beliefs(book: EquilibriumPolicy, pi: PublicBeliefs) -> str:
+def _hash_policy_and_beliefs(policy: EquilibriumPolicy, pi: PublicBeliefs) -> str:
     """Return a hash of the equilibrium strategies and public beliefs, to check that agents agree."""
-    return hashlib.sha256(repr((book.mark, pi)).encode()).hexdigest()[:16]
+    return hashlib.sha256(repr((policy.mark, pi)).encode()).hexdigest()[:16]
 
 
 def _validate_action_profile(
-    values: Mapping[AgentId, tuple[int, str]], game: TypedGame, stage: int, known: str
+    values: Mapping[AgentId, tuple[int, str]], game: TypedGame, stage: int, fingerprint: str
 ) -> tuple[int, ...]:
     """Validate the actions that the players revealed in a stage, and return them in order of player id.
 
@@ -256,11 +264,11 @@ def _validate_action_profile(
         ValueError: naming a player with an invalid action or different public beliefs.
     """
     for i, actions in zip(game.agents, game.actions, strict=True):
-        action, theirs = values[i]
-        if theirs != known:
+        action, received = values[i]
+        if received != fingerprint:
             raise ValueError(
-                f"stage {stage + 1}: the public beliefs of agent {i} have the fingerprint {theirs}; "
-                f"expected {known}, as computed locally"
+                f"stage {stage + 1}: the public beliefs of agent {i} have the fingerprint {received}; "
+                f"expected {fingerprint}, as computed locally"
             )
         if not 0 <= action < actions:
             raise ValueError(

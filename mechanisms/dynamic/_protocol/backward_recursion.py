@@ -41,11 +41,11 @@ def split_player_arrays(game: TypedGame, theta: Array) -> list[Array]:
 
     ``theta`` has one row per belief. Each result has the shape (types, actions, beliefs).
     """
-    found, start = [], 0
+    arrays, start = [], 0
     for k, a in zip(game.types, game.actions, strict=True):
-        found.append(np.ascontiguousarray(theta[:, start : start + k * a].T).reshape(k, a, -1))
+        arrays.append(np.ascontiguousarray(theta[:, start : start + k * a].T).reshape(k, a, -1))
         start += k * a
-    return found
+    return arrays
 
 
 def stack_player_arrays(parts: Sequence[Array]) -> Array:
@@ -63,9 +63,9 @@ def payoffs_and_regret(outlook: StageGame, pi: Sequence[Array], theta: Array) ->
     """
     game = outlook.game
     gamma = split_player_arrays(game, theta)
-    worth = outlook.action_values(pi, gamma, range(len(pi)))
-    values = [sum_in_order(np.moveaxis(w * g, 1, 0)) for w, g in zip(worth, gamma, strict=True)]
-    worst = [regret_by_type(w, g).max(axis=0) for w, g in zip(worth, gamma, strict=True)]
+    action_values = outlook.action_values(pi, gamma, range(len(pi)))
+    values = [sum_in_order(np.moveaxis(w * g, 1, 0)) for w, g in zip(action_values, gamma, strict=True)]
+    worst = [regret_by_type(w, g).max(axis=0) for w, g in zip(action_values, gamma, strict=True)]
     return stack_player_arrays(values), np.max(worst, axis=0)
 
 
@@ -84,16 +84,18 @@ class BackwardStageSolver:
         self.grid = grid
         self.tolerance = tolerance
         self.beliefs = grid.beliefs()
-        where = np.array(np.unravel_index(np.arange(grid.size), grid.shape))
-        self.order = np.argsort(where, axis=0, kind="stable") if game.alike else None
-        ordered = np.sort(where, axis=0) if game.alike else where
+        coordinates = np.array(np.unravel_index(np.arange(grid.size), grid.shape))
+        self.order = np.argsort(coordinates, axis=0, kind="stable") if game.alike else None
+        ordered = np.sort(coordinates, axis=0) if game.alike else coordinates
         # Avoid solving equivalent beliefs twice. In a symmetric game, permuting the players gives an
         # equivalent grid point, so the point with sorted beliefs represents them all. In other games, each
         # point represents itself.
-        self.source = sum(ordered[j] * grid.strides[j] for j in range(len(where)))
+        self.source = sum(ordered[j] * grid.strides[j] for j in range(len(coordinates)))
         classes: dict[tuple[int, ...], list[int]] = {}
         for point in np.unique(self.source).tolist():
-            classes.setdefault(symmetry_groups(where[:, point].tolist(), alike=game.alike), []).append(point)
+            classes.setdefault(symmetry_groups(coordinates[:, point].tolist(), alike=game.alike), []).append(
+                point
+            )
         self.classes = {groups: np.array(points) for groups, points in classes.items()}
         self.last: dict[tuple[int, ...], StageEquilibria] = {}
 
@@ -103,12 +105,12 @@ class BackwardStageSolver:
         theta = np.zeros((size, sum(k * a for k, a in zip(game.types, game.actions, strict=True))))
         residual = np.zeros(size)
         for groups, points in self.classes.items():
-            slots = StrategyLayout(outlook, groups)
+            layout = StrategyLayout(outlook, groups)
             pi = [belief[:, points] for belief in self.beliefs]
-            found = find_stage_equilibria(slots, pi, self.tolerance, self.last.get(groups))
-            self.last[groups] = found
-            theta[points] = stack_player_arrays(slots.split_by_player(found.flat))
-            residual[points] = found.residual
+            equilibria = find_stage_equilibria(layout, pi, self.tolerance, self.last.get(groups))
+            self.last[groups] = equilibria
+            theta[points] = stack_player_arrays(layout.split_by_player(equilibria.flat))
+            residual[points] = equilibria.residual
         if self.order is not None:
             width = game.types[0] * game.actions[0]
             rank = np.argsort(self.order, axis=0, kind="stable")

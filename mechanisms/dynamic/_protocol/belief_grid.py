@@ -45,14 +45,14 @@ class SimplexGrid:
         Args:
             belief: (types, batch).
         """
-        types, many = belief.shape
+        types, batch_size = belief.shape
         if types == 1:
-            return [np.zeros(many, np.int64)], [np.ones(many)]
+            return [np.zeros(batch_size, np.int64)], [np.ones(batch_size)]
         if types == 2:
-            known = self.points[:, 0]
-            low = np.minimum(np.searchsorted(known, belief[0], side="right") - 1, len(known) - 2)
-            part = (belief[0] - known[low]) / (known[low + 1] - known[low])
-            return [low, low + 1], [1.0 - part, part]
+            ticks = self.points[:, 0]
+            low = np.minimum(np.searchsorted(ticks, belief[0], side="right") - 1, len(ticks) - 2)
+            fraction = (belief[0] - ticks[low]) / (ticks[low + 1] - ticks[low])
+            return [low, low + 1], [1.0 - fraction, fraction]
         # Convert each belief to cumulative probabilities, which form an ascending sequence. In these
         # coordinates the grid is simple to triangulate for interpolation.
         high = [self.steps * belief[0]]
@@ -60,24 +60,24 @@ class SimplexGrid:
             high.append(high[-1] + self.steps * belief[k])
         sums = np.minimum(np.maximum(np.array(high), 0.0), float(self.steps))
         low = np.minimum(np.floor(sums), self.steps - 1.0)
-        rest = sums - low
+        fractions = sums - low
         radix = (self.steps + 1) ** np.arange(types - 1)
-        code = np.zeros(many, np.int64)
+        code = np.zeros(batch_size, np.int64)
         for k in range(types - 1):
             code += low[k].astype(np.int64) * int(radix[k])
         # Find the grid points that surround the belief. Start with all its cumulative probabilities rounded
         # down, then round them up one at a time, largest fractional part first. In a tie take the later one
         # first, so that the sequence stays ascending.
-        order = types - 2 - np.argsort(-rest[::-1], axis=0, kind="stable")
-        falling = np.take_along_axis(rest, order, axis=0)
-        places = [self.place[code]]
+        order = types - 2 - np.argsort(-fractions[::-1], axis=0, kind="stable")
+        falling = np.take_along_axis(fractions, order, axis=0)
+        indices = [self.place[code]]
         weights = [1.0 - falling[0]]
         above = code
         for k in range(types - 1):
             above = above + radix[order[k]]
-            places.append(self.place[above])
+            indices.append(self.place[above])
             weights.append(falling[k] - falling[k + 1] if k + 1 < types - 1 else falling[k])
-        return places, weights
+        return indices, weights
 
 
 @functools.lru_cache(maxsize=64)
@@ -93,13 +93,13 @@ def build_simplex_grid(types: int, steps: int, more: tuple[float, ...] = ()) -> 
     # Encode each grid point's coordinates as one integer, and build a table from that integer to the point's
     # index. Integers that encode no point map to index 0, which is harmless because their interpolation
     # weight is always 0.
-    place = np.zeros((steps + 1) ** (types - 1), np.int64)
+    index_by_code = np.zeros((steps + 1) ** (types - 1), np.int64)
     points: list[list[float]] = []
     for sums in itertools.combinations_with_replacement(range(steps + 1), types - 1):
-        place[int((np.array(sums, int) * radix).sum())] = len(points)
+        index_by_code[int((np.array(sums, int) * radix).sum())] = len(points)
         whole = (0, *sums, steps)
         points.append([(b - a) / steps for a, b in itertools.pairwise(whole)])
-    return SimplexGrid(steps, np.array(points), place)
+    return SimplexGrid(steps, np.array(points), index_by_code)
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -136,8 +136,10 @@ class BeliefGrid:
         """Return the belief about each player at every grid point, as one array (types, points) per
         player.
         """
-        at = np.unravel_index(np.arange(self.size), self.shape)
-        return [np.ascontiguousarray(axis.points[k].T) for axis, k in zip(self.axes, at, strict=True)]
+        coordinates = np.unravel_index(np.arange(self.size), self.shape)
+        return [
+            np.ascontiguousarray(axis.points[k].T) for axis, k in zip(self.axes, coordinates, strict=True)
+        ]
 
     def interpolate(self, table: Array, around: Sequence[tuple[list[Index], list[Array]]]) -> Array:
         """Interpolate the values in ``table`` from the grid points to other beliefs, giving one row per
@@ -147,14 +149,14 @@ class BeliefGrid:
             table: (points, values) the values at the grid points.
             around: the result of ``SimplexGrid.interpolation_weights`` for each agent.
         """
-        found: Array | None = None
-        for corner in itertools.product(*(range(len(places)) for places, _ in around)):
-            at = sum(around[j][0][v] * self.strides[j] for j, v in enumerate(corner))
+        total: Array | None = None
+        for corner in itertools.product(*(range(len(indices)) for indices, _ in around)):
+            index = sum(around[j][0][v] * self.strides[j] for j, v in enumerate(corner))
             weight = multiply_in_order(around[j][1][v] for j, v in enumerate(corner))
-            part = table[at] * weight[:, None]
-            found = part if found is None else found + part
-        assert found is not None
-        return found
+            term = table[index] * weight[:, None]
+            total = term if total is None else total + term
+        assert total is not None
+        return total
 
 
 @functools.lru_cache(maxsize=32)

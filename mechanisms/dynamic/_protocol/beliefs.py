@@ -47,15 +47,15 @@ def posterior_by_action(pi: Array, joint: Array, action: Array, unexpected: str)
     rows = []
     for a in range(actions):
         never = action[a] <= (0.0 if unexpected == SOLVED_UPDATE else IMPOSSIBLE_PROBABILITY)
-        told = joint[:, a] / np.where(never, 1.0, action[a])
+        posterior = joint[:, a] / np.where(never, 1.0, action[a])
         if unexpected == INTUITIVE:
             known = (pi[0] <= 0.0) | (pi[0] >= 1.0)
             sure = np.zeros((types, 1))
             sure[-1 if a else 0] = 1.0
-            kept = np.where(known, pi, sure)
+            fallback = np.where(known, pi, sure)
         else:
-            kept = pi
-        rows.append(np.minimum(np.maximum(np.where(never, kept, told), 0.0), 1.0))
+            fallback = pi
+        rows.append(np.minimum(np.maximum(np.where(never, fallback, posterior), 0.0), 1.0))
     return np.array(rows)
 
 
@@ -86,9 +86,9 @@ def update_beliefs(
 
     Sinha's thesis calls this belief update F.
     """
-    found = []
+    beliefs = []
     for j, (belief, rule) in enumerate(zip(pi, gamma, strict=True)):
         joint, action = bayes_rule_terms(belief[:, None], rule[:, :, None])
-        told = posterior_by_action(belief[:, None], joint, action, unexpected)[profile[j]]
-        found.append(predict_next_type(game, j, told, profile)[:, 0])
-    return tuple(found)
+        posterior = posterior_by_action(belief[:, None], joint, action, unexpected)[profile[j]]
+        beliefs.append(predict_next_type(game, j, posterior, profile)[:, 0])
+    return tuple(beliefs)

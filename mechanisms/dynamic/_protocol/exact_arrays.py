@@ -39,14 +39,14 @@ def solve_linear_systems(matrix: Array, right: Array) -> Array:
         matrix: (equations, unknowns, batch). right: (equations, batch).
     """
     a, b = matrix.copy(), right.copy()
-    m, every = len(b), np.arange(b.shape[1])
+    m, batch_indices = len(b), np.arange(b.shape[1])
     with np.errstate(all="ignore"):
         for k in range(m):
             pivot = k + np.abs(a[k:, k]).argmax(axis=0)
             for rows in (a, b):
-                rows[k, ..., every], rows[pivot, ..., every] = (
-                    rows[pivot, ..., every].copy(),
-                    rows[k, ..., every].copy(),
+                rows[k, ..., batch_indices], rows[pivot, ..., batch_indices] = (
+                    rows[pivot, ..., batch_indices].copy(),
+                    rows[k, ..., batch_indices].copy(),
                 )
             for r in range(k + 1, m):
                 factor = a[r, k] / a[k, k]

@@ -122,10 +122,10 @@ class EquilibriumPolicy:
     mark: str = field(init=False)
 
     def __post_init__(self) -> None:
-        found = hashlib.sha256(repr(self.more).encode())
+        digest = hashlib.sha256(repr(self.more).encode())
         for table in self.tables:
-            found.update(table.values.astype("<f8").tobytes() + table.theta.astype("<f8").tobytes())
-        object.__setattr__(self, "mark", found.hexdigest()[:16])
+            digest.update(table.values.astype("<f8").tobytes() + table.theta.astype("<f8").tobytes())
+        object.__setattr__(self, "mark", digest.hexdigest()[:16])
 
     @property
     def grid(self) -> BeliefGrid:
@@ -138,8 +138,8 @@ class EquilibriumPolicy:
         """
         if self.terms.endless:
             return self.tables[0].values
-        left = self.terms.stages - 2 - stage
-        return self.tables[left].values if left >= 0 else None
+        index = self.terms.stages - 2 - stage
+        return self.tables[index].values if index >= 0 else None
 
     def stage_game(self, ahead: Array | None) -> StageGame:
         """Build the one-stage game that the players face, given their expected payoffs from all later stages
@@ -155,16 +155,16 @@ class EquilibriumPolicy:
         """
         beliefs = self.grid.beliefs()
         residual = -1.0
-        at = 0
+        worst_point = 0
         bellman = 0.0
         for k, table in enumerate(self.tables):
-            ahead = self.continuation_values(0 if self.terms.endless else self.terms.stages - 1 - k)
-            values, regrets = payoffs_and_regret(self.stage_game(ahead), beliefs, table.theta)
+            continuation = self.continuation_values(0 if self.terms.endless else self.terms.stages - 1 - k)
+            values, regrets = payoffs_and_regret(self.stage_game(continuation), beliefs, table.theta)
             if float(regrets.max()) > residual:
-                residual, at = float(regrets.max()), int(regrets.argmax())
+                residual, worst_point = float(regrets.max()), int(regrets.argmax())
             bellman = max(bellman, float(np.abs(values - table.values).max()))
         return PolicyVerification(
-            residual, tuple(tuple(belief[:, at].tolist()) for belief in beliefs), bellman
+            residual, tuple(tuple(belief[:, worst_point].tolist()) for belief in beliefs), bellman
         )
 
     def action_probabilities(
@@ -210,51 +210,55 @@ class EquilibriumPolicy:
         """Return the equilibrium action probabilities and their largest regret at each of several beliefs.
         Rounding errors may depend on which beliefs are solved together.
         """
-        alike, found = self.game.alike, self._look_up_grid_strategies(stage, many)
-        if len(found) == len(many):
-            return [found[k] for k in range(len(many))]
+        alike, solutions = self.game.alike, self._look_up_grid_strategies(stage, many)
+        if len(solutions) == len(many):
+            return [solutions[k] for k in range(len(many))]
         orders = [
             sorted(range(len(pi)), key=lambda i: (pi[i], i)) if alike else [*range(len(pi))] for pi in many
         ]
         batches: dict[tuple[int, ...], list[int]] = {}
         for k, (pi, order) in enumerate(zip(many, orders, strict=True)):
-            if k in found:
+            if k in solutions:
                 continue
             batches.setdefault(symmetry_groups([pi[i] for i in order], alike=alike), []).append(k)
         for groups, members in batches.items():
             beliefs = [np.array([many[k][orders[k][j]] for k in members]).T for j in range(len(groups))]
-            slots = StrategyLayout(self.stage_game(self.continuation_values(stage)), groups)
-            best = find_stage_equilibria(slots, beliefs, self.terms.tolerance)
-            rules = slots.split_by_player(best.flat)
+            layout = StrategyLayout(self.stage_game(self.continuation_values(stage)), groups)
+            equilibria = find_stage_equilibria(layout, beliefs, self.terms.tolerance)
+            rules = layout.split_by_player(equilibria.flat)
             for column, k in enumerate(members):
-                place = {i: j for j, i in enumerate(orders[k])}
-                flat = np.concatenate([rules[place[i]][:, :, column].ravel() for i in range(len(groups))])
-                found[k] = flat, float(best.residual[column])
-        return [found[k] for k in range(len(many))]
+                position = {i: j for j, i in enumerate(orders[k])}
+                flat = np.concatenate([rules[position[i]][:, :, column].ravel() for i in range(len(groups))])
+                solutions[k] = flat, float(equilibria.residual[column])
+        return [solutions[k] for k in range(len(many))]
 
     def _look_up_grid_strategies(
-        self, stage: int, many: Sequence[PublicBeliefs]
+        self, stage: int, belief_profiles: Sequence[PublicBeliefs]
     ) -> dict[int, tuple[Array, float]]:
         """Look up the precomputed strategies for a list of beliefs, skipping beliefs that are not grid
         points.
 
-        The result maps an index into ``many`` to the stored action probabilities and their largest regret.
+        The result maps an index into ``belief_profiles`` to the stored action probabilities and their largest
+        regret.
         """
-        at, off = np.zeros(len(many), np.int64), np.zeros(len(many))
+        grid_index, max_distance = np.zeros(len(belief_profiles), np.int64), np.zeros(len(belief_profiles))
         for j, axis in enumerate(self.grid.axes):
-            places, weights = axis.interpolation_weights(np.array([pi[j] for pi in many]).T)
+            indices, weights = axis.interpolation_weights(np.array([pi[j] for pi in belief_profiles]).T)
             nearest = np.argmax(weights, axis=0)
-            place = np.array(places)[nearest, np.arange(len(many))]
-            apart = np.abs(axis.points[place] - np.array([pi[j] for pi in many])).max(axis=1)
-            at, off = at + place * self.grid.strides[j], np.maximum(off, apart)
-        there = np.flatnonzero(off <= GRID_TOLERANCE).tolist()
-        if not there:
+            index = np.array(indices)[nearest, np.arange(len(belief_profiles))]
+            distance = np.abs(axis.points[index] - np.array([pi[j] for pi in belief_profiles])).max(axis=1)
+            grid_index, max_distance = (
+                grid_index + index * self.grid.strides[j],
+                np.maximum(max_distance, distance),
+            )
+        on_grid = np.flatnonzero(max_distance <= GRID_TOLERANCE).tolist()
+        if not on_grid:
             return {}
         table = self.tables[0 if self.terms.endless else self.terms.stages - 1 - stage]
-        beliefs = [np.array([many[k][j] for k in there]).T for j in range(len(self.game.agents))]
-        theta = table.theta[at[there]]
+        beliefs = [np.array([belief_profiles[k][j] for k in on_grid]).T for j in range(len(self.game.agents))]
+        theta = table.theta[grid_index[on_grid]]
         _, regrets = payoffs_and_regret(self.stage_game(self.continuation_values(stage)), beliefs, theta)
-        return {k: (theta[n], float(regrets[n])) for n, k in enumerate(there)}
+        return {k: (theta[n], float(regrets[n])) for n, k in enumerate(on_grid)}
 
 
 def build_stage_game(

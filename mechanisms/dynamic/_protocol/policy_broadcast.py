@@ -46,50 +46,57 @@ def broadcast_policy(
     Returns:
         The policy tables and the number of sweeps.
     """
-    game, terms = solver.game, solver.terms
-    many = 1 if terms.endless else terms.stages
+    game, settings = solver.game, solver.terms
+    table_count = 1 if settings.endless else settings.stages
     tables: list[PolicyTable] = []
-    more: ExtraGridPoints = ()
+    extra_points: ExtraGridPoints = ()
     round_ = 0
     sweeps = 0
     newest = -1
     end = UNREACHABLE_COUNT
-    fresh: Any = None
+    outgoing: Any = None
     while round_ < end:
         record = None
-        if me == teller and len(tables) < many:
-            swept = solver.run_to_sweep(sweeps)
-            if swept is None:
-                more = solver.solve_policy().more
+        if me == teller and len(tables) < table_count:
+            summary = solver.run_to_sweep(sweeps)
+            if summary is None:
+                extra_points = solver.solve_policy().more
                 tables.append(solver.solve_policy().tables[len(tables)])
-                fresh = (round_, len(tables) == many, sweeps, more, tables[-1].values, tables[-1].theta)
-                end = round_ + diameter if fresh[1] else end
+                outgoing = (
+                    round_,
+                    len(tables) == table_count,
+                    sweeps,
+                    extra_points,
+                    tables[-1].values,
+                    tables[-1].theta,
+                )
+                end = round_ + diameter if outgoing[1] else end
             else:
-                record, sweeps = {"change": swept.change, "residual": swept.residual}, sweeps + 1
+                record, sweeps = {"change": summary.change, "residual": summary.residual}, sweeps + 1
         if round_ == end:  # the diameter is 0, so there is no other agent to send the tables to
             break
         accepts = _policy_message_validator(solver)
-        heard = yield Say(fresh, kind="solving", accepts=accepts, record=record)
-        fresh = None
+        heard = yield Say(outgoing, kind="solving", accepts=accepts, record=record)
+        outgoing = None
         for body in heard.messages.values():
             if body is not None and me != teller and body[0] > newest:
-                fresh, newest = body, body[0]
-        if fresh is not None:
-            _, last, sweeps, more, values, theta = fresh
+                outgoing, newest = body, body[0]
+        if outgoing is not None:
+            _, last, sweeps, extra_points, values, theta = outgoing
             tables.append(PolicyTable(np.array(values), np.array(theta)))
             end = newest + diameter if last else end
         round_ += 1
-    if len(tables) != many:
-        raise ValueError(f"agent {teller} sent {len(tables)} tables; expected {many}")
+    if len(tables) != table_count:
+        raise ValueError(f"agent {teller} sent {len(tables)} tables; expected {table_count}")
     rows = [len(table.theta) for table in tables]
-    if not more and rows != count_histories(game, terms.stages)[::-1]:
+    if not extra_points and rows != count_histories(game, settings.stages)[::-1]:
         raise ValueError(f"agent {teller} sent tables of {rows} rows; expected one row per history")
-    return build_policy(game, terms, more, tuple(tables)), sweeps
+    return build_policy(game, settings, extra_points, tuple(tables)), sweeps
 
 
 def _policy_message_validator(solver: DynamicGameSolver) -> Accepts:
-    game, terms = solver.game, solver.terms
-    rules = sum(k * a for k, a in zip(game.types, game.actions, strict=True))
+    game, settings = solver.game, solver.terms
+    probability_count = sum(k * a for k, a in zip(game.types, game.actions, strict=True))
 
     def accepts(body: object, src: AgentId) -> bool:
         match body:
@@ -99,19 +106,25 @@ def _policy_message_validator(solver: DynamicGameSolver) -> Accepts:
                 int(round_),
                 bool(),
                 int(sweeps),
-                tuple(more),
+                tuple(extra_points),
                 np.ndarray() as values,
                 np.ndarray() as theta,
             ):
                 if not (0 <= round_ < UNREACHABLE_COUNT and 0 <= sweeps < UNREACHABLE_COUNT):
                     return False
-                if not more and not terms.endless and theta.ndim == 2:  # one row per history
+                if not extra_points and not settings.endless and theta.ndim == 2:  # one row per history
                     points, allowed = len(theta), theta > IMPOSSIBLE_PROBABILITY
-                elif _are_valid_grid_points(more, game.types):
-                    points, allowed = build_belief_grid(game.types, terms.grid, more).size, theta >= 0.0
+                elif _are_valid_grid_points(extra_points, game.types):
+                    points, allowed = (
+                        build_belief_grid(game.types, settings.grid, extra_points).size,
+                        theta >= 0.0,
+                    )
                 else:
                     return False
-                shapes = values.shape == (points, sum(game.types)) and theta.shape == (points, rules)
+                shapes = values.shape == (points, sum(game.types)) and theta.shape == (
+                    points,
+                    probability_count,
+                )
                 return shapes and bool(allowed.all())
             case _:
                 return False
@@ -119,8 +132,8 @@ def _policy_message_validator(solver: DynamicGameSolver) -> Accepts:
     return accepts
 
 
-def _are_valid_grid_points(more: tuple[object, ...], types: tuple[int, ...]) -> bool:
-    """Validate the extra points for the belief grid that arrived in a message. ``more`` must hold one list
-    of points per player.
+def _are_valid_grid_points(extra_points: tuple[object, ...], types: tuple[int, ...]) -> bool:
+    """Validate the extra points for the belief grid that arrived in a message. There must be one list of
+    points per player.
     """
-    return row(*(many(real(0.0, 1.0), 0, MAX_EXTRA_POINTS if k == 2 else 0) for k in types))(more)
+    return row(*(many(real(0.0, 1.0), 0, MAX_EXTRA_POINTS if k == 2 else 0) for k in types))(extra_points)

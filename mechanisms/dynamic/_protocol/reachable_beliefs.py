@@ -66,8 +66,8 @@ class ReachableBeliefs:
         These are the beliefs before each stage and, in an endless game, also those after the last stage
         enumerated.
         """
-        every = [node.pi for stage in self.stages for node in stage]
-        return [*every, *self.last] if self.book.terms.endless else every
+        beliefs = [node.pi for stage in self.stages for node in stage]
+        return [*beliefs, *self.last] if self.book.terms.endless else beliefs
 
     @property
     def max_distance_from_grid(self) -> float:
@@ -78,9 +78,9 @@ class ReachableBeliefs:
             return 0.0
         worst = 0.0
         for j, axis in enumerate(self.book.grid.axes):
-            own = np.unique(np.array([pi[j] for pi in self.non_final_beliefs]), axis=0)
-            apart = np.abs(own[:, None] - axis.points[None]).max(axis=2).min(axis=1)
-            worst = max(worst, float(apart.max()))
+            beliefs = np.unique(np.array([pi[j] for pi in self.non_final_beliefs]), axis=0)
+            distances = np.abs(beliefs[:, None] - axis.points[None]).max(axis=2).min(axis=1)
+            worst = max(worst, float(distances.max()))
         return worst
 
     def expected_payoffs(self, i: int, choose: Callable[[Array, Array, int, int], float]) -> Array:
@@ -92,15 +92,15 @@ class ReachableBeliefs:
                 stage) -> value.
         """
         game, first = self.book.game, sum(self.book.game.types[:i])
-        ahead = self.after[:, first : first + game.types[i]]
+        continuation = self.after[:, first : first + game.types[i]]
         for stage in reversed(range(len(self.stages))):
-            here = np.zeros((len(self.stages[stage]), game.types[i]))
+            values = np.zeros((len(self.stages[stage]), game.types[i]))
             for n, node in enumerate(self.stages[stage]):
-                q = self._action_values(node, i, ahead)
+                q = self._action_values(node, i, continuation)
                 for x in range(game.types[i]):
-                    here[n, x] = choose(q[x], node.gamma[i], x, stage)
-            ahead = here
-        result: Array = ahead[0]
+                    values[n, x] = choose(q[x], node.gamma[i], x, stage)
+            continuation = values
+        result: Array = continuation[0]
         return result
 
     def deviation_gain_bound(self) -> float:
@@ -110,41 +110,46 @@ class ReachableBeliefs:
         With regret r and Bellman error e, the best strategy is at most r + e above the table's value, and the
         prescribed strategy at most e below it. The next stage's bound is added, discounted by delta.
         """
-        found, ahead = 0.0, self.after
+        bound, continuation = 0.0, self.after
         for stage in reversed(range(len(self.stages))):
-            here = _interpolate_payoffs(self.book, stage, [node.pi for node in self.stages[stage]])
+            values = _interpolate_payoffs(self.book, stage, [node.pi for node in self.stages[stage]])
             worst, first = 0.0, 0
             for i, types in enumerate(self.book.game.types):
-                own = slice(first, first + types)
+                columns = slice(first, first + types)
                 for n, node in enumerate(self.stages[stage]):
-                    q = self._action_values(node, i, ahead[:, own])
-                    rule = (q * node.gamma[i]).sum(axis=1)
-                    regret, off = q.max(axis=1) - rule, np.abs(rule - here[n, own])
-                    worst = max(worst, float((regret + 2.0 * off).max()))
+                    q = self._action_values(node, i, continuation[:, columns])
+                    prescribed_value = (q * node.gamma[i]).sum(axis=1)
+                    regret, bellman_error = (
+                        q.max(axis=1) - prescribed_value,
+                        np.abs(prescribed_value - values[n, columns]),
+                    )
+                    worst = max(worst, float((regret + 2.0 * bellman_error).max()))
                 first += types
-            found, ahead = worst + self.book.game.delta * found, here
-        return found
+            bound, continuation = worst + self.book.game.delta * bound, values
+        return bound
 
-    def _action_values(self, node: BeliefNode, i: int, ahead: Array) -> Array:
+    def _action_values(self, node: BeliefNode, i: int, continuation: Array) -> Array:
         """Return player i's expected payoff for each type and action, at the public beliefs of ``node``."""
         game, weight = self.book.game, self.book.stage_game(None).weight
         q = np.zeros((game.types[i], game.actions[i]))
         others = [j for j in range(len(game.agents)) if j != i]
         for profile in game.action_profiles():
             chance = [np.array(node.pi[j]) * node.gamma[j][:, profile[j]] for j in others]
-            likely = float(np.prod([c.sum() for c in chance]))
+            others_probability = float(np.prod([c.sum() for c in chance]))
             kernel = game.kernels[i]
-            future = ahead[node.then[profile]]
-            q[:, profile[i]] += likely * game.delta * (future if kernel is None else kernel[profile] @ future)
+            future = continuation[node.then[profile]]
+            q[:, profile[i]] += (
+                others_probability * game.delta * (future if kernel is None else kernel[profile] @ future)
+            )
             for types in itertools.product(*(range(game.types[j]) for j in others)):
                 p = float(np.prod([c[x] for c, x in zip(chance, types, strict=True)]))
                 if p:
                     for x in range(game.types[i]):
-                        at = [0] * len(game.agents)
-                        at[i] = x
+                        type_profile = [0] * len(game.agents)
+                        type_profile[i] = x
                         for j, y in zip(others, types, strict=True):
-                            at[j] = y
-                        q[x, profile[i]] += p * weight * float(game.rewards[i][(*at, *profile)])
+                            type_profile[j] = y
+                        q[x, profile[i]] += p * weight * float(game.rewards[i][(*type_profile, *profile)])
         return q
 
 
@@ -154,29 +159,29 @@ def enumerate_reachable_beliefs(book: EquilibriumPolicy) -> ReachableBeliefs | N
     If there are more than ``MAX_REACHABLE_BELIEFS``, return None. An endless game is truncated instead,
     because its table gives the continuation values.
     """
-    game, terms = book.game, book.terms
+    game, settings = book.game, book.terms
     level: list[PublicBeliefs] = [game.prior]
     histories: list[History] = [()]
     stages: list[list[BeliefNode]] = []
-    seen, regret = 0, 0.0
-    for stage in range(terms.stages):
-        seen += len(level)
-        if seen > MAX_REACHABLE_BELIEFS:
-            if terms.endless and stages:
+    belief_count, regret = 0, 0.0
+    for stage in range(settings.stages):
+        belief_count += len(level)
+        if belief_count > MAX_REACHABLE_BELIEFS:
+            if settings.endless and stages:
                 break
             return None
-        found = book.solve_at_beliefs(stage, level, histories)
+        solutions = book.solve_at_beliefs(stage, level, histories)
         following: dict[PublicBeliefs, int] = {}
         nodes: list[BeliefNode] = []
         next_level: list[PublicBeliefs] = []
         next_histories: list[History] = []
-        for pi, history, (flat, residual) in zip(level, histories, found, strict=True):
+        for pi, history, (flat, residual) in zip(level, histories, solutions, strict=True):
             regret = max(regret, residual)
             gamma = tuple(g[:, :, 0] for g in split_player_arrays(game, flat[None]))
-            then = {}
+            successors = {}
             for profile in game.action_profiles():
                 moved = public.update_beliefs(
-                    game, tuple(map(np.array, pi)), gamma, profile, terms.unexpected
+                    game, tuple(map(np.array, pi)), gamma, profile, settings.unexpected
                 )
                 beliefs = tuple(tuple(map(float, belief)) for belief in moved)
                 key = tuple(tuple(round(p, MERGE_DECIMALS) for p in belief) for belief in beliefs)
@@ -184,27 +189,27 @@ def enumerate_reachable_beliefs(book: EquilibriumPolicy) -> ReachableBeliefs | N
                     following[key] = len(next_level)
                     next_level.append(beliefs)
                     next_histories.append((*history, profile))
-                then[profile] = following[key]
-            nodes.append(BeliefNode(pi, gamma, then))
+                successors[profile] = following[key]
+            nodes.append(BeliefNode(pi, gamma, successors))
         stages.append(nodes)
         level, histories = next_level, next_histories
     return ReachableBeliefs(book, stages, level, _interpolate_payoffs(book, len(stages), level), regret)
 
 
-def _interpolate_payoffs(book: EquilibriumPolicy, stage: int, beliefs: list[PublicBeliefs]) -> Array:
+def _interpolate_payoffs(policy: EquilibriumPolicy, stage: int, beliefs: list[PublicBeliefs]) -> Array:
     """Return the expected payoffs from ``stage`` onwards at the given beliefs, interpolated from the solver's
     grid.
 
     The result has one row per belief, and one column for each type of each player.
     """
-    table = book.continuation_values(stage - 1)
+    table = policy.continuation_values(stage - 1)
     if table is None:
-        return np.zeros((len(beliefs), sum(book.game.types)))
+        return np.zeros((len(beliefs), sum(policy.game.types)))
     around = [
         axis.interpolation_weights(np.array([pi[j] for pi in beliefs]).T)
-        for j, axis in enumerate(book.grid.axes)
+        for j, axis in enumerate(policy.grid.axes)
     ]
-    return book.grid.interpolate(table, around)
+    return policy.grid.interpolate(table, around)
 
 
 def equilibrium_payoff(q: Array, gamma: Array, x: int, stage: int) -> float:

@@ -30,8 +30,8 @@ def select_players(rules: DynamicGameRules, agents: Sequence[AgentId]) -> tuple[
     game = rules["game"]
     named = game.get("agents", game.get("players"))
     players = tuple(sorted(i for i in agents if named is None or i in named))
-    if "agents" in game and (gone := sorted(set(game["agents"]) - set(players))):
-        raise ComponentTooSmall(f"{', '.join(gone)} left: the game is not defined without all its players")
+    if "agents" in game and (missing := sorted(set(game["agents"]) - set(players))):
+        raise ComponentTooSmall(f"{', '.join(missing)} left: the game is not defined without all its players")
     if len(players) < 2:
         raise ComponentTooSmall(
             f"{len(players)} of the players left in its component; the game needs at least 2"
@@ -44,21 +44,21 @@ def why_not_equilibrium(book: EquilibriumPolicy, found: PolicyVerification) -> s
     they are.
     """
     keeps = book.terms.unexpected == KEEP
-    most = book.terms.tolerance * book.terms.reward_scale(book.game)
-    where = ", ".join(
+    max_regret = book.terms.tolerance * book.terms.reward_scale(book.game)
+    beliefs = ", ".join(
         f"{i} ({' '.join(f'{p:.4g}' for p in pi)})" for i, pi in zip(book.game.agents, found.at, strict=True)
     )
-    if found.bellman > most:
+    if found.bellman > max_regret:
         return (
             f"the recursion has not converged: after {book.terms.sweeps} sweeps values are still "
             f"{found.bellman:.3g} away from those of the prescriptions, and the largest residual is "
-            f"{found.residual:.3g}, at the beliefs {where}; expected at most {most:g}"
+            f"{found.residual:.3g}, at the beliefs {beliefs}; expected at most {max_regret:g}"
         )
-    if found.residual > most:
+    if found.residual > max_regret:
         binary = book.game.has_constant_types and {*book.game.types, *book.game.actions} == {2}
-        other = '; mechanism.unexpected = "intuitive2" may have one' if binary and keeps else ""
+        hint = '; mechanism.unexpected = "intuitive2" may have one' if binary and keeps else ""
         return (
-            f"no exact solution: at the beliefs {where} the best residual found is {found.residual:.3g}; "
-            f"expected at most {most:g} at every point of the grid{other}"
+            f"no exact solution: at the beliefs {beliefs} the best residual found is {found.residual:.3g}; "
+            f"expected at most {max_regret:g} at every point of the grid{hint}"
         )
     return None

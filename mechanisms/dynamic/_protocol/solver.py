@@ -83,14 +83,14 @@ class DynamicGameSolver:
         self._lock = threading.Lock()
         # The suspended recursion. It is None before the first sweep, and after one that did not return.
         self._work: Generator[SweepSummary, None, EquilibriumPolicy] | None = None
-        self._book: EquilibriumPolicy | None = None
+        self._policy: EquilibriumPolicy | None = None
 
     def run_to_sweep(self, k: int) -> SweepSummary | None:
         """Run the backward recursion through iteration k (from 0), and return that iteration's summary.
         Return None if the solver needs fewer iterations.
         """
         with self._lock:
-            while self._book is None and len(self.swept) <= k:
+            while self._policy is None and len(self.swept) <= k:
                 self._run_next_sweep()
             return self.swept[k] if k < len(self.swept) else None
 
@@ -108,63 +108,63 @@ class DynamicGameSolver:
         try:
             self.swept.append(next(work))
         except StopIteration as stop:
-            self._book = stop.value
+            self._policy = stop.value
         else:
             self._work = work
 
     def solve_policy(self) -> EquilibriumPolicy:
         """Finish solving the game, and return the strategies and expected payoffs of all stages."""
-        while self._book is None:
+        while self._policy is None:
             self.run_to_sweep(len(self.swept))
-        return self._book
+        return self._policy
 
 
 def cached_solver(rules: DynamicGameRules, agents: Sequence[AgentId]) -> DynamicGameSolver:
     """Return the cached solver for the game with these rules and players."""
-    told = {"game": rules["game"], "terms": asdict(SolverSettings.from_rules(rules))}
-    return _solver_for_json(json.dumps(told, sort_keys=True), tuple(sorted(agents)))
+    description = {"game": rules["game"], "terms": asdict(SolverSettings.from_rules(rules))}
+    return _solver_for_json(json.dumps(description, sort_keys=True), tuple(sorted(agents)))
 
 
 @functools.lru_cache(maxsize=8)
 def _solver_for_json(text: str, agents: tuple[AgentId, ...]) -> DynamicGameSolver:
-    told = json.loads(text)
-    return DynamicGameSolver(games.build_game(told, agents), SolverSettings(**told["terms"]))
+    description = json.loads(text)
+    return DynamicGameSolver(games.build_game(description, agents), SolverSettings(**description["terms"]))
 
 
-def _solve(game: TypedGame, terms: SolverSettings) -> Generator[SweepSummary, None, EquilibriumPolicy]:
+def _solve(game: TypedGame, settings: SolverSettings) -> Generator[SweepSummary, None, EquilibriumPolicy]:
     """Solve the game on the grid and, if that misses the tolerance, at every history. If neither meets the
     tolerance, return the solution on the grid.
     """
-    book = yield from _solve_with_grid_refinement(game, terms)
-    most = terms.tolerance * terms.reward_scale(game)
+    policy = yield from _solve_with_grid_refinement(game, settings)
+    max_regret = settings.tolerance * settings.reward_scale(game)
     if (
-        terms.endless
-        or not terms.refine
-        or terms.unexpected == KEEP  # the search over histories chooses its own beliefs after any action
-        or sum(count_histories(game, terms.stages)) > MAX_HISTORIES
-        or _meets_tolerance(book, most)
+        settings.endless
+        or not settings.refine
+        or settings.unexpected == KEEP  # the search over histories chooses its own beliefs after any action
+        or sum(count_histories(game, settings.stages)) > MAX_HISTORIES
+        or _meets_tolerance(policy, max_regret)
     ):
-        return book
-    before = 0.0
-    for step, (regret, tables) in enumerate(trace_equilibrium(game, terms.stages, most), 1):
+        return policy
+    previous_regret = 0.0
+    for step, (regret, tables) in enumerate(trace_equilibrium(game, settings.stages, max_regret), 1):
         if tables is not None or step % STEPS_PER_SWEEP == 0:
-            yield SweepSummary(abs(regret - before), regret)
-            before = regret
+            yield SweepSummary(abs(regret - previous_regret), regret)
+            previous_regret = regret
         if tables is not None:
-            return HistoryPolicy(game, terms, (), tables)
-    return book
+            return HistoryPolicy(game, settings, (), tables)
+    return policy
 
 
-def _meets_tolerance(book: EquilibriumPolicy, most: float) -> bool:
-    """Return whether no regret on the grid, and no gain from any deviation, exceeds ``most``."""
-    if book.measure_equilibrium_error().residual > most:
+def _meets_tolerance(policy: EquilibriumPolicy, max_regret: float) -> bool:
+    """Return whether no regret on the grid, and no gain from any deviation, exceeds ``max_regret``."""
+    if policy.measure_equilibrium_error().residual > max_regret:
         return False
-    everything = reachable_beliefs.enumerate_reachable_beliefs(book)
-    return everything is not None and reachable_beliefs.largest_deviation_gain(everything) <= most
+    reachable = reachable_beliefs.enumerate_reachable_beliefs(policy)
+    return reachable is not None and reachable_beliefs.largest_deviation_gain(reachable) <= max_regret
 
 
 def _solve_with_grid_refinement(
-    game: TypedGame, terms: SolverSettings
+    game: TypedGame, settings: SolverSettings
 ) -> Generator[SweepSummary, None, EquilibriumPolicy]:
     """Solve the game on a grid of beliefs. Add the beliefs that play can reach to the grid, and solve again
     until none is missing.
@@ -172,72 +172,81 @@ def _solve_with_grid_refinement(
     Values then need no interpolation, even after a deviation. If a refined grid has a point without an
     equilibrium, the previous solution is returned.
     """
-    more, last = _prior_grid_points(game), None
-    most = terms.tolerance * terms.reward_scale(game)
-    for turn in range(terms.refine + 1):
-        where = build_belief_grid(game.types, terms.grid, more)
-        sweeping = _solve_infinite_horizon if terms.endless else _solve_finite_horizon
-        tables = yield from sweeping(game, terms, where, last)
-        book = EquilibriumPolicy(game, terms, more, tuple(tables))
-        if book.measure_equilibrium_error().residual > most:
-            return last or book
-        if turn == terms.refine:
+    extra_points, previous_policy = _prior_grid_points(game), None
+    max_regret = settings.tolerance * settings.reward_scale(game)
+    for refinement in range(settings.refine + 1):
+        grid = build_belief_grid(game.types, settings.grid, extra_points)
+        solve_horizon = _solve_infinite_horizon if settings.endless else _solve_finite_horizon
+        tables = yield from solve_horizon(game, settings, grid, previous_policy)
+        policy = EquilibriumPolicy(game, settings, extra_points, tuple(tables))
+        if policy.measure_equilibrium_error().residual > max_regret:
+            return previous_policy or policy
+        if refinement == settings.refine:
             break
-        reached = _reachable_grid_points(book)
+        reached = _reachable_grid_points(policy)
         if (
             reached is None
-            or build_belief_grid(game.types, terms.grid, reached).table_bytes(game.actions) > MAX_TABLE_BYTES
+            or build_belief_grid(game.types, settings.grid, reached).table_bytes(game.actions)
+            > MAX_TABLE_BYTES
         ):
             break
-        more, last = reached, book
-    return book
+        extra_points, previous_policy = reached, policy
+    return policy
 
 
 def _solve_finite_horizon(
-    game: TypedGame, terms: SolverSettings, where: BeliefGrid, last: EquilibriumPolicy | None
+    game: TypedGame, settings: SolverSettings, grid: BeliefGrid, previous_policy: EquilibriumPolicy | None
 ) -> Generator[SweepSummary, None, list[PolicyTable]]:
-    sweep = BackwardStageSolver(game, where, terms.tolerance)
-    ahead = None
+    stage_solver = BackwardStageSolver(game, grid, settings.tolerance)
+    continuation = None
     tables = []
-    for _ in range(terms.stages):
-        table, residual = sweep.solve_stage(build_stage_game(game, terms, where, ahead))
-        yield SweepSummary(_largest_value_change(table.values, ahead), float(residual.max()))
-        ahead = table.values
+    for _ in range(settings.stages):
+        table, residual = stage_solver.solve_stage(build_stage_game(game, settings, grid, continuation))
+        yield SweepSummary(_largest_value_change(table.values, continuation), float(residual.max()))
+        continuation = table.values
         tables.append(table)
     return tables
 
 
 def _solve_infinite_horizon(
-    game: TypedGame, terms: SolverSettings, where: BeliefGrid, last: EquilibriumPolicy | None
+    game: TypedGame, settings: SolverSettings, grid: BeliefGrid, previous_policy: EquilibriumPolicy | None
 ) -> Generator[SweepSummary, None, list[PolicyTable]]:
-    sweep = BackwardStageSolver(game, where, terms.tolerance)
-    patience = SWEEPS_BEFORE_EXTRAPOLATING
-    since = 0
-    ahead: Array | None = None
-    if last is not None:
+    stage_solver = BackwardStageSolver(game, grid, settings.tolerance)
+    wait_sweeps = SWEEPS_BEFORE_EXTRAPOLATING
+    sweeps_waited = 0
+    continuation: Array | None = None
+    if previous_policy is not None:
         around = [
-            axis.interpolation_weights(pi) for axis, pi in zip(last.grid.axes, where.beliefs(), strict=True)
+            axis.interpolation_weights(pi)
+            for axis, pi in zip(previous_policy.grid.axes, grid.beliefs(), strict=True)
         ]
-        ahead = last.grid.interpolate(last.tables[0].values, around)
-    before: Any = None
-    carried = np.inf
-    for _ in range(terms.sweeps):
-        table, residual = sweep.solve_stage(build_stage_game(game, terms, where, ahead))
-        change = _largest_value_change(table.values, ahead)
+        continuation = previous_policy.grid.interpolate(previous_policy.tables[0].values, around)
+    previous_pattern: Any = None
+    change_at_extrapolation = np.inf
+    for _ in range(settings.sweeps):
+        table, residual = stage_solver.solve_stage(build_stage_game(game, settings, grid, continuation))
+        change = _largest_value_change(table.values, continuation)
         yield SweepSummary(change, float(residual.max()))
-        if change <= CONVERGENCE_TOLERANCE * terms.reward_scale(game):
+        if change <= CONVERGENCE_TOLERANCE * settings.reward_scale(game):
             break
         pattern = (table.theta > PURE_ACTION_TOLERANCE) * 1 + (table.theta >= 1.0 - PURE_ACTION_TOLERANCE)
-        settled, since = before is not None and bool((pattern == before).all()), since + 1
-        step = table.values if ahead is None else table.values - ahead
-        ahead, before = table.values, pattern
-        if settled and since >= patience and change <= EXTRAPOLATION_THRESHOLD * terms.reward_scale(game):
+        settled, sweeps_waited = (
+            previous_pattern is not None and bool((pattern == previous_pattern).all()),
+            sweeps_waited + 1,
+        )
+        step = table.values if continuation is None else table.values - continuation
+        continuation, previous_pattern = table.values, pattern
+        if (
+            settled
+            and sweeps_waited >= wait_sweeps
+            and change <= EXTRAPOLATION_THRESHOLD * settings.reward_scale(game)
+        ):
             # Extrapolate the payoffs less often if it does not speed up convergence. If the change per
             # iteration has not halved since the previous extrapolation, double the wait before the next one.
-            patience = 2 * patience if change > 0.5 * carried else patience
-            ahead = ahead + step * (game.delta / (1.0 - game.delta))
-            carried = change
-            since = 0
+            wait_sweeps = 2 * wait_sweeps if change > 0.5 * change_at_extrapolation else wait_sweeps
+            continuation = continuation + step * (game.delta / (1.0 - game.delta))
+            change_at_extrapolation = change
+            sweeps_waited = 0
     return [table]
 
 
@@ -252,26 +261,28 @@ def _prior_grid_points(game: TypedGame) -> ExtraGridPoints:
     return _merge_symmetric_points(game, [{p[0]} if len(p) == 2 else set() for p in game.prior])
 
 
-def _reachable_grid_points(book: EquilibriumPolicy) -> ExtraGridPoints | None:
+def _reachable_grid_points(policy: EquilibriumPolicy) -> ExtraGridPoints | None:
     """Return the beliefs that play can reach, as points to add to the grid. Return None if they are all on
     the grid already, if there are too many, or if a player has more than two types.
     """
-    everything = reachable_beliefs.enumerate_reachable_beliefs(book)
+    reachable = reachable_beliefs.enumerate_reachable_beliefs(policy)
     if (
-        everything is None
-        or everything.max_distance_from_grid <= GRID_TOLERANCE
-        or any(k > 2 for k in book.game.types)
+        reachable is None
+        or reachable.max_distance_from_grid <= GRID_TOLERANCE
+        or any(k > 2 for k in policy.game.types)
     ):
         return None
-    every = everything.non_final_beliefs
-    own = [{pi[j][0] for pi in every} if k == 2 else set[float]() for j, k in enumerate(book.game.types)]
-    return _merge_symmetric_points(book.game, own)
+    beliefs = reachable.non_final_beliefs
+    points_by_player = [
+        {pi[j][0] for pi in beliefs} if k == 2 else set[float]() for j, k in enumerate(policy.game.types)
+    ]
+    return _merge_symmetric_points(policy.game, points_by_player)
 
 
-def _merge_symmetric_points(game: TypedGame, own: list[set[float]]) -> ExtraGridPoints:
+def _merge_symmetric_points(game: TypedGame, points_by_player: list[set[float]]) -> ExtraGridPoints:
     """Return each player's extra points for the belief grid, sorted. In a symmetric game every player gets
     the points of all players; otherwise each keeps its own.
     """
     if game.alike:
-        own = [set().union(*own)] * len(own)
-    return tuple(tuple(sorted(points)) for points in own)
+        points_by_player = [set().union(*points_by_player)] * len(points_by_player)
+    return tuple(tuple(sorted(points)) for points in points_by_player)

@@ -106,9 +106,11 @@ class StrategyLayout:
         the most that any type of any player can gain by switching to another action.
         """
         gamma = self.split_by_player(flat)
-        worth = self.outlook.action_values(pi, gamma, self.first)
-        each = [regret_by_type(w, gamma[i]).max(axis=0) for w, i in zip(worth, self.first, strict=True)]
-        worst: Array = np.max(each, axis=0)
+        action_values = self.outlook.action_values(pi, gamma, self.first)
+        regrets = [
+            regret_by_type(w, gamma[i]).max(axis=0) for w, i in zip(action_values, self.first, strict=True)
+        ]
+        worst: Array = np.max(regrets, axis=0)
         return worst
 
 
@@ -128,95 +130,103 @@ def find_stage_equilibria(
             probabilities.
     """
     tolerance *= slots.outlook.unit
-    found = _search_with_fixed_update(slots, pi, tolerance, last)
+    equilibria = _search_with_fixed_update(slots, pi, tolerance, last)
     if slots.outlook.unexpected == SOLVED_UPDATE:
-        unsolved = np.flatnonzero(found.residual > tolerance)
+        unsolved = np.flatnonzero(equilibria.residual > tolerance)
         patterns = sum(map(len, supports.enumerate_support_patterns(slots.tried)))
         if unsolved.size * patterns > MAX_RETRIED_PATTERNS:
-            return found
+            return equilibria
         for begin in range(0, unsolved.size, _MAX_BATCH_BELIEFS):
             if not _retry_with_trembles(
-                found, slots, pi, unsolved[begin : begin + _MAX_BATCH_BELIEFS], tolerance
+                equilibria, slots, pi, unsolved[begin : begin + _MAX_BATCH_BELIEFS], tolerance
             ):
                 # Stop, because one belief without an equilibrium already invalidates the solution of this
                 # stage.
                 break
-    return found
+    return equilibria
 
 
 def _retry_with_trembles(
-    found: StageEquilibria, slots: StrategyLayout, pi: Sequence[Array], left: Index, tolerance: float
+    equilibria: StageEquilibria,
+    layout: StrategyLayout,
+    pi: Sequence[Array],
+    unsolved: Index,
+    tolerance: float,
 ) -> bool:
     """Retry a failed equilibrium search with other assumptions about what players infer from an action of
     probability 0.
 
-    ``left`` holds the indices of the unsolved beliefs. Store the equilibria in ``found``, and return whether
-    every belief now has one.
+    ``unsolved`` holds the indices of the unsolved beliefs. Update ``equilibria``, and return whether every
+    belief now has one.
     """
-    stage = TremblingStage(*(getattr(slots.outlook, field.name) for field in fields(slots.outlook)))
-    for options in candidate_tremble_weights([stage.game.types[i] for i in slots.first]):
+    stage = TremblingStage(*(getattr(layout.outlook, field.name) for field in fields(layout.outlook)))
+    for options in candidate_tremble_weights([stage.game.types[i] for i in layout.first]):
         count = options[0].shape[1]
-        if count > _MAX_BATCH_ASSUMPTIONS or not left.size:
+        if count > _MAX_BATCH_ASSUMPTIONS or not unsolved.size:
             continue
-        weights = [np.tile(options[group], left.size) for group in slots.groups]
-        beliefs = [np.repeat(p[:, left], count, axis=1) for p in pi]
+        weights = [np.tile(options[group], unsolved.size) for group in layout.groups]
+        beliefs = [np.repeat(p[:, unsolved], count, axis=1) for p in pi]
         tried = _search_with_fixed_update(
-            StrategyLayout(stage, slots.groups), [*beliefs, *weights], tolerance, None
+            StrategyLayout(stage, layout.groups), [*beliefs, *weights], tolerance, None
         )
-        gamma = slots.split_by_player(tried.flat)
-        flat = np.concatenate([np.concatenate(add_trembles(gamma[i], weights[i])) for i in slots.first])
+        gamma = layout.split_by_player(tried.flat)
+        flat = np.concatenate([np.concatenate(add_trembles(gamma[i], weights[i])) for i in layout.first])
         valid = (tried.residual <= tolerance).reshape(-1, count)
         solved = valid.any(axis=1)
-        at, picked = left[solved], (np.arange(left.size) * count + valid.argmax(axis=1))[solved]
-        found.flat[:, at], found.residual[at] = flat[:, picked], tried.residual[picked]
-        found.free[at], found.which[at] = tried.free[picked], tried.which[picked]
-        left = left[~solved]
-    return not left.size
+        targets, picked = unsolved[solved], (np.arange(unsolved.size) * count + valid.argmax(axis=1))[solved]
+        equilibria.flat[:, targets], equilibria.residual[targets] = flat[:, picked], tried.residual[picked]
+        equilibria.free[targets], equilibria.which[targets] = tried.free[picked], tried.which[picked]
+        unsolved = unsolved[~solved]
+    return not unsolved.size
 
 
 def _search_with_fixed_update(
-    slots: StrategyLayout, pi: Sequence[Array], tolerance: float, last: StageEquilibria | None
+    layout: StrategyLayout, pi: Sequence[Array], tolerance: float, previous: StageEquilibria | None
 ) -> StageEquilibria:
     """Search for an equilibrium of one stage at each belief, under a fixed rule for updating beliefs.
 
     The search tries supports (the actions that each type plays), pure strategies first. ``tolerance`` is an
     absolute regret.
     """
-    many = pi[0].shape[1]
-    classes = supports.enumerate_support_patterns(slots.tried)
-    found = StageEquilibria(
-        np.zeros((slots.starts[-1], many)),
-        np.full(many, np.inf),
-        np.zeros(many, np.int64),
-        np.zeros(many, np.int64),
+    batch_size = pi[0].shape[1]
+    classes = supports.enumerate_support_patterns(layout.tried)
+    equilibria = StageEquilibria(
+        np.zeros((layout.starts[-1], batch_size)),
+        np.full(batch_size, np.inf),
+        np.zeros(batch_size, np.int64),
+        np.zeros(batch_size, np.int64),
     )
-    for m, each in enumerate(classes):
-        left = np.flatnonzero(found.residual > tolerance)
-        if not left.size:
+    for m, patterns in enumerate(classes):
+        unsolved = np.flatnonzero(equilibria.residual > tolerance)
+        if not unsolved.size:
             break
-        if m and last is not None:
-            known = left[last.free[left] == m]
+        if m and previous is not None:
+            known = unsolved[previous.free[unsolved] == m]
             if known.size:
-                which = last.which[known]
+                pattern_indices = previous.which[known]
                 rows = np.arange(known.size)
-                start = np.array([last.flat[each.up[which, v], known] for v in range(m)])
-                free = _solve_mixing_by_newton(slots, [p[:, known] for p in pi], each, which, start)
-                _keep_lowest_regret(found, slots, pi, each, known, which, rows, free, tolerance, m)
-                left = np.flatnonzero(found.residual > tolerance)
-        starts = _count_newton_starts(m, len(each) * max(1, left.size))
+                start = np.array([previous.flat[patterns.up[pattern_indices, v], known] for v in range(m)])
+                free = _solve_mixing_by_newton(
+                    layout, [p[:, known] for p in pi], patterns, pattern_indices, start
+                )
+                _keep_lowest_regret(
+                    equilibria, layout, pi, patterns, known, pattern_indices, rows, free, tolerance, m
+                )
+                unsolved = np.flatnonzero(equilibria.residual > tolerance)
+        starts = _count_newton_starts(m, len(patterns) * max(1, unsolved.size))
         if not starts:
             # Give up on the beliefs that still have no equilibrium. The untried strategies randomise over so
             # many actions that searching them is too expensive.
             break
-        several = 1 if m == 0 else len(SCAN_PROBABILITIES) if m == 1 else starts**m
-        step = max(1, MAX_BATCH_ENTRIES // max(1, slots.starts[-1] * left.size * several))
-        for begin in range(0, len(each), step):
-            left = np.flatnonzero(found.residual > tolerance)
-            if not left.size:
+        trials_per_pattern = 1 if m == 0 else len(SCAN_PROBABILITIES) if m == 1 else starts**m
+        step = max(1, MAX_BATCH_ENTRIES // max(1, layout.starts[-1] * unsolved.size * trials_per_pattern))
+        for begin in range(0, len(patterns), step):
+            unsolved = np.flatnonzero(equilibria.residual > tolerance)
+            if not unsolved.size:
                 break
-            some = np.arange(begin, min(begin + step, len(each)))
-            _search_support_batch(found, slots, pi, each, left, some, tolerance, m, starts)
-    return found
+            batch = np.arange(begin, min(begin + step, len(patterns)))
+            _search_support_batch(equilibria, layout, pi, patterns, unsolved, batch, tolerance, m, starts)
+    return equilibria
 
 
 def _count_newton_starts(m: int, pairs: int) -> int:
@@ -229,56 +239,62 @@ def _count_newton_starts(m: int, pairs: int) -> int:
 
 
 def _search_support_batch(
-    found: StageEquilibria,
-    slots: StrategyLayout,
+    equilibria: StageEquilibria,
+    layout: StrategyLayout,
     pi: Sequence[Array],
-    each: SupportPatterns,
-    left: Index,
-    some: Index,
+    patterns: SupportPatterns,
+    unsolved: Index,
+    batch: Index,
     tolerance: float,
     m: int,
     starts: int,
 ) -> None:
     """Search one batch of supports for equilibria. A support says which actions each type may play.
 
-    ``some`` holds the indices of the supports, and ``left`` those of the unsolved beliefs. The results are
-    stored in ``found``.
+    ``batch`` holds the indices of the supports, and ``unsolved`` those of the unsolved beliefs. The results
+    are stored in ``equilibria``.
     """
-    rows = np.repeat(np.arange(left.size), some.size)
-    which = np.tile(some, left.size)
+    rows = np.repeat(np.arange(unsolved.size), batch.size)
+    pattern_indices = np.tile(batch, unsolved.size)
     if m == 0:
         free = np.zeros((0, rows.size))
     elif m == 1:
-        rows, which, free = _find_indifference_probability(slots, pi, each, left, rows, which)
+        rows, pattern_indices, free = _find_indifference_probability(
+            layout, pi, patterns, unsolved, rows, pattern_indices
+        )
     else:
         ticks = (np.arange(starts) + 0.5) / starts
         mesh = np.array([axis.ravel() for axis in np.meshgrid(*[ticks] * m, indexing="ij")])
         free = np.tile(mesh, rows.size)
-        rows, which = np.repeat(rows, mesh.shape[1]), np.repeat(which, mesh.shape[1])
-        free = _solve_mixing_by_newton(slots, [p[:, left[rows]] for p in pi], each, which, free)
+        rows, pattern_indices = np.repeat(rows, mesh.shape[1]), np.repeat(pattern_indices, mesh.shape[1])
+        free = _solve_mixing_by_newton(
+            layout, [p[:, unsolved[rows]] for p in pi], patterns, pattern_indices, free
+        )
     if rows.size:
-        _keep_lowest_regret(found, slots, pi, each, left, which, rows, free, tolerance, m)
+        _keep_lowest_regret(
+            equilibria, layout, pi, patterns, unsolved, pattern_indices, rows, free, tolerance, m
+        )
 
 
 def _keep_lowest_regret(
-    found: StageEquilibria,
-    slots: StrategyLayout,
+    equilibria: StageEquilibria,
+    layout: StrategyLayout,
     pi: Sequence[Array],
-    each: SupportPatterns,
-    left: Index,
-    which: Index,
+    patterns: SupportPatterns,
+    unsolved: Index,
+    pattern_indices: Index,
     rows: Index,
     free: Array,
     tolerance: float,
     m: int,
 ) -> None:
-    """For each belief, store the best candidate strategy in ``found`` if its regret is lower than that of
-    the strategy already stored.
+    """For each belief, store the best candidate strategy in ``equilibria`` if its regret is lower than that
+    of the strategy already stored.
 
     The best candidate is the first that is an equilibrium or, if none is, the one with the least regret.
     """
-    flat = each.build_action_probabilities(which, free)
-    residual = slots.regret_of([p[:, left[rows]] for p in pi], flat)
+    flat = patterns.build_action_probabilities(pattern_indices, free)
+    residual = layout.regret_of([p[:, unsolved[rows]] for p in pi], flat)
     # Reject candidate strategies with a negative probability. These can arise with three or more actions,
     # because one action's probability is computed as 1 minus the sum of the others.
     residual = np.where(np.isfinite(residual) & (flat.min(axis=0) >= 0.0), residual, np.inf)
@@ -287,21 +303,25 @@ def _keep_lowest_regret(
     # actions and then by their probabilities. The other candidates follow in order of regret.
     keys = [
         *(np.where(good, free[v].round(9), 0.0) for v in reversed(range(m))),
-        np.where(good, which, residual),
+        np.where(good, pattern_indices, residual),
     ]
     order = np.lexsort((*keys, ~good, rows))
     picked = order[np.concatenate([[True], np.diff(rows[order]) > 0])]
-    at = left[rows[picked]]
-    better = residual[picked] < found.residual[at]
-    picked, at = picked[better], at[better]
-    found.flat[:, at] = flat[:, picked]
-    found.residual[at] = residual[picked]
-    found.free[at] = m
-    found.which[at] = which[picked]
+    targets = unsolved[rows[picked]]
+    better = residual[picked] < equilibria.residual[targets]
+    picked, targets = picked[better], targets[better]
+    equilibria.flat[:, targets] = flat[:, picked]
+    equilibria.residual[targets] = residual[picked]
+    equilibria.free[targets] = m
+    equilibria.which[targets] = pattern_indices[picked]
 
 
 def _indifference_gaps(
-    slots: StrategyLayout, pi: Sequence[Array], each: SupportPatterns, which: Index, free: Array
+    layout: StrategyLayout,
+    pi: Sequence[Array],
+    patterns: SupportPatterns,
+    pattern_indices: Index,
+    free: Array,
 ) -> Array:
     """Return how far each type is from being indifferent between the actions that it randomises over. These
     payoff differences are all 0 in an equilibrium.
@@ -309,44 +329,57 @@ def _indifference_gaps(
     The result has the shape (unknowns, candidates). Each unknown in ``free`` shifts probability between two
     actions, whose payoffs are compared.
     """
-    worth = np.concatenate(
+    action_values = np.concatenate(
         [
-            w.reshape(-1, free.shape[1]) / slots.outlook.unit
-            for w in slots.outlook.action_values(
-                pi, slots.split_by_player(each.build_action_probabilities(which, free)), slots.first
+            w.reshape(-1, free.shape[1]) / layout.outlook.unit
+            for w in layout.outlook.action_values(
+                pi,
+                layout.split_by_player(patterns.build_action_probabilities(pattern_indices, free)),
+                layout.first,
             )
         ]
     )
-    every = np.arange(free.shape[1])
+    columns = np.arange(free.shape[1])
     return np.array(
-        [worth[each.up[which, v], every] - worth[each.down[which, v], every] for v in range(len(free))]
+        [
+            action_values[patterns.up[pattern_indices, v], columns]
+            - action_values[patterns.down[pattern_indices, v], columns]
+            for v in range(len(free))
+        ]
     )
 
 
 def _find_indifference_probability(
-    slots: StrategyLayout, pi: Sequence[Array], each: SupportPatterns, left: Index, rows: Index, which: Index
+    layout: StrategyLayout,
+    pi: Sequence[Array],
+    patterns: SupportPatterns,
+    unsolved: Index,
+    rows: Index,
+    pattern_indices: Index,
 ) -> tuple[Index, Index, Array]:
     """Find the mixing probability at which a player's type is indifferent between two actions.
 
     This handles candidate strategies in which only one type mixes. The method is regula falsi (Illinois).
     """
     nodes = SCAN_PROBABILITIES.size
-    wide, kinds = np.repeat(rows, nodes), np.repeat(which, nodes)
+    scan_rows, scan_patterns = np.repeat(rows, nodes), np.repeat(pattern_indices, nodes)
     z = np.tile(SCAN_PROBABILITIES, rows.size)[None]
-    f = _indifference_gaps(slots, [p[:, left[wide]] for p in pi], each, kinds, z)[0].reshape(-1, nodes)
-    at, node = np.nonzero((f[:, :-1] <= 0.0) != (f[:, 1:] <= 0.0))
-    rows, which = rows[at], which[at]
+    f = _indifference_gaps(layout, [p[:, unsolved[scan_rows]] for p in pi], patterns, scan_patterns, z)[
+        0
+    ].reshape(-1, nodes)
+    brackets, node = np.nonzero((f[:, :-1] <= 0.0) != (f[:, 1:] <= 0.0))
+    rows, pattern_indices = rows[brackets], pattern_indices[brackets]
     low, high = SCAN_PROBABILITIES[node], SCAN_PROBABILITIES[node + 1]
-    below, above = f[at, node], f[at, node + 1]
-    here = [p[:, left[rows]] for p in pi]
-    side = np.zeros(at.size)
+    below, above = f[brackets, node], f[brackets, node + 1]
+    beliefs = [p[:, unsolved[rows]] for p in pi]
+    side = np.zeros(brackets.size)
     best, value = low.copy(), below.copy()
-    for turn in range(60 if at.size else 0):
+    for iteration in range(60 if brackets.size else 0):
         with np.errstate(all="ignore"):
             z = high - above * (high - low) / (above - below)
         middle = 0.5 * (low + high)
-        z = np.where((z > low) & (z < high) & (turn % 4 != 3), z, middle)
-        f = _indifference_gaps(slots, here, each, which, z[None])[0]
+        z = np.where((z > low) & (z < high) & (iteration % 4 != 3), z, middle)
+        f = _indifference_gaps(layout, beliefs, patterns, pattern_indices, z[None])[0]
         closer = np.abs(f) < np.abs(value)
         best, value = np.where(closer, z, best), np.where(closer, f, value)
         left_side = (f <= 0.0) == (below <= 0.0)
@@ -357,51 +390,59 @@ def _find_indifference_probability(
         side = np.where(left_side, 1.0, -1.0)
         if bool(((np.abs(value) <= 1e-15) | (high - low <= 1e-15)).all()):
             break
-    return rows, which, best[None]
+    return rows, pattern_indices, best[None]
 
 
 def _solve_mixing_by_newton(
-    slots: StrategyLayout, pi: Sequence[Array], each: SupportPatterns, which: Index, free: Array
+    layout: StrategyLayout,
+    pi: Sequence[Array],
+    patterns: SupportPatterns,
+    pattern_indices: Index,
+    free: Array,
 ) -> Array:
     """Find mixing probabilities that make each type indifferent between the actions that it plays. Newton's
     method runs independently from each column of starting values in ``free``.
     """
     best = np.clip(free, MIN_MIXING_PROBABILITY, 1.0 - MIN_MIXING_PROBABILITY)
     value = np.full(free.shape[1], np.inf)
-    going = np.arange(free.shape[1])
+    active = np.arange(free.shape[1])
     z = best.copy()
     for step in range(MAX_NEWTON_STEPS):
         if step % NEWTON_STALL_STEPS == 0:
             # Newton's method converges quickly or not at all, so track progress and drop slow candidates.
-            before = value[going] if step else np.full(going.size, np.inf)
-        f, slope = _residuals_and_jacobian(slots, [p[:, going] for p in pi], each, which[going], z)
+            before = value[active] if step else np.full(active.size, np.inf)
+        f, slope = _residuals_and_jacobian(
+            layout, [p[:, active] for p in pi], patterns, pattern_indices[active], z
+        )
         size = np.abs(f).max(axis=0)
-        closer = size < value[going]
-        best[:, going[closer]], value[going[closer]] = z[:, closer], size[closer]
+        closer = size < value[active]
+        best[:, active[closer]], value[active[closer]] = z[:, closer], size[closer]
         change = solve_linear_systems(slope, f)
         change = np.where(np.isfinite(change), np.clip(change, -0.25, 0.25), 0.0)
         z = np.clip(z - change, MIN_MIXING_PROBABILITY, 1.0 - MIN_MIXING_PROBABILITY)
         if step % NEWTON_STALL_STEPS == NEWTON_STALL_STEPS - 1:
-            hope = (value[going] > NEWTON_TOLERANCE) & (value[going] < 0.5 * before)
-            going, z = going[hope], z[:, hope]
-            if not going.size:
+            is_improving = (value[active] > NEWTON_TOLERANCE) & (value[active] < 0.5 * before)
+            active, z = active[is_improving], z[:, is_improving]
+            if not active.size:
                 break
     return best
 
 
 def _residuals_and_jacobian(
-    slots: StrategyLayout, pi: Sequence[Array], each: SupportPatterns, which: Index, z: Array
+    layout: StrategyLayout, pi: Sequence[Array], patterns: SupportPatterns, pattern_indices: Index, z: Array
 ) -> tuple[Array, Array]:
     """Return the residuals and the Jacobian for one Newton step towards a mixed equilibrium.
 
     The residuals are the payoff differences between the actions that a type mixes, shaped (unknowns,
     candidates). The Jacobian uses finite differences in the mixing probabilities ``z``.
     """
-    m, many = z.shape
-    away = np.where(z < 0.5, DIFFERENCE_STEP, -DIFFERENCE_STEP)
+    m, batch_size = z.shape
+    offsets = np.where(z < 0.5, DIFFERENCE_STEP, -DIFFERENCE_STEP)
     tried = np.tile(z, m + 1)
     for v in range(m):
-        tried[v, (v + 1) * many : (v + 2) * many] += away[v]
-    f = _indifference_gaps(slots, [np.tile(p, m + 1) for p in pi], each, np.tile(which, m + 1), tried)
-    f = f.reshape(m, m + 1, many)
-    return f[:, 0], (f[:, 1:] - f[:, :1]) / away[None]
+        tried[v, (v + 1) * batch_size : (v + 2) * batch_size] += offsets[v]
+    f = _indifference_gaps(
+        layout, [np.tile(p, m + 1) for p in pi], patterns, np.tile(pattern_indices, m + 1), tried
+    )
+    f = f.reshape(m, m + 1, batch_size)
+    return f[:, 0], (f[:, 1:] - f[:, :1]) / offsets[None]

@@ -58,15 +58,17 @@ class StageGame:
         game = self.game
         chances = [bayes_rule_terms(p, g) for p, g in zip(pi, gamma, strict=True)]
         joint, action = [c[0] for c in chances], [c[1] for c in chances]
-        found = [np.zeros_like(gamma[i]) for i in whom]
-        for out, i in zip(found, whom, strict=True):
-            self._add_immediate_rewards(out, i, joint, action)
+        values = [np.zeros_like(gamma[i]) for i in whom]
+        for player_values, i in zip(values, whom, strict=True):
+            self._add_immediate_rewards(player_values, i, joint, action)
         if self.ahead is None or not game.delta:
-            return found
-        told = [posterior_by_action(pi[j], joint[j], action[j], self.unexpected) for j in range(len(pi))]
+            return values
+        posteriors = [
+            posterior_by_action(pi[j], joint[j], action[j], self.unexpected) for j in range(len(pi))
+        ]
         around = (
             [
-                [axis.interpolation_weights(told[j][a]) for a in range(game.actions[j])]
+                [axis.interpolation_weights(posteriors[j][a]) for a in range(game.actions[j])]
                 for j, axis in enumerate(self.grid.axes)
             ]
             if game.has_constant_types
@@ -78,39 +80,45 @@ class StageGame:
                 near = [around[j][a] for j, a in enumerate(profile)]
             else:
                 near = [
-                    axis.interpolation_weights(predict_next_type(game, j, told[j][profile[j]], profile))
+                    axis.interpolation_weights(predict_next_type(game, j, posteriors[j][profile[j]], profile))
                     for j, axis in enumerate(self.grid.axes)
                 ]
             later = self.grid.interpolate(self.ahead, near)
-            for out, i in zip(found, whom, strict=True):
+            for player_values, i in zip(values, whom, strict=True):
                 others = self._others_action_probability(action, i, profile)
                 kernel = game.kernels[i]
                 for x in range(game.types[i]):
                     if kernel is None:
-                        mine = later[:, first[i] + x]
+                        future_value = later[:, first[i] + x]
                     else:
                         moves = kernel[profile][x]
-                        mine = sum_in_order(moves[y] * later[:, first[i] + y] for y in range(game.types[i]))
-                    out[x, profile[i]] += others * (game.delta * mine)
-        return found
+                        future_value = sum_in_order(
+                            moves[y] * later[:, first[i] + y] for y in range(game.types[i])
+                        )
+                    player_values[x, profile[i]] += others * (game.delta * future_value)
+        return values
 
     def _add_immediate_rewards(
-        self, out: Array, i: int, joint: Sequence[Array], action: Sequence[Array]
+        self, player_values: Array, i: int, joint: Sequence[Array], action: Sequence[Array]
     ) -> None:
         game, rewards = self.game, self.game.rewards[i]
         if game.alone:
             for profile in game.action_profiles():
                 others = self._others_action_probability(action, i, profile)
                 for x in range(game.types[i]):
-                    at = tuple(x if j == i else 0 for j in range(len(game.agents)))
-                    out[x, profile[i]] += others * (self.weight * float(rewards[at + profile]))
+                    type_profile = tuple(x if j == i else 0 for j in range(len(game.agents)))
+                    player_values[x, profile[i]] += others * (
+                        self.weight * float(rewards[type_profile + profile])
+                    )
             return
         for types in itertools.product(*map(range, game.types)):
             for profile in game.action_profiles():
-                pays = self.weight * float(rewards[types + profile])
-                if pays:
+                reward = self.weight * float(rewards[types + profile])
+                if reward:
                     chance = [joint[j][types[j], a] for j, a in enumerate(profile) if j != i]
-                    out[types[i], profile[i]] += (multiply_in_order(chance) if chance else 1.0) * pays
+                    player_values[types[i], profile[i]] += (
+                        multiply_in_order(chance) if chance else 1.0
+                    ) * reward
 
     @staticmethod
     def _others_action_probability(
@@ -127,6 +135,6 @@ def regret_by_type(worth: Array, gamma: Array) -> Array:
     Rare actions count in full. They would pass a test of the mean regret, yet reveal the type as surely as
     frequent ones.
     """
-    behind = worth.max(axis=1, keepdims=True) - worth
-    found: Array = np.where(gamma > TREMBLE_PROBABILITY, behind, 0.0).max(axis=1)
-    return found
+    shortfall = worth.max(axis=1, keepdims=True) - worth
+    regrets: Array = np.where(gamma > TREMBLE_PROBABILITY, shortfall, 0.0).max(axis=1)
+    return regrets

@@ -41,8 +41,8 @@ class ActionStrategy(Strategy):
 
     def deviating_probabilities(self, gamma: Array, kind: int, stage: int) -> Array:
         """Return the action probabilities to use when deviating."""
-        own: Array = gamma[kind]
-        return own
+        prescribed: Array = gamma[kind]
+        return prescribed
 
 
 class ImitateNextType(ActionStrategy):
@@ -83,8 +83,8 @@ class MisleadInFirstStage(ActionStrategy):
 
     def deviating_probabilities(self, gamma: Array, kind: int, stage: int) -> Array:
         """Choose action 0 in the first stage, and follow the equilibrium strategy in all later stages."""
-        own: Array = gamma[kind]
-        return own if stage else _pure_action(gamma, 0)
+        prescribed: Array = gamma[kind]
+        return prescribed if stage else _pure_action(gamma, 0)
 
 
 STRATEGIES: Mapping[str, type[Strategy]] = {

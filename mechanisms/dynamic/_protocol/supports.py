@@ -52,10 +52,10 @@ class SupportPatterns:
         probabilities.
         """
         flat = np.ascontiguousarray(self.base[which].T)
-        every = np.arange(len(which))
+        columns = np.arange(len(which))
         for v in range(len(free)):
-            flat[self.up[which, v], every] += free[v]
-            flat[self.down[which, v], every] -= free[v]
+            flat[self.up[which, v], columns] += free[v]
+            flat[self.down[which, v], columns] -= free[v]
         return flat
 
 
@@ -75,7 +75,7 @@ def enumerate_support_patterns(tried: AllowedSupports) -> tuple[SupportPatterns,
         sizes = [len(supports[k][c]) for k, c in enumerate(choice)]
         mixed = tuple(k for k, size in enumerate(sizes) if size > 1)
         classes.setdefault(sum(sizes) - len(sizes), []).append((mixed, choice))
-    found = []
+    pattern_classes = []
     for m in sorted(classes):
         ordered = sorted(classes[m])
         base = np.zeros((len(ordered), starts[-1]))
@@ -88,5 +88,5 @@ def enumerate_support_patterns(tried: AllowedSupports) -> tuple[SupportPatterns,
                 for a in others:
                     up[row, v], down[row, v] = starts[k] + a, starts[k] + first
                     v += 1
-        found.append(SupportPatterns(base, up, down))
-    return tuple(found)
+        pattern_classes.append(SupportPatterns(base, up, down))
+    return tuple(pattern_classes)

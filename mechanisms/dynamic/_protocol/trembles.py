@@ -50,7 +50,9 @@ def candidate_tremble_weights(types: Sequence[int]) -> Iterator[list[Array]]:
             [np.zeros(k), *(np.where(np.arange(k) == x, 1.0, r) for r in ratios for x in range(k))]
             for k in types
         ]
-        yield [np.array(own).T for own in zip(*itertools.product(*options), strict=True)]
+        yield [
+            np.array(player_weights).T for player_weights in zip(*itertools.product(*options), strict=True)
+        ]
     # Finally, take one player at a time and try a fine grid of beliefs about which of its types takes an
     # unexpected action. A fine grid is needed if future payoffs change steeply with the belief, because then
     # only a narrow range of beliefs deters the action.
@@ -73,5 +75,7 @@ class TremblingStage(StageGame):
         """Return each action's expected payoff. Unplayed actions first get tiny probabilities, so that Bayes'
         rule defines the beliefs after them.
         """
-        players = len(gamma)
-        return super().action_values(pi[:players], list(map(add_trembles, gamma, pi[players:])), whom)
+        player_count = len(gamma)
+        return super().action_values(
+            pi[:player_count], list(map(add_trembles, gamma, pi[player_count:])), whom
+        )

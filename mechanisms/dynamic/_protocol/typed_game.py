@@ -100,9 +100,9 @@ def _build_contribution_game(game: GameDescription, agents: tuple[AgentId, ...])
     shape = (types,) * n + (2,) * n
     for i in range(n):
         reward = np.zeros(shape)
-        for at in np.ndindex(*shape):
-            given = at[n:]
-            reward[at] = 1.0 - costs[at[i]] if given[i] else float(any(given))
+        for index in np.ndindex(*shape):
+            contributions = index[n:]
+            reward[index] = 1.0 - costs[index[i]] if contributions[i] else float(any(contributions))
         rewards.append(reward)
     # Set the order in which the solver tries actions. It first assumes that the lowest-cost type contributes
     # and that all other types do not.
@@ -122,16 +122,16 @@ def _build_contribution_game(game: GameDescription, agents: tuple[AgentId, ...])
 
 def _build_tabulated_game(game: GameDescription, agents: tuple[AgentId, ...]) -> TypedGame:
     """Build a game from the rewards, priors and type transitions that the scenario lists for each player."""
-    own = [game["agents"][i] for i in agents]
+    players = [game["agents"][i] for i in agents]
     return TypedGame(
         agents,
-        tuple(len(o["types"]) for o in own),
-        tuple(len(o["actions"]) for o in own),
-        tuple(np.array(o["rewards"], float) for o in own),
-        tuple(np.array(o["moves"], float) if "moves" in o else None for o in own),
-        tuple(tuple(map(float, o["prior"])) for o in own),
+        tuple(len(player["types"]) for player in players),
+        tuple(len(player["actions"]) for player in players),
+        tuple(np.array(player["rewards"], float) for player in players),
+        tuple(np.array(player["moves"], float) if "moves" in player else None for player in players),
+        tuple(tuple(map(float, player["prior"])) for player in players),
         game["delta"],
-        tuple((tuple(range(len(o["actions"]))),) * len(o["types"]) for o in own),
+        tuple((tuple(range(len(player["actions"]))),) * len(player["types"]) for player in players),
     )
 
 
@@ -147,10 +147,10 @@ def _is_symmetric(game: TypedGame) -> bool:
     ):
         return False
     for k in range(n - 1):
-        places = [*range(n)]
-        places[k], places[k + 1] = places[k + 1], places[k]
-        axes = [*places, *(n + j for j in places)]
+        permutation = [*range(n)]
+        permutation[k], permutation[k + 1] = permutation[k + 1], permutation[k]
+        axes = [*permutation, *(n + j for j in permutation)]
         for i in range(n):
-            if not (game.rewards[places[i]].transpose(axes) == game.rewards[i]).all():
+            if not (game.rewards[permutation[i]].transpose(axes) == game.rewards[i]).all():
                 return False
     return True

@@ -59,25 +59,25 @@ class ExplicitGame(Environment):
         environment, agents = spec.environment, tuple(graph)
         _require_known_agents(environment.players, agents, "environment.players")
         _check_player_tables(environment.players)
-        found: dict[str, PrivateInput] = {
+        private_inputs: dict[str, PrivateInput] = {
             i: {"family": "type", "secret": derive_secret(spec.seed, i)} for i in agents
         }
         for i, player in sorted(environment.players.items()):
             if player.type is not None and player.type not in player.types:
-                got = f"got {format_for_error(player.type)}"
+                description = f"got {format_for_error(player.type)}"
                 expected = f"one of {format_name_list(player.types)}{did_you_mean(player.type, player.types)}"
-                raise Invalid(Problem(f"environment.players.{i}.type", got, expected))
-            given = None if player.type is None else player.types.index(player.type)
-            kind = _sample_type(spec.seed, i, player.prior) if given is None else given
-            found[i] |= {"type": kind, "name": player.types[kind]}
-        return found
+                raise Invalid(Problem(f"environment.players.{i}.type", description, expected))
+            stated_type = None if player.type is None else player.types.index(player.type)
+            type_index = _sample_type(spec.seed, i, player.prior) if stated_type is None else stated_type
+            private_inputs[i] |= {"type": type_index, "name": player.types[type_index]}
+        return private_inputs
 
     def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, object]:
         """Return the scenario sections with every player's type listed explicitly."""
-        plain = spec.environment.model_dump(mode="json", exclude_none=True)
-        for i, player in plain["players"].items():
+        section = spec.environment.model_dump(mode="json", exclude_none=True)
+        for i, player in section["players"].items():
             player["type"] = player["types"][own[i]["type"]]
-        return {"environment": plain, **_resolved_mechanism_section(spec)}
+        return {"environment": section, **_resolved_mechanism_section(spec)}
 
     def optimum(self, game: Game) -> Amounts | None:
         """Return the actions that maximise the total reward for the players' true types. Return None if types
@@ -91,15 +91,20 @@ class ExplicitGame(Environment):
 
     def describe_private_input(self, own: PrivateInput) -> tuple[str, Mapping[str, object]]:
         """Return a heading and the agent's initial type, for display."""
-        kind = {"type": own["name"]} if "type" in own else {"passes on": "the players' messages"}
-        return "[environment.players]  private: the initial type", kind
+        entries = {"type": own["name"]} if "type" in own else {"passes on": "the players' messages"}
+        return "[environment.players]  private: the initial type", entries
 
     def legend(self, game: Game) -> Legend:
         """Return a legend that says whether each agent plays the game or only forwards messages."""
         from vicinal.interface.legend import Legend
 
-        others = "relay"
-        return Legend(roles={i: "player" if "type" in own else others for i, own in game.private.items()})
+        relay_role = "relay"
+        return Legend(
+            roles={
+                i: "player" if "type" in private_input else relay_role
+                for i, private_input in game.private.items()
+            }
+        )
 
 
 class ContributionGame(ExplicitGame):
@@ -111,13 +116,13 @@ class ContributionGame(ExplicitGame):
 
     def rules(self, environment: Any) -> Rules:
         """Return the public description of the game: costs, priors and any list of players."""
-        many = len(environment.costs)
+        cost_count = len(environment.costs)
         players = {} if environment.players is None else {"players": sorted(environment.players)}
         return {
             "kind": self.kind,
             "delta": environment.delta,
             "costs": list(environment.costs),
-            "prior": list(environment.prior or (1.0 / many,) * many),
+            "prior": list(environment.prior or (1.0 / cost_count,) * cost_count),
             "priors": {i: list(pmf) for i, pmf in sorted(environment.priors.items())},
             **players,
         }
@@ -134,15 +139,15 @@ class ContributionGame(ExplicitGame):
             raise Invalid(Problem("environment.players", f"got {format_for_error(list(players))}", expected))
         for key in ("types", "priors"):
             _require_known_agents(getattr(environment, key), players, f"environment.{key}")
-        rules, many = self.rules(environment), len(environment.costs)
+        rules, cost_count = self.rules(environment), len(environment.costs)
         for key, pmf in {
             "prior": rules["prior"],
             **{f"priors.{i}": p for i, p in rules["priors"].items()},
         }.items():
-            if len(pmf) != many:
-                expected = f"{many}, one for each of environment.costs"
+            if len(pmf) != cost_count:
+                expected = f"{cost_count}, one for each of environment.costs"
                 raise Invalid(Problem(f"environment.{key}", f"got {len(pmf)} probabilities", expected))
-        found: dict[str, PrivateInput] = {
+        private_inputs: dict[str, PrivateInput] = {
             i: {"family": "type", "secret": derive_secret(spec.seed, i)} for i in agents
         }
         for i in players:
@@ -151,32 +156,32 @@ class ContributionGame(ExplicitGame):
                 expected = f"one of {format_for_error(list(environment.costs))}, as in environment.costs"
                 raise Invalid(Problem(f"environment.types.{i}", f"got {format_for_error(cost)}", expected))
             prior = rules["priors"].get(i, rules["prior"])
-            kind = _sample_type(spec.seed, i, prior) if cost is None else environment.costs.index(cost)
-            found[i] |= {"type": kind, "cost": environment.costs[kind]}
-        return found
+            type_index = _sample_type(spec.seed, i, prior) if cost is None else environment.costs.index(cost)
+            private_inputs[i] |= {"type": type_index, "cost": environment.costs[type_index]}
+        return private_inputs
 
     def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, object]:
         """Return the scenario sections with every player's cost listed explicitly."""
-        plain = spec.environment.model_dump(mode="json", exclude_none=True)
-        types = {i: o["cost"] for i, o in own.items() if "cost" in o}
-        return {"environment": {**plain, "types": types}, **_resolved_mechanism_section(spec)}
+        section = spec.environment.model_dump(mode="json", exclude_none=True)
+        types = {i: private_input["cost"] for i, private_input in own.items() if "cost" in private_input}
+        return {"environment": {**section, "types": types}, **_resolved_mechanism_section(spec)}
 
     def describe_private_input(self, own: PrivateInput) -> tuple[str, Mapping[str, object]]:
         """Return a heading and the agent's cost, for display."""
-        kind = {"cost": own["cost"]} if "cost" in own else {"passes on": "the players' messages"}
-        return "[environment.types]  private: the cost of contributing", kind
+        entries = {"cost": own["cost"]} if "cost" in own else {"passes on": "the players' messages"}
+        return "[environment.types]  private: the cost of contributing", entries
 
 
-def _resolved_mechanism_section(spec: Scenario) -> dict[str, object]:
+def _resolved_mechanism_section(scenario: Scenario) -> dict[str, object]:
     """Return the scenario's [mechanism] section, with the default for ``mechanism.unexpected`` filled in.
 
     That key selects how beliefs are updated after an action of probability 0. Its default depends on the
     game.
     """
-    if not isinstance(spec.mechanism, DynamicMechanismSection):
+    if not isinstance(scenario.mechanism, DynamicMechanismSection):
         return {}
-    plain = spec.mechanism.model_dump(mode="json", exclude_none=True)
-    return {"mechanism": {**plain, "unexpected": off_path_update_rule(spec)}}
+    section = scenario.mechanism.model_dump(mode="json", exclude_none=True)
+    return {"mechanism": {**section, "unexpected": off_path_update_rule(scenario)}}
 
 
 def _sample_type(seed: int, agent: str, prior: Sequence[float]) -> int:
@@ -195,8 +200,8 @@ def _check_player_tables(players: Mapping[str, TypedPlayerSection]) -> None:
     """Check that each player's prior, rewards and type transitions have the right shapes, and that its
     transition probabilities are non-negative and sum to 1.
     """
-    everybody = [player for _, player in sorted(players.items())]
-    types, actions = tuple(len(p.types) for p in everybody), tuple(len(p.actions) for p in everybody)
+    sections = [player for _, player in sorted(players.items())]
+    types, actions = tuple(len(p.types) for p in sections), tuple(len(p.actions) for p in sections)
     for i, player in sorted(players.items()):
         key = f"environment.players.{i}"
         if len(player.prior) != len(player.types):
@@ -204,14 +209,14 @@ def _check_player_tables(players: Mapping[str, TypedPlayerSection]) -> None:
             raise Invalid(Problem(f"{key}.prior", f"got {len(player.prior)} probabilities", expected))
         _require_shape(player.rewards, (*types, *actions), f"{key}.rewards")
         if player.moves is not None:
-            own = len(player.types)
-            rows = _require_shape(player.moves, (*actions, own, own), f"{key}.moves")
-            off = np.abs(rows.sum(axis=-1) - 1.0)
-            if rows.min() < 0.0 or off.max() > 1e-12:
-                at = np.argwhere((off > 1e-12) | (rows.min(axis=-1) < 0.0))[0]
-                where = "".join(f"[{k}]" for k in at)
-                got = f"got {format_for_error(rows[tuple(at)].tolist())}"
-                raise Invalid(Problem(f"{key}.moves{where}", got, "numbers >= 0 whose sum is 1"))
+            type_count = len(player.types)
+            rows = _require_shape(player.moves, (*actions, type_count, type_count), f"{key}.moves")
+            sum_errors = np.abs(rows.sum(axis=-1) - 1.0)
+            if rows.min() < 0.0 or sum_errors.max() > 1e-12:
+                index = np.argwhere((sum_errors > 1e-12) | (rows.min(axis=-1) < 0.0))[0]
+                subscripts = "".join(f"[{k}]" for k in index)
+                description = f"got {format_for_error(rows[tuple(index)].tolist())}"
+                raise Invalid(Problem(f"{key}.moves{subscripts}", description, "numbers >= 0 whose sum is 1"))
 
 
 def _require_shape(value: NumberTable, shape: tuple[int, ...], key: str) -> Array:
@@ -219,9 +224,9 @@ def _require_shape(value: NumberTable, shape: tuple[int, ...], key: str) -> Arra
     if key.endswith("moves"):
         expected = f"lists of {' by '.join(map(str, shape))} numbers: actions of all players, type, next type"
     try:
-        found = np.array(value, float)
+        array = np.array(value, float)
     except ValueError:
         raise Invalid(Problem(key, "got lists of different lengths", expected)) from None
-    if found.shape != shape:
-        raise Invalid(Problem(key, f"got {' by '.join(map(str, found.shape)) or 'one number'}", expected))
-    return found
+    if array.shape != shape:
+        raise Invalid(Problem(key, f"got {' by '.join(map(str, array.shape)) or 'one number'}", expected))
+    return array

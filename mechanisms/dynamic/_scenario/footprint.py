@@ -11,7 +11,7 @@ if TYPE_CHECKING:
     from vicinal.topologies.model import Scenario
 
 
-def estimate_memory(spec: Scenario, size: ProblemSize) -> Footprint:
+def estimate_memory(scenario: Scenario, size: ProblemSize) -> Footprint:
     """Estimate the memory use of a dynamic game. An agent's memory grows with the number of agents,
     because it stores a route to each. The solver's tables have a fixed maximum size.
     """

@@ -26,12 +26,12 @@ def allocate_from_claims(game: Game, reports: Reports) -> dict[str, float]:
     rules, private = typed_rules(game.rules), typed_inputs(game.private)
     links = link_capacities(game.private)
     if "coefficients" in rules:
-        given = {i: private[i].get("coefficients", {}) for i in reports}
+        coefficients = {i: private[i].get("coefficients", {}) for i in reports}
         return allocate_dominant_fair_jobs(
-            links, {i: {j: given[i].get(j, 1.0) for j in said[i]} for i, said in reports.items()}
+            links, {i: {j: coefficients[i].get(j, 1.0) for j in claims[i]} for i, claims in reports.items()}
         )
     if rules["truth"] == "dominant":
-        return allocate_from_own_reports(links, {i: said[i] for i, said in reports.items()})
+        return allocate_from_own_reports(links, {i: claims[i] for i, claims in reports.items()})
     return allocate_from_cross_reports(links, reports)
 
 

@@ -40,30 +40,41 @@ def evaluate_run(run: FinishedRun) -> dict[str, object]:
         dominant_shares: present under dominant resource fairness. Welfare is then the smallest dominant
             share, and ``off`` and ``gain`` are relative to each agent's own amount.
     """
-    got: dict[str, list[float]] = {}
-    best: dict[str, list[float]] = {}
+    allocation: dict[str, list[float]] = {}
+    optimal_allocation: dict[str, list[float]] = {}
     gain = overshoot = 0.0
-    for part in run.finished_components:
-        game = run.game.among(part.agents)
-        results = {i: typed_results(run.results)[i] for i in part.reported}
-        own = {i: [float(r["allocation"][0])] for i, r in results.items() if r["allocation"]}
-        aim = optimum.optimal_bandwidths(game, -math.inf)
-        got, best = got | own, best | {i: [aim[i]] for i in own}
+    for component in run.finished_components:
+        game = run.game.among(component.agents)
+        results = {i: typed_results(run.results)[i] for i in component.reported}
+        amounts = {i: [float(r["allocation"][0])] for i, r in results.items() if r["allocation"]}
+        optimal_amounts = optimum.optimal_bandwidths(game, -math.inf)
+        allocation, optimal_allocation = (
+            allocation | amounts,
+            optimal_allocation | {i: [optimal_amounts[i]] for i in amounts},
+        )
         demands = optimum.demands_per_job(game)
         for link, supply in optimum.link_capacities(game.private).items():
-            used = math.fsum(demands[i][link] * x[0] for i, x in own.items() if link in demands.get(i, ()))
+            used = math.fsum(
+                demands[i][link] * x[0] for i, x in amounts.items() if link in demands.get(i, ())
+            )
             overshoot = max(overshoot, used / supply - 1.0)
-        if not part.unheard:
+        if not component.unheard:
             gain = max(gain, _max_gain_from_extra_link(game, collect_claims(results)))
-    served = [i for i, (x,) in best.items() if x]
+    served = [i for i, (x,) in optimal_allocation.items() if x]
     return {
-        "allocation": got,
-        "optimal_allocation": best,
+        "allocation": allocation,
+        "optimal_allocation": optimal_allocation,
         "off": max(
-            (abs(_allocation_excess(run.game, x[0], best[i][0])) for i, x in got.items()), default=0.0
+            (
+                abs(_allocation_excess(run.game, x[0], optimal_allocation[i][0]))
+                for i, x in allocation.items()
+            ),
+            default=0.0,
         ),
-        "welfare": BandwidthEnvironment().welfare(run.game, {i: got[i] for i in served}),
-        "optimal_welfare": BandwidthEnvironment().welfare(run.game, {i: best[i] for i in served}),
+        "welfare": BandwidthEnvironment().welfare(run.game, {i: allocation[i] for i in served}),
+        "optimal_welfare": BandwidthEnvironment().welfare(
+            run.game, {i: optimal_allocation[i] for i in served}
+        ),
         "gain": gain,
         "overshoot": overshoot,
         **({"dominant_shares": True} if "coefficients" in run.game.rules else {}),
@@ -90,15 +101,15 @@ def _max_gain_from_extra_link(game: Game, reports: Reports) -> float:
     """
     private = typed_inputs(game.private)
     before = allocate_from_claims(game, reports)
-    found = 0.0
-    there = optimum.link_capacities(game.private)
-    for i, said in reports.items():
-        if not said[i] >= private[i]["needs"].keys():
+    max_gain = 0.0
+    capacities = optimum.link_capacities(game.private)
+    for i, claims in reports.items():
+        if not claims[i] >= private[i]["needs"].keys():
             continue  # this agent cannot gain, because it needs a link whose manager has left
-        for link in private[i].get("reach", {}).keys() & there:
-            after = allocate_from_claims(game, {**reports, i: {**said, i: said[i] | {link}}})
-            found = max(found, _allocation_excess(game, after[i], before[i]))
-    return found
+        for link in private[i].get("reach", {}).keys() & capacities:
+            after = allocate_from_claims(game, {**reports, i: {**claims, i: claims[i] | {link}}})
+            max_gain = max(max_gain, _allocation_excess(game, after[i], before[i]))
+    return max_gain
 
 
 def list_checks(found: Result) -> Iterator[Check]:

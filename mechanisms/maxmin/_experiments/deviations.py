@@ -31,9 +31,11 @@ class MaxminDeviations(DeviationModel):
 
         def payoff_function(agent: str) -> Payoff:
             def payoff(strategy: Strategy, round_: int) -> float:
-                said = frozenset(claimed_links(game.private[agent], strategy))
-                got = allocate_from_claims(game, {**reports, agent: {**reports[agent], agent: said}})[agent]
-                return got if said >= typed_input(game.private[agent])["needs"].keys() else 0.0
+                claimed = frozenset(claimed_links(game.private[agent], strategy))
+                amount = allocate_from_claims(game, {**reports, agent: {**reports[agent], agent: claimed}})[
+                    agent
+                ]
+                return amount if claimed >= typed_input(game.private[agent])["needs"].keys() else 0.0
 
             return payoff
 

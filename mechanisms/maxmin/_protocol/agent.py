@@ -73,7 +73,7 @@ def maxmin(
 
 
 def run_after_discovery(
-    part: AgentConfig,
+    config: AgentConfig,
     agents: int,
     diameter: int,
     present: Collection[str] = (),
@@ -82,81 +82,89 @@ def run_after_discovery(
     """Run the mechanism once the graph has been discovered. ``present`` lists the ids of all agents, and
     is needed only if agents report on one another (``truth = "nash"``).
     """
-    rules, private = typed_rules(part.rules), typed_input(part.private)
-    played = claimed_links(part.private, strategy)
+    rules, private = typed_rules(config.rules), typed_input(config.private)
+    claimed = claimed_links(config.private, strategy)
     needs, reports = private["needs"], dict[str, tuple[str, ...]]()
     if needs:
-        reports[part.agent] = tuple(sorted(played))
+        reports[config.agent] = tuple(sorted(claimed))
     if rules["truth"] == "dominant":
         # A link is unusable if its managing agent has left. An agent needs all its links together, so it
         # requests none if one is unusable.
-        there = all(holder in (part.agent, *part.in_neighbours) for holder in played.values())
-        if needs and not there:
-            reports[part.agent] = ()
+        all_usable = all(holder in (config.agent, *config.in_neighbours) for holder in claimed.values())
+        if needs and not all_usable:
+            reports[config.agent] = ()
         if "coefficients" in rules:
             amount, rounds = yield from run_progressive_filling(
-                part, played if there else {}, agents, diameter
+                config, claimed if all_usable else {}, agents, diameter
             )
         else:
-            amount = yield from _run_own_needs_mechanism(part, played if there else {}, diameter)
+            amount = yield from _run_own_needs_mechanism(config, claimed if all_usable else {}, diameter)
             rounds = 1 + diameter
-        amount = amount if there else 0.0
+        amount = amount if all_usable else 0.0
     else:
         known = private.get("known", {})
         reports |= {i: tuple(links) for i, links in known.items() if i in present}
-        amount = yield from _run_all_needs_mechanism(part, reports, diameter)
+        amount = yield from _run_all_needs_mechanism(config, reports, diameter)
         rounds = diameter
-    got = (amount if needs.keys() <= played.keys() else 0.0,) if needs else ()
+    allocation = (amount if needs.keys() <= claimed.keys() else 0.0,) if needs else ()
     if "idle" in private:
-        got = (0.0,)
-    return MaxminResult(got, reports, agents, diameter, rounds)
+        allocation = (0.0,)
+    return MaxminResult(allocation, reports, agents, diameter, rounds)
 
 
 def _run_own_needs_mechanism(
-    part: AgentConfig, wanted: Mapping[str, str], diameter: int
+    config: AgentConfig, claimed: Mapping[str, str], diameter: int
 ) -> Generator[Say, Heard, float]:
     """Run Plaut's mechanism 1, and return the smallest capacity per user of any link. The agent that manages
     a link counts its users, and the minimum is found by flooding.
     """
     to: dict[str, tuple[str, ...]] = {}
-    for link, holder in wanted.items():
+    for link, holder in claimed.items():
         to[holder] = (*to.get(holder, ()), link)
-    holds = typed_input(part.private)["holds"]
+    holds = typed_input(config.private)["holds"]
 
-    def accepts(told: Any, src: str) -> bool:
-        return _LINKS(told) and len(set(told)) == len(told) and all(link in holds for link in told)
+    def accepts(requested: Any, src: str) -> bool:
+        return (
+            _LINKS(requested)
+            and len(set(requested)) == len(requested)
+            and all(link in holds for link in requested)
+        )
 
     heard = yield Say(
         None,
-        to={i: links for i, links in to.items() if i != part.agent},
+        to={i: links for i, links in to.items() if i != config.agent},
         kind="reports",
         accepts=lambda body, src: body is None,
         accepts_told=accepts,
     )
-    every = [link for told in (to.get(part.agent, ()), *heard.direct.values()) for link in told]
-    own = min((holds[link] / users for link, users in Counter(every).items()), default=NO_LIMIT)
-    (least,) = yield from minimum((own,), diameter)
-    return 0.0 if least == NO_LIMIT else least
+    requests = [
+        link for requested in (to.get(config.agent, ()), *heard.direct.values()) for link in requested
+    ]
+    local_minimum = min((holds[link] / users for link, users in Counter(requests).items()), default=NO_LIMIT)
+    (bandwidth,) = yield from minimum((local_minimum,), diameter)
+    return 0.0 if bandwidth == NO_LIMIT else bandwidth
 
 
 def _run_all_needs_mechanism(
-    part: AgentConfig, reports: Mapping[str, tuple[str, ...]], diameter: int
+    config: AgentConfig, reports: Mapping[str, tuple[str, ...]], diameter: int
 ) -> Generator[Say, Heard, float]:
     """Run Plaut's mechanism 2, and return this agent's bandwidth. Every agent floods the capacities of the
     links that it manages, and its claims about which links each agent needs.
     """
-    private = typed_input(part.private)
-    said = tuple(sorted(reports.items())) if private["needs"] else ()
-    every = yield from set_flooding(
-        part.agent,
-        (said, tuple(private["holds"].items())),
-        part.in_neighbours,
+    private = typed_input(config.private)
+    claims = tuple(sorted(reports.items())) if private["needs"] else ()
+    flooded = yield from set_flooding(
+        config.agent,
+        (claims, tuple(private["holds"].items())),
+        config.in_neighbours,
         diameter,
         accepts=_CLAIMS_SHAPE,
     )
-    supplies = {link: supply for _, held in every.values() for link, supply in held}
-    tables = {i: {k: frozenset(links) for k, links in told} for i, (told, _) in every.items()}
+    supplies = {link: supply for _, capacities in flooded.values() for link, supply in capacities}
+    tables = {
+        i: {k: frozenset(links) for k, links in sender_claims} for i, (sender_claims, _) in flooded.items()
+    }
     # Exclude agents that need a link whose managing agent has left, since they cannot use their other links.
     served = [i for i, table in tables.items() if i in table and table[i] <= supplies.keys()]
     tables = {i: {k: tables[i].get(k, frozenset()) for k in served} for i in served}
-    return allocate_from_cross_reports(supplies, tables).get(part.agent, 0.0)
+    return allocate_from_cross_reports(supplies, tables).get(config.agent, 0.0)

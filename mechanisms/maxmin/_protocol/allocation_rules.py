@@ -30,8 +30,8 @@ def allocate_from_own_reports(
     """Return each agent's bandwidth under Plaut's mechanism 1, in which agents report only their
     own needs.
     """
-    least = min_capacity_per_user(supplies, reports.values())
-    return {i: least if report else 0.0 for i, report in reports.items()}
+    bandwidth = min_capacity_per_user(supplies, reports.values())
+    return {i: bandwidth if report else 0.0 for i, report in reports.items()}
 
 
 def allocate_from_cross_reports(
@@ -43,8 +43,15 @@ def allocate_from_cross_reports(
     An agent loses 1/n of its amount for each agent whose self-report it contradicts. It gets nothing if it
     claims that another agent needs more links than that agent reports.
     """
-    own = {i: said[i] for i, said in reports.items()}
-    accusers = {i for i, said in reports.items() if any(own[k] < said[k] for k in own)}
-    got = allocate_from_own_reports(supplies, {i: report for i, report in own.items() if i not in accusers})
-    wrong = {i: sum(said[k] != own[k] for k in own) for i, said in reports.items()}
-    return {i: (1.0 - wrong[i] / len(own)) * got[i] if i in got else 0.0 for i in own}
+    self_reports = {i: claims[i] for i, claims in reports.items()}
+    accusers = {i for i, claims in reports.items() if any(self_reports[k] < claims[k] for k in self_reports)}
+    amounts = allocate_from_own_reports(
+        supplies, {i: report for i, report in self_reports.items() if i not in accusers}
+    )
+    contradictions = {
+        i: sum(claims[k] != self_reports[k] for k in self_reports) for i, claims in reports.items()
+    }
+    return {
+        i: (1.0 - contradictions[i] / len(self_reports)) * amounts[i] if i in amounts else 0.0
+        for i in self_reports
+    }

@@ -33,44 +33,44 @@ _DEMANDS = many(row(TEXT, real(5e-324, 1.0), optional(real(0.0, 1.0))))
 
 
 def run_progressive_filling(
-    part: AgentConfig, wanted: Mapping[str, str], agents: int, diameter: int
+    config: AgentConfig, claimed: Mapping[str, str], agents: int, diameter: int
 ) -> Generator[Say, Heard, tuple[float, int]]:
     """Run progressive filling, and return the number of jobs allocated to this agent and the rounds taken.
 
     Each stage takes ``diameter + 2`` rounds, as does a final stage that detects the end.
 
     Args:
-        wanted: the agent that manages each of the links that this agent claims to need.
+        claimed: the agent that manages each of the links that this agent claims to need.
         agents, diameter: the size and diameter of the graph, from discovery.
     """
-    private = typed_input(part.private)
-    me = part.agent
+    private = typed_input(config.private)
+    me = config.agent
     holds = private["holds"]
     coefficients = private.get("coefficients", {})
 
     def accepts_supplies(body: Any, src: str) -> bool:
-        return _SUPPLIES(body) and {j for j, holder in wanted.items() if holder == src} <= dict(body).keys()
+        return _SUPPLIES(body) and {j for j, holder in claimed.items() if holder == src} <= dict(body).keys()
 
-    def accepts_demands(told: Any, src: str) -> bool:
-        return _DEMANDS(told) and len({entry[0] for entry in told} & holds.keys()) == len(told)
+    def accepts_demands(demands: Any, src: str) -> bool:
+        return _DEMANDS(demands) and len({entry[0] for entry in demands} & holds.keys()) == len(demands)
 
     heard = yield Say(tuple(holds.items()), kind="supplies", accepts=accepts_supplies)
     fractions = {
         j: coefficients.get(j, 1.0) / (holds if holder == me else dict(heard.messages[holder]))[j]
-        for j, holder in wanted.items()
+        for j, holder in claimed.items()
     }
     per_job = max(fractions.values(), default=0.0)
     share: float | None = None
     level, rounds = 0.0, 1
     for _ in range(agents + 1):  # every stage but the last fixes at least one agent's share
         to: dict[str, tuple[Any, ...]] = {}
-        for j, holder in wanted.items():
+        for j, holder in claimed.items():
             to[holder] = (*to.get(holder, ()), (j, fractions[j] / per_job, share))
-        own = to.pop(me, ())
+        local_demands = to.pop(me, ())
         heard = yield Say(
             None, to=to, kind="demands", accepts=lambda body, src: body is None, accepts_told=accepts_demands
         )
-        entries = [entry for told in (own, *heard.direct.values()) for entry in told]
+        entries = [entry for demands in (local_demands, *heard.direct.values()) for entry in demands]
         levels = {j: _saturating_share([entry[1:] for entry in entries if entry[0] == j]) for j in holds}
         (lowest,) = yield from minimum((min(levels.values(), default=UNLIMITED_SHARE),), diameter)
         rounds += 1 + diameter
@@ -80,8 +80,8 @@ def run_progressive_filling(
         full = tuple(j for j in holds if levels[j] <= level * (1.0 + TIE_TOLERANCE))
         heard = yield Say(full, kind="full-links", accepts=_LINKS)
         rounds += 1
-        said = {**heard.messages, me: full}
-        if share is None and any(j in said[holder] for j, holder in wanted.items()):
+        full_links = {**heard.messages, me: full}
+        if share is None and any(j in full_links[holder] for j, holder in claimed.items()):
             share = level
     return (share / per_job if share else 0.0), rounds
 

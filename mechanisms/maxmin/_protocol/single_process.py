@@ -20,24 +20,24 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.block import Block
 
 
-def fits(part: AgentConfig) -> bool:
+def fits(config: AgentConfig) -> bool:
     """Return whether ``block``, which runs all agents in one process, supports this agent. The agent must
     have neighbours, and its protocol may use only the size and diameter of the graph.
     """
-    return bool(typed_rules(part.rules)["truth"] == "dominant" and part.in_neighbours)
+    return bool(typed_rules(config.rules)["truth"] == "dominant" and config.in_neighbours)
 
 
-def longest(part: AgentConfig, agents: int) -> None:
+def longest(config: AgentConfig, agents: int) -> None:
     """Return None to declare no bound on the message size. Without a bound, a process that hosts several
     agents does not use the vectorised implementation, and runs each agent's protocol separately.
     """
 
 
-def block(parts: Mapping[AgentId, AgentConfig]) -> Block:
+def block(configs: Mapping[AgentId, AgentConfig]) -> Block:
     """Run all given agents in one process. The rounds and results are the same as if each agent ran the
     protocol ``maxmin`` on its own.
     """
-    hears = {i: parts[i].in_neighbours for i in sorted(parts)}
-    agents, diameter = yield from discover_size_and_diameter(IncomingEdges(hears))
-    protocols = {i: run_after_discovery(part, agents, diameter) for i, part in parts.items()}
-    return (yield from step_protocols_in_turn(protocols, hears, validate=True))
+    in_neighbours = {i: configs[i].in_neighbours for i in sorted(configs)}
+    agents, diameter = yield from discover_size_and_diameter(IncomingEdges(in_neighbours))
+    protocols = {i: run_after_discovery(config, agents, diameter) for i, config in configs.items()}
+    return (yield from step_protocols_in_turn(protocols, in_neighbours, validate=True))

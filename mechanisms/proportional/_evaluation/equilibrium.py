@@ -49,44 +49,54 @@ class MarketPlayers:
     @classmethod
     def from_game(cls, game: Game, agents: Iterable[str] | None = None) -> MarketPlayers:
         """Build the players of a game, optionally restricted to ``agents``."""
-        there = sorted(game.private if agents is None else agents)
-        own = {i: market_inputs(game)[i] for i in there if market_inputs(game)[i]["role"] != RESOURCE}
-        capacities = [one.get("capacity", 1.0) for one in own.values() if "cost" in one]
+        agent_ids = sorted(game.private if agents is None else agents)
+        private_inputs = {
+            i: market_inputs(game)[i] for i in agent_ids if market_inputs(game)[i]["role"] != RESOURCE
+        }
+        capacities = [
+            private_input.get("capacity", 1.0)
+            for private_input in private_inputs.values()
+            if "cost" in private_input
+        ]
         market = MarketParameters(
             len(capacities), market_rules(game).get("power", 1.0), math.fsum(capacities)
         )
-        return cls(market, {i: build_player(one, market) for i, one in own.items()})
+        return cls(
+            market, {i: build_player(private_input, market) for i, private_input in private_inputs.items()}
+        )
 
     def nash_equilibrium(self) -> MarketClearing:
         """Return the price and the traded amounts at the market's Nash equilibrium.
 
         The equilibrium without trade is returned only if there are no gains from trade.
         """
-        return self._find_clearing_price(lambda side, price: side.strategic_amount(price))
+        return self._find_clearing_price(lambda player, price: player.strategic_amount(price))
 
     def optimum(self) -> MarketClearing:
         """Return the welfare optimum, which is also the outcome for price takers."""
-        return self._find_clearing_price(lambda side, price: side.price_taking_amount(price))
+        return self._find_clearing_price(lambda player, price: player.price_taking_amount(price))
 
     def welfare(self, amounts: Mapping[str, float]) -> float:
         """Return total valuation minus total cost, as a correctly rounded sum."""
-        return math.fsum(side.value(amounts[i]) for i, side in self.sides.items())
+        return math.fsum(player.value(amounts[i]) for i, player in self.sides.items())
 
-    def _find_clearing_price(self, answer: Callable[[MarketPlayer, float], float]) -> MarketClearing:
+    def _find_clearing_price(self, amount_at: Callable[[MarketPlayer, float], float]) -> MarketClearing:
         """Find the price at which demand equals supply, to machine precision."""
 
         def amounts(price: float) -> dict[str, float]:
-            return {i: answer(side, price) for i, side in self.sides.items()}
+            return {i: amount_at(player, price) for i, player in self.sides.items()}
 
         def excess(price: float) -> float:
-            found = amounts(price)
-            return math.fsum(x if isinstance(self.sides[i], Consumer) else -x for i, x in found.items())
+            traded = amounts(price)
+            return math.fsum(x if isinstance(self.sides[i], Consumer) else -x for i, x in traded.items())
 
         highest = max(s.curve.slope(0.0) for s in self.sides.values() if isinstance(s, Consumer))
-        (low, wanted), (high, offered) = bracket_root(excess, 0.0, highest)
+        (low, excess_at_low), (high, excess_at_high) = bracket_root(excess, 0.0, highest)
         # With linear curves, demand or supply jumps at the clearing price, and players are indifferent
         # between all amounts within the jump. Interpolate across the jump so that demand equals supply.
-        more, less = amounts(low), amounts(high)
-        part = wanted / (wanted - offered) if wanted > offered else 1.0
-        mixed = {i: more[i] + part * (less[i] - more[i]) for i in self.sides}
+        amounts_at_low, amounts_at_high = amounts(low), amounts(high)
+        fraction = excess_at_low / (excess_at_low - excess_at_high) if excess_at_low > excess_at_high else 1.0
+        mixed = {
+            i: amounts_at_low[i] + fraction * (amounts_at_high[i] - amounts_at_low[i]) for i in self.sides
+        }
         return MarketClearing(high, mixed, self.welfare(mixed))

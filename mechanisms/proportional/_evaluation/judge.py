@@ -90,12 +90,12 @@ def judge(run: FinishedRun) -> dict[str, Any]:
         "target": as_vectors(merge_dicts(market.target_amounts for market in markets)),
         "optimal_allocation": as_vectors(merge_dicts(market.optimal_amounts for market in markets)),
         "taxes": taxes,
-        "regrets": merge_dicts(own.regrets for own in incentives),
-        "payoffs": merge_dicts(own.payoffs for own in incentives),
+        "regrets": merge_dicts(market_incentives.regrets for market_incentives in incentives),
+        "payoffs": merge_dicts(market_incentives.payoffs for market_incentives in incentives),
         "allocation_error": max(market.allocation_error for market in markets),
         "price_error": max(market.price_error for market in markets),
-        "gain": max(own.gain for own in incentives),
-        "loss": max(own.loss for own in incentives),
+        "gain": max(market_incentives.gain for market_incentives in incentives),
+        "loss": max(market_incentives.loss for market_incentives in incentives),
         "price": [market.price for market in markets],
         "target_price": [market.target.price for market in markets],
         "welfare": math.fsum(welfare.reached for welfare in welfares),
@@ -124,14 +124,14 @@ class _ComponentMarket:
         self.rules = market_rules(game)
         players = MarketPlayers.from_game(game, component.agents)
         self.parameters = players.market
-        self.sides = {i: side for i, side in players.sides.items() if i in component.reported}
+        self.sides = {i: player for i, player in players.sides.items() if i in component.reported}
         self.all_reported = len(self.sides) == len(players.sides)
 
         # The total also includes the bids of players that left without a result.
         self.total = float(results[component.reported[0]]["total"])
         self.bids = {i: float(results[i]["bid"]) for i in self.sides}
         self.price = self.parameters.price(self.total)
-        self.amounts = {i: side.amount(self.bids[i], self.total) for i, side in self.sides.items()}
+        self.amounts = {i: player.amount(self.bids[i], self.total) for i, player in self.sides.items()}
 
         self.optimum = players.optimum()
         self.target = self.optimum if self.rules["answers"] == "price-taking" else players.nash_equilibrium()
@@ -153,7 +153,7 @@ class _ComponentMarket:
 
     @property
     def taxes(self) -> dict[str, float]:
-        return {i: side.tax(self.amounts[i], self.price) for i, side in self.sides.items()}
+        return {i: player.tax(self.amounts[i], self.price) for i, player in self.sides.items()}
 
     @property
     def tax_scale(self) -> float:
@@ -182,14 +182,14 @@ class _ComponentMarket:
     def measure_incentives(self) -> MarketIncentives:
         """Measure what each player gains from trading, and what it could gain from a better bid."""
         incentives = MarketIncentives()
-        for i, side in self.sides.items():
+        for i, player in self.sides.items():
             bid = self.bids[i]
             other_bids = self.total - bid
-            marginal_value = side.curve.slope(max(self.target_amounts[i], 0.0))
+            marginal_value = player.curve.slope(max(self.target_amounts[i], 0.0))
             incentives.add_player(
                 i,
-                regret=regret_of_bid(side, bid, other_bids),
-                payoff=payoff_of_bid(side, bid, other_bids) - side.value(0.0),
+                regret=regret_of_bid(player, bid, other_bids),
+                payoff=payoff_of_bid(player, bid, other_bids) - player.value(0.0),
                 price_scale=self.price,
                 money_scale=max(self.money_scale, self.amount_scale * marginal_value),
             )
@@ -197,8 +197,8 @@ class _ComponentMarket:
 
     def measure_welfare(self) -> MarketWelfare:
         """Compare the welfare with the optimum, and with the guaranteed fraction of it."""
-        reached = math.fsum(side.value(self.amounts[i]) for i, side in self.sides.items())
-        optimal = math.fsum(side.value(self.optimum.amounts[i]) for i, side in self.sides.items())
+        reached = math.fsum(player.value(self.amounts[i]) for i, player in self.sides.items())
+        optimal = math.fsum(player.value(self.optimum.amounts[i]) for i, player in self.sides.items())
         has_gains_from_trade = optimal > CLEARING_ROUNDING * self.capacity_value
         return MarketWelfare(
             reached,
@@ -208,67 +208,67 @@ class _ComponentMarket:
         )
 
 
-def _nearest_optimal_amount(side: MarketPlayer, price: float, amount: float) -> float:
+def _nearest_optimal_amount(player: MarketPlayer, price: float, amount: float) -> float:
     """Return the player's optimal trade at ``price``. A linear valuation or cost can make many amounts
     optimal; in that case, choose the one closest to ``amount``.
     """
-    low, high = sorted(side.price_taking_amount(price * (1.0 + sign * 2.0**-48)) for sign in (-1.0, 1.0))
+    low, high = sorted(player.price_taking_amount(price * (1.0 + sign * 2.0**-48)) for sign in (-1.0, 1.0))
     return min(max(amount, low), high)
 
 
 def market_checks(found: Result) -> Iterator[Check]:
     """Yield the checks of equilibrium, welfare, feasibility, budget balance and individual rationality."""
     group, tolerance = "outcome", found.tolerance
-    where = "the planner's optimum" if found.price_taking else "the equilibrium"
+    reference = "the planner's optimum" if found.price_taking else "the equilibrium"
     error = relative_error(found.allocation_error, found.amount_scale)
     yield measured(
         EFFICIENCY if found.price_taking else NASH,
         error,
         tolerance,
-        f"largest distance of an amount from {where}, relative to the smallest capacity",
+        f"largest distance of an amount from {reference}, relative to the smallest capacity",
         value=f"{error:.1e} off",
         group=group,
     )
     yield shown(
         "price",
         found.price_error,
-        f"relative to {found.target_price[0]:.9g}, that of {where}",
+        f"relative to {found.target_price[0]:.9g}, that of {reference}",
         value=f"{found.price_error:.1e} off",
         group=group,
     )
-    most = found.gain
+    bound = found.gain
     text = "largest gain from another bid, relative to the value of the smallest capacity"
     if found.price_taking:
-        yield Check(DEVIATION, "does not apply", most, None, f"{text}; not guaranteed for price takers")
+        yield Check(DEVIATION, "does not apply", bound, None, f"{text}; not guaranteed for price takers")
     else:
-        yield measured(DEVIATION, most, tolerance, text, group=group)
+        yield measured(DEVIATION, bound, tolerance, text, group=group)
     yield from _welfare_checks(found, group)
     if found.imbalance is not None:
         flaw = f"{found.buyers[0]} bids so much that it buys instead of supplying" if found.buyers else None
         text = "consumption minus supply, relative to total capacity"
-        most = CLEARING_ROUNDING if found.exact else tolerance
-        yield measured(FEASIBILITY, found.imbalance, most, text, flaw, group=group)
+        bound = CLEARING_ROUNDING if found.exact else tolerance
+        yield measured(FEASIBILITY, found.imbalance, bound, text, flaw, group=group)
         text = "sum of taxes, relative to the value of total capacity"
-        yield measured(TAXES, relative_error(found.tax_sum, found.tax_scale), most, text, group=group)
+        yield measured(TAXES, relative_error(found.tax_sum, found.tax_scale), bound, text, group=group)
     text = "largest loss from taking part, relative to the value of the smallest capacity"
     yield measured(RATIONALITY, found.loss, tolerance, text, group=group)
 
 
-def _welfare_checks(found: Result, group: str) -> Iterator[Check]:
+def _welfare_checks(result: Result, group: str) -> Iterator[Check]:
     """Yield the welfare, its ratio to the optimum, and the check of the guaranteed ratio."""
-    yield shown("welfare", found.welfare, f"the planner's is {found.optimal_welfare:.9g}", group=group)
-    if found.price_taking or found.ratio is None:
+    yield shown("welfare", result.welfare, f"the planner's is {result.optimal_welfare:.9g}", group=group)
+    if result.price_taking or result.ratio is None:
         return
-    name, reached = "welfare-guarantee", f"the welfare ratio {found.ratio:.6f}"
-    if found.least_ratio is None:
-        yield shown("welfare ratio", found.ratio, "of the optimum", group=group)
-        yield inapplicable(name, f"no lower bound on {reached}: {found.unproved}")
+    name, reached = "welfare-guarantee", f"the welfare ratio {result.ratio:.6f}"
+    if result.least_ratio is None:
+        yield shown("welfare ratio", result.ratio, "of the optimum", group=group)
+        yield inapplicable(name, f"no lower bound on {reached}: {result.unproved}")
         return
-    shortfall = max(0.0, found.least_ratio - found.ratio)
+    shortfall = max(0.0, result.least_ratio - result.ratio)
     # Programs look the guarantee up under either name, so both lines have its verdict.
-    value = f"{found.ratio:.9g}"
-    yield measured("welfare ratio", shortfall, found.tolerance, "of the optimum", value=value, group=group)
-    text = f"shortfall of {reached} from {found.least_ratio:.6f}, proved for {found.suppliers} suppliers"
+    value = f"{result.ratio:.9g}"
+    yield measured("welfare ratio", shortfall, result.tolerance, "of the optimum", value=value, group=group)
+    text = f"shortfall of {reached} from {result.least_ratio:.6f}, proved for {result.suppliers} suppliers"
     yield measured(
-        name, shortfall, found.tolerance, text, group=group, statement="the welfare reaches its proved bound"
+        name, shortfall, result.tolerance, text, group=group, statement="the welfare reaches its proved bound"
     )

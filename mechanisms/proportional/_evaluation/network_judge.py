@@ -74,26 +74,26 @@ def judge(run: FinishedRun) -> dict[str, Any]:
     welfares = [market.measure_welfare() for market in markets]
     prices = merge_dicts(market.prices for market in markets)
     taxes = merge_dicts(market.taxes for market in markets)
-    least_ratios = [own.least_ratio for own in welfares if own.ratio is not None]
+    least_ratios = [measures.least_ratio for measures in welfares if measures.ratio is not None]
     return {
         "allocation": as_vectors(merge_dicts(market.amounts for market in markets)),
         "optimal_allocation": as_vectors(merge_dicts(market.optimal_amounts for market in markets)),
         "equilibrium": as_vectors(merge_dicts(market.equilibrium_amounts for market in markets)),
         "prices": prices,
         "taxes": taxes,
-        "regrets": merge_dicts(own.regrets for own in incentives),
-        "payoffs": merge_dicts(own.payoffs for own in incentives),
-        "welfare": math.fsum(own.reached for own in welfares),
-        "optimal_welfare": math.fsum(own.optimal for own in welfares),
+        "regrets": merge_dicts(measures.regrets for measures in incentives),
+        "payoffs": merge_dicts(measures.payoffs for measures in incentives),
+        "welfare": math.fsum(measures.reached for measures in welfares),
+        "optimal_welfare": math.fsum(measures.optimal for measures in welfares),
         "tax_scale": math.fsum(math.fsum(market.totals.values()) for market in markets),
         "amount_scale": smallest_capacity(run.game),
         "allocation_error": max(market.allocation_error for market in markets),
-        "gain": max(own.gain for own in incentives),
-        "loss": max(own.loss for own in incentives),
+        "gain": max(measures.gain for measures in incentives),
+        "loss": max(measures.loss for measures in incentives),
         "closed": [edge for edge, price in prices.items() if not price],
         "tax_sum": math.fsum(taxes.values()),
         "imbalance": max(omit_none(market.imbalance for market in markets), default=None),
-        "ratio": min(omit_none(own.ratio for own in welfares), default=None),
+        "ratio": min(omit_none(measures.ratio for measures in welfares), default=None),
         "least_ratio": None if None in least_ratios else min(omit_none(least_ratios), default=None),
         "tolerance": market_rules(run.game)["stopping"]["tolerance"],
     }
@@ -109,10 +109,12 @@ class _ComponentNetwork:
         self.traders = build_traders(game)
         self.capacities = capacities_by_edge(game)
         self.amount_scale = smallest_capacity(game)
-        self.sides = {i: side for i, side in self.traders.items() if i in component.reported}
-        self.all_reported = len(self.sides) == len(self.traders)
+        self.reporting_traders = {i: trader for i, trader in self.traders.items() if i in component.reported}
+        self.all_reported = len(self.reporting_traders) == len(self.traders)
 
-        self.bids = {i: {e: float(bid) for e, bid in results[i]["bids"].items()} for i in self.sides}
+        self.bids = {
+            i: {e: float(bid) for e, bid in results[i]["bids"].items()} for i in self.reporting_traders
+        }
         self.totals = _read_announced_totals(component.reported, results)
         self.prices = {
             e: total / self.capacities[e] if e in self.capacities else 0.0 for e, total in self.totals.items()
@@ -120,19 +122,21 @@ class _ComponentNetwork:
         self.edge_amounts: dict[str, Mapping[str, float]] = {}
         self.amounts: dict[str, float] = {}
         self.taxes: dict[str, float] = {}
-        for i, side in self.sides.items():
-            self.edge_amounts[i] = side.amounts(self.bids[i], self.totals)
-            self.amounts[i], self.taxes[i] = side.outcome(self.edge_amounts[i], self.bids[i], self.totals)
+        for i, trader in self.reporting_traders.items():
+            self.edge_amounts[i] = trader.amounts(self.bids[i], self.totals)
+            self.amounts[i], self.taxes[i] = trader.outcome(self.edge_amounts[i], self.bids[i], self.totals)
 
         optimum = optimal_amounts(game)
         equilibrium = equilibrium_amounts(game)
-        self.optimal_amounts = {i: optimum[i] for i in self.sides}
-        self.equilibrium_amounts = {i: equilibrium[i] for i in self.sides}
+        self.optimal_amounts = {i: optimum[i] for i in self.reporting_traders}
+        self.equilibrium_amounts = {i: equilibrium[i] for i in self.reporting_traders}
         self.optimal_welfare = welfare(game, self.optimal_amounts)
 
     @property
     def allocation_error(self) -> float:
-        return max((abs(self.amounts[i] - self.equilibrium_amounts[i]) for i in self.sides), default=0.0)
+        return max(
+            (abs(self.amounts[i] - self.equilibrium_amounts[i]) for i in self.reporting_traders), default=0.0
+        )
 
     @property
     def imbalance(self) -> float | None:
@@ -143,38 +147,38 @@ class _ComponentNetwork:
 
     def _sum_excess_demand(self, edge: str) -> float:
         return math.fsum(
-            own[edge] if isinstance(self.sides[i], NetworkBuyer) else -own[edge]
-            for i, own in self.edge_amounts.items()
-            if edge in own
+            amounts[edge] if isinstance(self.reporting_traders[i], NetworkBuyer) else -amounts[edge]
+            for i, amounts in self.edge_amounts.items()
+            if edge in amounts
         )
 
     def measure_incentives(self) -> MarketIncentives:
         """Measure what each player gains from trading, and what it could gain from better bids."""
         incentives = MarketIncentives()
-        for i, side in self.sides.items():
+        for i, trader in self.reporting_traders.items():
             other_bids = {e: max(0.0, self.totals[e] - bid) for e, bid in self.bids[i].items()}
             value = welfare(self.game, {i: self.amounts[i]}) - welfare(self.game, {i: 0.0})
             incentives.add_player(
                 i,
-                regret=side.regret(self.bids[i], other_bids),
+                regret=trader.regret(self.bids[i], other_bids),
                 payoff=value - self.taxes[i],
-                price_scale=max([side.steepest, *self._list_prices_of(i)]),
+                price_scale=max([trader.steepest, *self._list_prices_of(i)]),
                 money_scale=self._compute_money_scale(i),
             )
         return incentives
 
-    def _list_prices_of(self, player: str) -> list[float]:
-        return [self.prices[edge] for edge in self.bids[player]]
+    def _list_prices_of(self, player_id: str) -> list[float]:
+        return [self.prices[edge] for edge in self.bids[player_id]]
 
-    def _compute_money_scale(self, player: str) -> float:
+    def _compute_money_scale(self, player_id: str) -> float:
         """Return what the smallest capacity is worth to a player, at its marginal value or its prices."""
-        side = self.sides[player]
-        slope = side.steepest
+        trader = self.reporting_traders[player_id]
+        slope = trader.steepest
         # Take a consumer's marginal value at the equilibrium flow: at zero flow it can be so large that any
         # regret looks negligible.
-        if isinstance(side, NetworkBuyer) and market_rules(self.game).get("safeguarded"):
-            slope = side.sender.curve.slope(self.equilibrium_amounts[player])
-        price = max([slope, *self._list_prices_of(player)])
+        if isinstance(trader, NetworkBuyer) and market_rules(self.game).get("safeguarded"):
+            slope = trader.sender.curve.slope(self.equilibrium_amounts[player_id])
+        price = max([slope, *self._list_prices_of(player_id)])
         return max(self.amount_scale * price, MIN_MONEY_SCALE * self.optimal_welfare)
 
     def measure_welfare(self) -> MarketWelfare:
@@ -189,8 +193,8 @@ class _ComponentNetwork:
         )
 
     def _has_gains_from_trade(self) -> bool:
-        without_trade = welfare(self.game, dict.fromkeys(self.sides, 0.0))
-        buyers = (i for i, side in self.sides.items() if isinstance(side, NetworkBuyer))
+        without_trade = welfare(self.game, dict.fromkeys(self.reporting_traders, 0.0))
+        buyers = (i for i, trader in self.reporting_traders.items() if isinstance(trader, NetworkBuyer))
         money_scale = max(map(self._compute_money_scale, buyers), default=0.0)
         return self.optimal_welfare - without_trade > MIN_MONEY_SCALE * money_scale
 

@@ -63,8 +63,8 @@ class _AdmmSolver:
 
     def __init__(self, game: Game) -> None:
         traders = build_traders(game)
-        self.buyers = {i: side.sender for i, side in traders.items() if isinstance(side, NetworkBuyer)}
-        self.sellers = {i: side for i, side in traders.items() if isinstance(side, NetworkSeller)}
+        self.buyers = {i: trader.sender for i, trader in traders.items() if isinstance(trader, NetworkBuyer)}
+        self.sellers = {i: trader for i, trader in traders.items() if isinstance(trader, NetworkSeller)}
         self.amount_scale = smallest_capacity(game)
         slopes = [buyer.curve.slope(0.1 * self.amount_scale) for buyer in self.buyers.values()]
         self.penalty = INITIAL_ADMM_PENALTY * max(slopes, default=0.0) / self.amount_scale
@@ -146,26 +146,30 @@ def equilibrium_amounts(game: Game) -> dict[str, float]:
     Prices are adjusted as in the protocol until excess demand is negligible. The players' regrets show
     whether the result is an equilibrium.
     """
-    sides = build_traders(game)
+    traders = build_traders(game)
     smallest = smallest_capacity(game)
-    slopes = [own.sender.curve.slope(0.0) for own in sides.values() if isinstance(own, NetworkBuyer)]
-    posting = {e: IncrementalPricing(max(slopes)) for e in supplier_counts_by_edge(game)}
+    slopes = [
+        candidate.sender.curve.slope(0.0)
+        for candidate in traders.values()
+        if isinstance(candidate, NetworkBuyer)
+    ]
+    pricings = {e: IncrementalPricing(max(slopes)) for e in supplier_counts_by_edge(game)}
     for _ in range(_MAX_STEPS):
-        prices = {e: one.price for e, one in posting.items()}
-        asked = {i: side.amounts_and_bids_at(prices).wanted for i, side in sides.items()}
+        prices = {e: pricing.price for e, pricing in pricings.items()}
+        desired = {i: trader.amounts_and_bids_at(prices).wanted for i, trader in traders.items()}
         worst = 0.0
-        for e, one in posting.items():
+        for e, pricing in pricings.items():
             signed = (
-                x[e] if isinstance(sides[i], NetworkBuyer) else -x[e] for i, x in asked.items() if e in x
+                x[e] if isinstance(traders[i], NetworkBuyer) else -x[e] for i, x in desired.items() if e in x
             )
             excess = math.fsum(signed)
             worst = max(worst, abs(excess))
-            one.update_price(excess)
+            pricing.update_price(excess)
         if worst <= _CLEARING_TOLERANCE * smallest:
             break
     return {
-        i: side.sender.max_flow(asked[i]) if isinstance(side, NetworkBuyer) else asked[i][side.edge]
-        for i, side in sides.items()
+        i: trader.sender.max_flow(desired[i]) if isinstance(trader, NetworkBuyer) else desired[i][trader.edge]
+        for i, trader in traders.items()
     }
 
 
@@ -173,9 +177,22 @@ def supplier_counts_by_edge(game: Game) -> dict[str, int]:
     """Return each edge's number of suppliers. Edges with fewer than two suppliers or no consumer are left
     out, because they cannot trade.
     """
-    sold = [own["edge"] for own in market_inputs(game).values() if own["role"] == SUPPLIER]
-    asked = {e for own in market_inputs(game).values() if own["role"] == CONSUMER for e in own["arcs"]}
-    return {e: sold.count(e) for e in game.private if e in asked and sold.count(e) >= 2}
+    supplied_edges = [
+        private_input["edge"]
+        for private_input in market_inputs(game).values()
+        if private_input["role"] == SUPPLIER
+    ]
+    demanded_edges = {
+        e
+        for private_input in market_inputs(game).values()
+        if private_input["role"] == CONSUMER
+        for e in private_input["arcs"]
+    }
+    return {
+        e: supplied_edges.count(e)
+        for e in game.private
+        if e in demanded_edges and supplied_edges.count(e) >= 2
+    }
 
 
 def capacities_by_edge(game: Game) -> dict[str, float]:
@@ -183,7 +200,11 @@ def capacities_by_edge(game: Game) -> dict[str, float]:
     out.
     """
     return {
-        e: math.fsum(own.get("capacity", 1.0) for own in market_inputs(game).values() if own.get("edge") == e)
+        e: math.fsum(
+            private_input.get("capacity", 1.0)
+            for private_input in market_inputs(game).values()
+            if private_input.get("edge") == e
+        )
         for e in supplier_counts_by_edge(game)
     }
 
@@ -191,7 +212,9 @@ def capacities_by_edge(game: Game) -> dict[str, float]:
 def smallest_capacity(game: Game) -> float:
     """Return the smallest capacity of any supplier. Tolerances on traded amounts are relative to it."""
     capacities = (
-        float(own.get("capacity", 1.0)) for own in market_inputs(game).values() if own["role"] == SUPPLIER
+        float(private_input.get("capacity", 1.0))
+        for private_input in market_inputs(game).values()
+        if private_input["role"] == SUPPLIER
     )
     return min(capacities, default=1.0)
 
@@ -199,29 +222,35 @@ def smallest_capacity(game: Game) -> float:
 def build_traders(game: Game) -> dict[str, NetworkBuyer | NetworkSeller]:
     """Build each player's ``NetworkBuyer`` or ``NetworkSeller`` from its true valuation or cost function."""
     markets, supplies = supplier_counts_by_edge(game), capacities_by_edge(game)
-    found: dict[str, NetworkBuyer | NetworkSeller] = {}
-    for i, own in market_inputs(game).items():
-        if own["role"] == CONSUMER:
-            found[i] = NetworkBuyer(
-                restrict_routes_to_edges(own, markets), build_curve(own["valuation"]), supplies
+    traders: dict[str, NetworkBuyer | NetworkSeller] = {}
+    for i, private_input in market_inputs(game).items():
+        if private_input["role"] == CONSUMER:
+            traders[i] = NetworkBuyer(
+                restrict_routes_to_edges(private_input, markets),
+                build_curve(private_input["valuation"]),
+                supplies,
             )
-        elif own["role"] == SUPPLIER:
-            edge = own["edge"]
+        elif private_input["role"] == SUPPLIER:
+            edge = private_input["edge"]
             market, capacity = (
                 MarketParameters(markets.get(edge, 1), capacity=supplies.get(edge)),
-                own.get("capacity", 1.0),
+                private_input.get("capacity", 1.0),
             )
-            found[i] = NetworkSeller(edge, build_curve(own["cost"]), market, capacity, trades=edge in markets)
-    return found
+            traders[i] = NetworkSeller(
+                edge, build_curve(private_input["cost"]), market, capacity, trades=edge in markets
+            )
+    return traders
 
 
 def welfare(game: Game, amounts: Mapping[str, float]) -> float:
     """Return total valuation minus total cost."""
-    found = []
+    values = []
     for i, x in amounts.items():
-        own = market_inputs(game)[i]
-        buys = own["role"] == CONSUMER
-        found.append(
-            build_curve(own["valuation"]).value(x) if buys else -build_curve(own["cost"]).value(max(x, 0.0))
+        private_input = market_inputs(game)[i]
+        buys = private_input["role"] == CONSUMER
+        values.append(
+            build_curve(private_input["valuation"]).value(x)
+            if buys
+            else -build_curve(private_input["cost"]).value(max(x, 0.0))
         )
-    return math.fsum(found)
+    return math.fsum(values)

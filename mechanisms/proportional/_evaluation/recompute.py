@@ -36,22 +36,24 @@ def compare_network_outcome(run: FinishedRun, numbers: Mapping[str, object]) -> 
     return _compare_results(run.game, run.results, _expected_network_fields)
 
 
-def check_market_run(evidence: RecordedRun) -> Iterator[Check]:
+def check_market_run(recorded_run: RecordedRun) -> Iterator[Check]:
     """Yield the checks for ``vicinal check``. The first one recomputes the agents' results from their bids;
     the rest are the mechanism's usual checks.
     """
-    yield _compare_results(evidence.loaded.game(), evidence.results, _expected_market_fields)
-    yield from evidence.loaded.family.plugin_hooks.checks(evidence.judged())
+    yield _compare_results(recorded_run.loaded.game(), recorded_run.results, _expected_market_fields)
+    yield from recorded_run.loaded.family.plugin_hooks.checks(recorded_run.judged())
 
 
-def check_network_market_run(evidence: RecordedRun) -> Iterator[Check]:
+def check_network_market_run(recorded_run: RecordedRun) -> Iterator[Check]:
     """Yield the checks of ``check_market_run`` for a network market."""
-    yield _compare_results(evidence.loaded.game(), evidence.results, _expected_network_fields)
-    yield from evidence.loaded.family.plugin_hooks.checks(evidence.judged())
+    yield _compare_results(recorded_run.loaded.game(), recorded_run.results, _expected_network_fields)
+    yield from recorded_run.loaded.family.plugin_hooks.checks(recorded_run.judged())
 
 
 def _compare_results(game: Game, results: Results, recompute: _Recomputation) -> Check:
-    roles = [ExpectedField(i, "role", own["role"]) for i, own in market_inputs(game).items()]
+    roles = [
+        ExpectedField(i, "role", private_input["role"]) for i, private_input in market_inputs(game).items()
+    ]
     return compare_result_fields(results, [*roles, *recompute(game, market_results(results))])
 
 
@@ -65,53 +67,60 @@ def _expected_market_fields(
         bid, total = float(result["bid"]), float(result["total"])
         price = players.market.price(max(total, 0.0))
         yield ExpectedField(i, "price", price, source="its total")
-        if (side := players.sides.get(i)) is None:
+        if (player := players.sides.get(i)) is None:
             yield ExpectedField(i, "bid", 0.0)
             yield from _expected_resource_fields(i)
             continue
-        amount = side.amount(bid, total)
+        amount = player.amount(bid, total)
         yield ExpectedField(i, "bid", max(bid, 0.0))
         yield ExpectedField(i, "allocation", [amount], unit, source)
-        yield ExpectedField(i, "tax", side.tax(amount, price), price * unit, source)
-        money = max(price * unit, abs(side.value(max(amount, 0.0))))
-        yield ExpectedField(i, "regret", regret_of_bid(side, max(bid, 0.0), total - bid), money, source)
+        yield ExpectedField(i, "tax", player.tax(amount, price), price * unit, source)
+        money = max(price * unit, abs(player.value(max(amount, 0.0))))
+        yield ExpectedField(i, "regret", regret_of_bid(player, max(bid, 0.0), total - bid), money, source)
 
 
 def _expected_network_fields(
     game: Game, results: Mapping[str, RecordedMarketResult]
 ) -> Iterator[ExpectedField]:
-    sides = build_traders(game)
+    traders = build_traders(game)
     unit = smallest_capacity(game)
     source = "its bids"
-    bids = {i: {e: float(bid) for e, bid in results[i]["bids"].items()} for i in sides}
-    totals = _bid_totals_by_edge(bids, sides)
-    for i, side in sides.items():
-        own = bids[i]
-        amount, tax = side.outcome(side.amounts(own, totals), own, totals)
-        others = {e: max(0.0, totals[e] - bid) for e, bid in own.items()}
-        money = max((totals[e] for e in own), default=0.0)
-        edges = {*game.graph.successors(i), *own}
-        yield ExpectedField(i, "bids", {e: max(bid, 0.0) for e, bid in own.items()})
+    bids = {i: {e: float(bid) for e, bid in results[i]["bids"].items()} for i in traders}
+    totals = _bid_totals_by_edge(bids, traders)
+    for i, trader in traders.items():
+        player_bids = bids[i]
+        amount, tax = trader.outcome(trader.amounts(player_bids, totals), player_bids, totals)
+        others = {e: max(0.0, totals[e] - bid) for e, bid in player_bids.items()}
+        money = max((totals[e] for e in player_bids), default=0.0)
+        edges = {*game.graph.successors(i), *player_bids}
+        yield ExpectedField(i, "bids", {e: max(bid, 0.0) for e, bid in player_bids.items()})
         yield ExpectedField(i, "allocation", [amount], unit, source)
         yield ExpectedField(i, "tax", tax, money, source)
-        yield ExpectedField(i, "regret", side.regret(own, others), money, source)
+        yield ExpectedField(i, "regret", trader.regret(player_bids, others), money, source)
         yield ExpectedField(i, "totals", {e: totals.get(e, 0.0) for e in edges}, source="all bids")
-    for e in sorted(results.keys() - sides.keys()):
+    for e in sorted(results.keys() - traders.keys()):
         yield ExpectedField(e, "bids", {})
         yield ExpectedField(e, "totals", {e: totals.get(e, 0.0)}, source="all bids")
         yield from _expected_resource_fields(e)
 
 
 def _bid_totals_by_edge(
-    bids: Mapping[str, Mapping[str, float]], sides: Mapping[str, NetworkBuyer | NetworkSeller]
+    bids: Mapping[str, Mapping[str, float]], traders: Mapping[str, NetworkBuyer | NetworkSeller]
 ) -> dict[str, float]:
     """Return the sum of bids on each edge, or 0 for an edge on which no consumer bids."""
-    edges = sorted({e for own in bids.values() for e in own})
-    asked = {
-        e: math.fsum(own.get(e, 0.0) for i, own in bids.items() if isinstance(sides[i], NetworkBuyer))
+    edges = sorted({e for player_bids in bids.values() for e in player_bids})
+    consumer_bids = {
+        e: math.fsum(
+            player_bids.get(e, 0.0) for i, player_bids in bids.items() if isinstance(traders[i], NetworkBuyer)
+        )
         for e in edges
     }
-    return {e: math.fsum(own.get(e, 0.0) for own in bids.values()) if asked[e] > 0.0 else 0.0 for e in edges}
+    return {
+        e: math.fsum(player_bids.get(e, 0.0) for player_bids in bids.values())
+        if consumer_bids[e] > 0.0
+        else 0.0
+        for e in edges
+    }
 
 
 def _expected_resource_fields(agent: str) -> Iterator[ExpectedField]:

@@ -53,14 +53,14 @@ def why_guarantee_does_not_apply(game: Game, players: MarketPlayers) -> str | No
         return "players are price takers, who reach the optimum"
     if players.market.power != 1.0:
         return f"power = {players.market.power:g}; it is proved for 1"
-    if len({side.capacity for side in players.sides.values() if isinstance(side, Supplier)}) > 1:
+    if len({player.capacity for player in players.sides.values() if isinstance(player, Supplier)}) > 1:
         return "suppliers' capacities differ; it is proved for equal ones"
-    for i, side in players.sides.items():
+    for i, player in players.sides.items():
         if (
-            isinstance(side, Supplier)
-            and (why := find_marginal_cost_violation(side.curve, side.capacity)) is not None
+            isinstance(player, Supplier)
+            and (reason := find_marginal_cost_violation(player.curve, player.capacity)) is not None
         ):
-            return f"the cost of supplier {i} {why}"
+            return f"the cost of supplier {i} {reason}"
     return None
 
 

@@ -35,16 +35,19 @@ class MarketDeviations(DeviationModel):
         market = MarketPlayers.from_game(game).market
 
         def held(agent: str) -> Payoff:
-            own, result = market_inputs(game)[agent], market_results(results)[agent]
-            if own["role"] == RESOURCE:
+            private_input, result = market_inputs(game)[agent], market_results(results)[agent]
+            if private_input["role"] == RESOURCE:
                 return lambda strategy, round_: 0.0
-            side, others = build_player(own, market), float(result["total"]) - float(result["bid"])
+            player, others = (
+                build_player(private_input, market),
+                float(result["total"]) - float(result["bid"]),
+            )
 
             def payoff_of(strategy: Strategy, round_: int) -> float:
-                bent = DeviatingResponses(side, strategy, agent)
-                bent.round = round_ - 1
-                bid = bent.best_bid(others)
-                return payoff_of_bid(side, float(result["bid"]) if bid is None else bid, others)
+                responses = DeviatingResponses(player, strategy, agent)
+                responses.round = round_ - 1
+                bid = responses.best_bid(others)
+                return payoff_of_bid(player, float(result["bid"]) if bid is None else bid, others)
 
             return payoff_of
 

@@ -27,24 +27,24 @@ class NetworkMarketDeviations(DeviationModel):
         """Return each player's payoff as a function of its strategy, if the others keep their final bids."""
         from vicinal.mechanisms.proportional._evaluation.planner import build_traders
 
-        sides = build_traders(game)
+        traders = build_traders(game)
 
         def held(agent: str) -> Payoff:
-            if agent not in sides:
+            if agent not in traders:
                 return lambda strategy, round_: 0.0  # an agent that only prices an edge has no payoff
             result = market_results(results)[agent]
             others = {e: max(0.0, result["totals"][e] - b) for e, b in result["bids"].items()}
-            return lambda strategy, round_: _deviation_payoff(sides[agent], strategy, others)
+            return lambda strategy, round_: _deviation_payoff(traders[agent], strategy, others)
 
         return {agent: held(agent) for agent in agents}
 
 
 def _deviation_payoff(
-    side: NetworkBuyer | NetworkSeller, strategy: Strategy, others: Mapping[str, float]
+    trader: NetworkBuyer | NetworkSeller, strategy: Strategy, others: Mapping[str, float]
 ) -> float:
     from vicinal.mechanisms.proportional._protocol.strategies import ReportedCurve
 
     lie = strategy.lie(False)
     return float(
-        side.misreport_payoff(lambda curve: curve if lie.truth else ReportedCurve(curve, lie), others)
+        trader.misreport_payoff(lambda curve: curve if lie.truth else ReportedCurve(curve, lie), others)
     )

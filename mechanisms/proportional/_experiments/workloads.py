@@ -37,8 +37,8 @@ def _truncate_graph(graph: nx.DiGraph) -> nx.DiGraph:
     Keep the agents nearest to the one with the smallest id.
     """
     first = min(graph)
-    near = [first, *(j for _, j in nx.bfs_edges(graph, first))]
-    return graph.subgraph(sorted(near[:31])).copy()
+    nearest = [first, *(j for _, j in nx.bfs_edges(graph, first))]
+    return graph.subgraph(sorted(nearest[:31])).copy()
 
 
 def sample_central_market(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, PrivateInput]]:
@@ -89,23 +89,23 @@ def _network_market_graph(graph: nx.DiGraph) -> nx.DiGraph:
 
 def sample_network_market(graph: nx.DiGraph, rng: random.Random) -> tuple[Rules, dict[str, PrivateInput]]:
     """Sample the rules, valuations and costs of a network market with as many agents as the graph."""
-    own = _network_roles_and_routes(len(graph))
-    for one in own.values():
-        if one["role"] == CONSUMER:
-            one["valuation"] = {
+    private_inputs = _network_roles_and_routes(len(graph))
+    for private_input in private_inputs.values():
+        if private_input["role"] == CONSUMER:
+            private_input["valuation"] = {
                 "form": "log",
                 "weight": rng.uniform(0.5, 3.0),
                 "scale": rng.uniform(0.5, 2.0),
             }
-        elif one["role"] == SUPPLIER:
-            one["cost"] = {"form": "quadratic", "slope": rng.uniform(0.3, 2.0)}
+        elif private_input["role"] == SUPPLIER:
+            private_input["cost"] = {"form": "quadratic", "slope": rng.uniform(0.3, 2.0)}
     rules = {
         "mechanism": "proportional-network",
         "life": "vicinal.mechanisms.proportional._protocol.network_agent:run_network_market_agent",
         "safeguarded": True,
         "stopping": {"tolerance": rng.choice((1e-3, 1e-5)), "max_rounds": 300},
     }
-    return rules, {i: dict(one) for i, one in own.items()}
+    return rules, {i: dict(private_input) for i, private_input in private_inputs.items()}
 
 
 def _network_roles_and_routes(agents: int) -> dict[str, MarketInput]:
@@ -116,16 +116,22 @@ def _network_roles_and_routes(agents: int) -> dict[str, MarketInput]:
     arcs = {"e0": ("x", "y"), "e1": ("y", "z"), "e2": ("x", "z")}
     if agents < 10:
         del arcs["e2"]
-    own: dict[str, MarketInput] = {e: {"role": RESOURCE} for e in arcs}
+    private_inputs: dict[str, MarketInput] = {e: {"role": RESOURCE} for e in arcs}
     for k in range(agents - len(arcs)):
         if k < 2 * len(arcs):
-            own[f"s{k:02d}"] = {"role": SUPPLIER, "edge": f"e{k // 2}"}
+            private_inputs[f"s{k:02d}"] = {"role": SUPPLIER, "edge": f"e{k // 2}"}
         else:
             routes = find_simple_routes(arcs, "x", "z") if k % 2 == 0 else [["e0"]]
             used = {e: list(arcs[e]) for e in sorted({e for route in routes for e in route})}
             sink = "z" if k % 2 == 0 else "y"
-            own[f"c{k:02d}"] = {"role": CONSUMER, "source": "x", "sink": sink, "arcs": used, "routes": routes}
-    return own
+            private_inputs[f"c{k:02d}"] = {
+                "role": CONSUMER,
+                "source": "x",
+                "sink": sink,
+                "arcs": used,
+                "routes": routes,
+            }
+    return private_inputs
 
 
 def sample_player_curves(players: Sequence[str], rng: random.Random) -> dict[str, PrivateInput]:
@@ -133,17 +139,17 @@ def sample_player_curves(players: Sequence[str], rng: random.Random) -> dict[str
     minimum of two if there are at least three players.
     """
     suppliers = set(rng.sample(list(players), max(min(2, len(players) - 1), len(players) // 3)))
-    found: dict[str, PrivateInput] = {}
+    private_inputs: dict[str, PrivateInput] = {}
     for i in players:
         if i in suppliers:
             cost: dict[str, Any] = {"form": "quadratic", "slope": rng.uniform(0.3, 2.0)}
             if rng.random() < 0.5:
                 cost = {"form": "power", "factor": rng.uniform(0.2, 1.0), "exponent": 3.0}
-            found[i] = {"role": SUPPLIER, "cost": cost}
+            private_inputs[i] = {"role": SUPPLIER, "cost": cost}
         else:
             numbers = {"weight": rng.uniform(0.5, 3.0), "scale": rng.uniform(0.5, 2.0)}
-            found[i] = {"role": CONSUMER, "valuation": {"form": "log", **numbers}}
-    return found
+            private_inputs[i] = {"role": CONSUMER, "valuation": {"form": "log", **numbers}}
+    return private_inputs
 
 
 WORKLOADS = {"rounds": Workload(sample_central_market, graph=_star_graph)}

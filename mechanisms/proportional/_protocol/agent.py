@@ -93,66 +93,70 @@ def market_protocol(
     return together(lambda _: main, lambda _: counters(STAR_DIAMETER))
 
 
-def _run_player(part: AgentConfig, behave: ResponsesFactory | None) -> Generator[Say, Heard, MarketResult]:
-    rules = market_rules(part)
-    own = market_input(part)
-    resource = market_rules(part)["resource"]
+def _run_player(
+    config: AgentConfig, responses_factory: ResponsesFactory | None
+) -> Generator[Say, Heard, MarketResult]:
+    rules = market_rules(config)
+    private_input = market_input(config)
+    resource = market_rules(config)["resource"]
     limit, tolerance = rules["stopping"].get("max_rounds"), rules["stopping"]["tolerance"]
     announced = (
-        build_curve(own["valuation"]).slope(0.0) if own["role"] == CONSUMER else own.get("capacity", 0.0)
+        build_curve(private_input["valuation"]).slope(0.0)
+        if private_input["role"] == CONSUMER
+        else private_input.get("capacity", 0.0)
     )
-    yield Say((own["role"], announced), kind="bids", accepts=is_empty_body)
+    yield Say((private_input["role"], announced), kind="bids", accepts=is_empty_body)
 
     def accepts(body: object, src: AgentId) -> bool:
         return src == resource and is_valid_reply(body, src)
 
-    if resource not in part.in_neighbours:
+    if resource not in config.in_neighbours:
         raise ComponentTooSmall(f"the resource agent {resource} is gone, so the market cannot clear")
     bid = 0.0
     posted = 0.0
     rounds = 0
-    quiet = False
-    measured = None
+    has_converged = False
+    measurements = None
     while True:
-        heard = yield Say(None, kind="answers", accepts=accepts, report=quiet, record=measured)
-        answer = MarketReply(*heard.messages[resource])
+        heard = yield Say(None, kind="answers", accepts=accepts, report=has_converged, record=measurements)
+        reply = MarketReply(*heard.messages[resource])
         if not rounds:
-            check_enough_players(answer, minimum_suppliers(rules))
-            side = build_player(own, answer.market(rules["power"]))
-            bidder = build_bidder(rules, part.agent, side, behave)
+            check_enough_players(reply, minimum_suppliers(rules))
+            player = build_player(private_input, reply.market(rules["power"]))
+            bidder = build_bidder(rules, config.agent, player, responses_factory)
         else:
-            price, amount = side.market.price(answer.total), side.amount(bid, answer.total)
-            residual = bidder.residual(bid, answer.total, posted)
-            quiet = residual <= answer.amount_tolerance(tolerance)
-            tax = side.tax(amount, price)
-            measured = {"allocation": amount, "price": price, "tax": tax, "residual": residual}
-        if heard.decision is not None or rounds == limit or answer.stalled:
+            price, amount = player.market.price(reply.total), player.amount(bid, reply.total)
+            residual = bidder.residual(bid, reply.total, posted)
+            has_converged = residual <= reply.amount_tolerance(tolerance)
+            tax = player.tax(amount, price)
+            measurements = {"allocation": amount, "price": price, "tax": tax, "residual": residual}
+        if heard.decision is not None or rounds == limit or reply.stalled:
             break
-        following = bidder.next_bid(bid, answer, first=not rounds, converged=quiet)
-        heard = yield Say(following, kind="bids", accepts=is_empty_body, report=quiet)
+        next_bid = bidder.next_bid(bid, reply, first=not rounds, converged=has_converged)
+        heard = yield Say(next_bid, kind="bids", accepts=is_empty_body, report=has_converged)
         if heard.decision is not None:
             break  # the run ends before this bid is answered, so the previous bid is the final one
-        bid = following
-        posted = answer.price
+        bid = next_bid
+        posted = reply.price
         rounds = rounds + 1
     return MarketResult(
-        role=own["role"],
+        role=private_input["role"],
         allocation=(amount,),
         price=price,
         tax=tax,
         bid=bid,
-        total=answer.total,
-        regret=regret_of_bid(side, bid, answer.total - bid),
-        agents=answer.player_count + 1,
+        total=reply.total,
+        regret=regret_of_bid(player, bid, reply.total - bid),
+        agents=reply.player_count + 1,
         diameter=STAR_DIAMETER,
         play_rounds=rounds,
-        satisfied=quiet and not answer.stalled,
-        stalled=answer.stalled or None,
+        satisfied=has_converged and not reply.stalled,
+        stalled=reply.stalled or None,
     )
 
 
-def _run_resource_agent(part: AgentConfig) -> Generator[Say, Heard, MarketResult]:
-    rules = market_rules(part)
+def _run_resource_agent(config: AgentConfig) -> Generator[Say, Heard, MarketResult]:
+    rules = market_rules(config)
     limit = rules["stopping"].get("max_rounds")
     heard = yield Say(None, kind="bids", accepts=is_valid_introduction)
     players = sorted(
@@ -161,38 +165,42 @@ def _run_resource_agent(part: AgentConfig) -> Generator[Say, Heard, MarketResult
     clearing = ClearingState(rules, build_opening_reply(heard.messages.values()), players)
     market = clearing.market
     rounds = 0
-    quiet = False
-    measured = None
+    has_converged = False
+    measurements = None
     while True:
-        answer = clearing.answer
+        reply = clearing.answer
         heard = yield Say(
-            answer.to_message(), kind="answers", accepts=is_empty_body, report=quiet, record=measured
+            reply.to_message(),
+            kind="answers",
+            accepts=is_empty_body,
+            report=has_converged,
+            record=measurements,
         )
         if not rounds:
-            check_enough_players(answer, minimum_suppliers(rules))
-        if heard.decision is not None or rounds == limit or answer.stalled:
+            check_enough_players(reply, minimum_suppliers(rules))
+        if heard.decision is not None or rounds == limit or reply.stalled:
             break
-        heard = yield Say(None, kind="bids", accepts=is_valid_bid, report=quiet)
+        heard = yield Say(None, kind="bids", accepts=is_valid_bid, report=has_converged)
         if heard.decision is not None:
             break
         total, rounds = math.fsum(heard.messages.values()), rounds + 1
         clearing.update(total)
-        quiet, measured = clearing.converged, {"price": market.price(total)}
+        has_converged, measurements = clearing.converged, {"price": market.price(total)}
         if clearing.search is not None:
-            measured["posted"], measured["residual"] = answer.price, min(clearing.search.step, 1.0)
+            measurements["posted"], measurements["residual"] = reply.price, min(clearing.search.step, 1.0)
     return MarketResult(
         role=RESOURCE,
         allocation=(0.0,),
-        price=market.price(answer.total),
+        price=market.price(reply.total),
         tax=0.0,
         bid=0.0,
-        total=answer.total,
+        total=reply.total,
         regret=0.0,
         agents=len(players) + 1,
         diameter=STAR_DIAMETER,
         play_rounds=rounds,
-        satisfied=quiet and not answer.stalled,
-        stalled=answer.stalled or None,
+        satisfied=has_converged and not reply.stalled,
+        stalled=reply.stalled or None,
     )
 
 
@@ -205,10 +213,10 @@ def build_opening_reply(introductions: Iterable[tuple[str, float]]) -> MarketRep
     announced = list(introductions)
     values = [number for role, number in announced if role == CONSUMER]
     capacities = [number or 1.0 for role, number in announced if role == SUPPLIER]
-    answer = MarketReply(0.0, len(values), len(capacities), max(values, default=0.0), "")
+    reply = MarketReply(0.0, len(values), len(capacities), max(values, default=0.0), "")
     if all(capacity == 1.0 for capacity in capacities):
-        return answer
-    return answer._replace(capacity=math.fsum(capacities), smallest=min(capacities))
+        return reply
+    return reply._replace(capacity=math.fsum(capacities), smallest=min(capacities))
 
 
 def check_enough_players(answer: MarketReply, fewest: int = 2) -> None:
@@ -216,9 +224,9 @@ def check_enough_players(answer: MarketReply, fewest: int = 2) -> None:
     same round.
     """
     if answer.suppliers < fewest:
-        left = "one" if answer.suppliers else "no"
+        count_word = "one" if answer.suppliers else "no"
         raise ComponentTooSmall(
-            f"{left} supplier; the market needs 2: a monopolist would raise its bid without limit"
+            f"{count_word} supplier; the market needs 2: a monopolist would raise its bid without limit"
         )
     if answer.consumers < 1:
         raise ComponentTooSmall("no consumer; the market needs at least 1")

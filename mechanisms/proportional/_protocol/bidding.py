@@ -20,8 +20,8 @@ CONSUMER, SUPPLIER = "consumer", "supplier"
 # The initial price of best-response dynamics, as a fraction of the consumers' largest marginal value.
 START_PRICE_FRACTION = 0.3
 # The relative rounding error of a price. With a linear valuation, it causes an error of (total capacity) *
-# ROUNDING in a player's traded amount. These errors add up over the players, so the convergence test must
-# tolerate (number of players) * (total capacity) * ROUNDING.
+# PRICE_ROUNDING in a player's traded amount. These errors add up over the players, so the convergence test
+# must tolerate (number of players) * (total capacity) * PRICE_ROUNDING.
 PRICE_ROUNDING = 2.0**-50
 # The smallest allowed stopping tolerance. Below it, rounding errors keep players from ever converging.
 MIN_TOLERANCE = 1e-12
@@ -161,12 +161,12 @@ class MarketBidder:
         """Return the absolute difference between how much the player trades with ``bid`` and how much it
         wants to trade.
         """
-        side = self.side
+        player = self.side
         if self.safeguarded and not isinstance(self, SequentialBidder):
-            wanted = side.amount(bid, side.market.total_bid_at(posted))
+            desired = player.amount(bid, player.market.total_bid_at(posted))
         else:
-            wanted = self.desired_amount(side.market.price(total))
-        return abs(wanted - side.amount(bid, total))
+            desired = self.desired_amount(player.market.price(total))
+        return abs(desired - player.amount(bid, total))
 
 
 class SequentialBidder(MarketBidder):
@@ -177,13 +177,13 @@ class SequentialBidder(MarketBidder):
 
         A converged player keeps its bid, so the market does not move between convergence and the stop.
         """
-        side = self.side
+        player = self.side
         if first:
-            half = 0.5 * side.market.total_bid_at(START_PRICE_FRACTION * answer.price)
+            half = 0.5 * player.market.total_bid_at(START_PRICE_FRACTION * answer.price)
             return (
                 half / answer.consumers
-                if isinstance(side, Consumer)
-                else half * side.capacity / side.market.supply
+                if isinstance(player, Consumer)
+                else half * player.capacity / player.market.supply
             )
         return bid if converged and self.safeguarded else self.updated_bid(bid, answer)
 
@@ -224,7 +224,7 @@ def build_bidder(
     rules: MarketRules, me: AgentId, side: MarketPlayer, behave: ResponsesFactory | None
 ) -> MarketBidder:
     """Build the bidder for the dynamics that the rules select."""
-    conduct = side if behave is None else behave(side)
+    responses = side if behave is None else behave(side)
     return BIDDER_CLASSES[rules["dynamics"]](
-        me, side, conduct, rules["answers"] == "price-taking", rules.get("safeguarded", False)
+        me, side, responses, rules["answers"] == "price-taking", rules.get("safeguarded", False)
     )

@@ -63,20 +63,22 @@ class ClearingState:
 
     def update(self, total: float) -> None:
         """Process the sum of one round's bids, and prepare the reply to the players in ``self.answer``."""
-        before, search = self.answer, self.search
-        answer = before._replace(total=total, turn=self._players[self._rounds % len(self._players)])
+        previous_reply, search = self.answer, self.search
+        reply = previous_reply._replace(total=total, turn=self._players[self._rounds % len(self._players)])
         self._rounds += 1
         if search is None:
             self.converged = True
-            if self._progress is not None and self._progress.detect_stall(abs(total - before.total)):
-                why = f"best bids made no progress in {self._progress.patience} rounds"
-                answer = answer._replace(stalled=f'{why}; use mechanism.dynamics = "posting"')
+            if self._progress is not None and self._progress.detect_stall(abs(total - previous_reply.total)):
+                reason = f"best bids made no progress in {self._progress.patience} rounds"
+                reply = reply._replace(stalled=f'{reason}; use mechanism.dynamics = "posting"')
         else:
             # Derive excess demand by comparing the sum of bids with the sum that would clear the market at
             # the posted price.
-            search.update_price(self.market.supply * (total / self.market.total_bid_at(before.price) - 1.0))
-            answer, self.converged = answer._replace(price=search.price), search.step <= self._tolerance
+            search.update_price(
+                self.market.supply * (total / self.market.total_bid_at(previous_reply.price) - 1.0)
+            )
+            reply, self.converged = reply._replace(price=search.price), search.step <= self._tolerance
             if isinstance(search, ClearingPriceSearch):
-                answer = answer._replace(lower=search.lower, weight=search.weight, stalled=search.stalled)
+                reply = reply._replace(lower=search.lower, weight=search.weight, stalled=search.stalled)
                 self.converged = search.converged
-        self.answer = answer
+        self.answer = reply

@@ -109,18 +109,18 @@ def build_curve(own: CurveParameters) -> ValueCurve:
     Raises:
         ValueError: if the form is unknown or its constructor fails.
     """
-    given: dict[str, Any] = {key: value for key, value in own.items() if key != "form"}
+    arguments: dict[str, Any] = {key: value for key, value in own.items() if key != "form"}
     name = own["form"]
     if name in CURVE_FORMS:
-        return CURVE_FORMS[name](*(float(given[key]) for key in CURVE_FORMS[name].keys))  # type: ignore[no-any-return]
-    made: Any = import_object(name)
+        return CURVE_FORMS[name](*(float(arguments[key]) for key in CURVE_FORMS[name].keys))  # type: ignore[no-any-return]
+    curve_class: Any = import_object(name)
     try:
-        found: ValueCurve = made(**given)
+        curve: ValueCurve = curve_class(**arguments)
     except Exception as error:  # a custom class may raise any exception; report it as the cause
         raise ValueError(
             f"{name}: {type(error).__name__}: {error}{format_user_error_location(error)}"
         ) from error
     for method in ("value", "slope"):
-        if not callable(getattr(found, method, None)):
+        if not callable(getattr(curve, method, None)):
             raise ValueError(f"{name}: has no method {method}; expected value(x) and slope(x)")
-    return found
+    return curve

@@ -58,20 +58,20 @@ class FlowConsumer:
         """Return the consumer's best bid on each edge, given the other players' total bids. Routes are
         unusable if they contain an edge on which no other player bids.
         """
-        open_ = [route for route in self.routes if all(others[e] > 0.0 for e in route)]
-        if not open_:
+        usable_routes = [route for route in self.routes if all(others[e] > 0.0 for e in route)]
+        if not usable_routes:
             return dict.fromkeys(self.arcs, 0.0)
-        edges = sorted({e for route in open_ for e in route})
+        edges = sorted({e for route in usable_routes for e in route})
 
         def marginal(e: str) -> MarginalCosts:
-            r, rest = self.suppliers[e], others[e]
-            return {e: lambda f: rest * r / (r - f) ** 2 if f < r else math.inf}
+            r, other_bids = self.suppliers[e], others[e]
+            return {e: lambda f: other_bids * r / (r - f) ** 2 if f < r else math.inf}
 
         costs = {name: cost for e in edges for name, cost in marginal(e).items()}
         flows = optimal_route_flows(
-            open_, self.curve.slope, costs, self._edge_capacities(edges), [0.0] * len(open_)
+            usable_routes, self.curve.slope, costs, self._edge_capacities(edges), [0.0] * len(usable_routes)
         )
-        loads = edge_loads(open_, flows, list(self.arcs))
+        loads = edge_loads(usable_routes, flows, list(self.arcs))
         return {e: others[e] * f / (self.suppliers[e] - f) for e, f in loads.items()}
 
     def amounts(self, bids: Mapping[str, float], totals: Mapping[str, float]) -> EdgeValues:
@@ -82,9 +82,11 @@ class FlowConsumer:
         """Return the consumer's payoff: the value of the largest flow that it can send, minus its bids. A bid
         counts only if another player also bids on that edge.
         """
-        there = {e: b if others[e] > 0.0 else 0.0 for e, b in bids.items()}
-        totals = {e: b + others[e] for e, b in there.items()}
-        return self.curve.value(self.max_flow(self.amounts(there, totals))) - math.fsum(there.values())
+        counted_bids = {e: b if others[e] > 0.0 else 0.0 for e, b in bids.items()}
+        totals = {e: b + others[e] for e, b in counted_bids.items()}
+        return self.curve.value(self.max_flow(self.amounts(counted_bids, totals))) - math.fsum(
+            counted_bids.values()
+        )
 
     def regret(self, bids: Mapping[str, float], others: Mapping[str, float]) -> float:
         """Return the gain in money from switching to the best response."""
@@ -92,37 +94,37 @@ class FlowConsumer:
 
     def max_flow(self, amounts: Mapping[str, float]) -> float:
         """Return the maximum flow from source to sink with these edge capacities (Edmonds-Karp)."""
-        left = {(*self.arcs[e], e, 1): x for e, x in amounts.items()}
-        left |= {(b, a, e, -1): 0.0 for a, b, e, _ in left}
-        total, least = 0.0, 1e-15 * max(amounts.values(), default=0.0)
-        while way := self._shortest_augmenting_path(left, least):
-            more = min(left[arc] for arc in way)
-            for a, b, e, sign in way:
-                left[a, b, e, sign] -= more
-                left[b, a, e, -sign] += more
-            total += more
+        residual_capacities = {(*self.arcs[e], e, 1): x for e, x in amounts.items()}
+        residual_capacities |= {(b, a, e, -1): 0.0 for a, b, e, _ in residual_capacities}
+        total, min_capacity = 0.0, 1e-15 * max(amounts.values(), default=0.0)
+        while path := self._shortest_augmenting_path(residual_capacities, min_capacity):
+            bottleneck = min(residual_capacities[arc] for arc in path)
+            for a, b, e, sign in path:
+                residual_capacities[a, b, e, sign] -= bottleneck
+                residual_capacities[b, a, e, -sign] += bottleneck
+            total += bottleneck
         return total
 
     def _shortest_augmenting_path(
-        self, left: Mapping[tuple[str, str, str, int], float], least: float
+        self, residual_capacities: Mapping[tuple[str, str, str, int], float], min_capacity: float
     ) -> list[tuple[str, str, str, int]]:
         """Return a shortest augmenting path from source to sink, or [] if there is none. Only edges with a
-        residual capacity above ``least`` are used.
+        residual capacity above ``min_capacity`` are used.
         """
-        came: dict[str, tuple[str, str, str, int] | None] = {self.source: None}
+        incoming_arc: dict[str, tuple[str, str, str, int] | None] = {self.source: None}
         queue = deque([self.source])
-        while queue and self.sink not in came:
-            here = queue.popleft()
-            for arc, x in left.items():
-                if arc[0] == here and arc[1] not in came and x > least:
-                    came[arc[1]] = arc
+        while queue and self.sink not in incoming_arc:
+            node = queue.popleft()
+            for arc, x in residual_capacities.items():
+                if arc[0] == node and arc[1] not in incoming_arc and x > min_capacity:
+                    incoming_arc[arc[1]] = arc
                     queue.append(arc[1])
-        way: list[tuple[str, str, str, int]] = []
-        last = came.get(self.sink)
+        path: list[tuple[str, str, str, int]] = []
+        last = incoming_arc.get(self.sink)
         while last is not None:
-            way.append(last)
-            last = came[last[0]]
-        return way
+            path.append(last)
+            last = incoming_arc[last[0]]
+        return path
 
     def _edge_capacities(self, edges: Sequence[str] | Arcs) -> EdgeValues:
         return {e: float(self.suppliers[e]) for e in edges}

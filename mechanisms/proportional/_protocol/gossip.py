@@ -52,7 +52,7 @@ def run_gossip_player(
         resume: always None, because the protocol takes no snapshots.
         behave: replaces the truthful responses of a deviating player.
     """
-    rules, own = market_rules(part), market_input(part)
+    rules, private_input = market_rules(part), market_input(part)
     limit, tolerance = rules["stopping"].get("max_rounds"), rules["stopping"]["tolerance"]
     routes = yield from survey(part.agent)
     players = len(routes.agents)
@@ -61,124 +61,130 @@ def run_gossip_player(
     opening = yield from _agree_on_market(part, routes)
     check_enough_players(opening, minimum_suppliers(rules))
     market = opening.market(rules["power"])
-    side = build_player(own, market)
-    bidder = build_bidder(rules, part.agent, side, behave)
+    player = build_player(private_input, market)
+    bidder = build_bidder(rules, part.agent, player, behave)
     accuracy = min(1.0, tolerance * opening.smallest / (4.0 * players * market.supply))
-    adding = _BidAggregator(part, routes, market, accuracy)
+    aggregator = _BidAggregator(part, routes, market, accuracy)
     noise = PRICE_ROUNDING if rules["sums"] == "tree" else max(accuracy, MIN_GOSSIP_ERROR)
     clearing = ClearingState(rules, opening, routes.agents, noise)
     bid = 0.0
     rounds = 0
-    quiet = False
-    measured = dict[str, float]()
+    has_converged = False
+    measurements = dict[str, float]()
     while True:
-        posted = about = clearing.answer.price
-        bid = bidder.next_bid(bid, clearing.answer, first=not rounds, converged=quiet)
+        posted = price_estimate = clearing.answer.price
+        bid = bidder.next_bid(bid, clearing.answer, first=not rounds, converged=has_converged)
         if bidder.safeguarded and clearing.search is None and rules["sums"] == "gossip":
             # Gossip needs an estimate of the price to decide how accurately to sum the bids. Best-response
             # dynamics post no price, so estimate the price from the largest bid.
             (largest,) = yield from maximum((bid,), routes.diameter)
-            about = market.price(largest)
-        total, restless = yield from adding.sum_bids(bid, float(not quiet), about, measured)
+            price_estimate = market.price(largest)
+        total, unconverged = yield from aggregator.sum_bids(
+            bid, float(not has_converged), price_estimate, measurements
+        )
         clearing.update(total)
         price = market.price(total)
-        amount = side.amount(bid, total)
+        amount = player.amount(bid, total)
         rounds = rounds + 1
         residual = bidder.residual(bid, total, posted)
         # Normally a player counts as converged only if it trades nearly the amount that it wants. Skip that
         # test when ``ClearingPriceSearch`` sets the price. The search converges only when excess demand is
         # small, and then every player already trades nearly what it wants.
         bounded = bidder.safeguarded and clearing.search is not None
-        quiet = clearing.converged and (bounded or residual <= opening.amount_tolerance(tolerance))
-        tax = side.tax(amount, price)
-        measured = {"allocation": amount, "price": price, "tax": tax, "residual": residual}
-        # Stop if every player had converged in the previous round (``restless`` is 0). Converged players keep
-        # their bids, so the outcome has not changed since.
-        if not restless or rounds == limit or clearing.answer.stalled:
+        has_converged = clearing.converged and (bounded or residual <= opening.amount_tolerance(tolerance))
+        tax = player.tax(amount, price)
+        measurements = {"allocation": amount, "price": price, "tax": tax, "residual": residual}
+        # Stop if every player had converged in the previous round (``unconverged`` is 0). Converged players
+        # keep their bids, so the outcome has not changed since.
+        if not unconverged or rounds == limit or clearing.answer.stalled:
             break
     return MarketResult(
-        role=own["role"],
+        role=private_input["role"],
         allocation=(amount,),
         price=price,
         tax=tax,
         bid=bid,
         total=total,
-        regret=regret_of_bid(side, bid, total - bid),
+        regret=regret_of_bid(player, bid, total - bid),
         agents=players,
         diameter=routes.diameter,
         play_rounds=rounds,
-        satisfied=quiet and not clearing.answer.stalled,
+        satisfied=has_converged and not clearing.answer.stalled,
         stalled=clearing.answer.stalled or None,
     )
 
 
-def _agree_on_market(part: AgentConfig, routes: Routes) -> Generator[Say, Heard, MarketReply]:
+def _agree_on_market(config: AgentConfig, routes: Routes) -> Generator[Say, Heard, MarketReply]:
     """Agree on the number of suppliers, their capacities and the largest marginal value."""
-    own, safeguarded = market_input(part), market_rules(part).get("safeguarded", False)
-    sells = own["role"] == SUPPLIER
-    value = 0.0 if sells else build_curve(own["valuation"]).slope(0.0)
-    capacity, width = own.get("capacity", 1.0) if sells else 0.0, 2 if safeguarded else 1
+    private_input, safeguarded = market_input(config), market_rules(config).get("safeguarded", False)
+    sells = private_input["role"] == SUPPLIER
+    value = 0.0 if sells else build_curve(private_input["valuation"]).slope(0.0)
+    capacity, width = private_input.get("capacity", 1.0) if sells else 0.0, 2 if safeguarded else 1
     extremes = yield from maximum((value, -(capacity or MAX_MONEY))[:width], routes.diameter)
-    sums = (yield from tree_sum(part.agent, (float(sells), capacity)[:width])).total
+    sums = (yield from tree_sum(config.agent, (float(sells), capacity)[:width])).total
     suppliers = round(sums[0])
-    answer = MarketReply(0.0, len(routes.agents) - suppliers, suppliers, extremes[0], "")
-    return answer._replace(capacity=sums[1], smallest=-extremes[1]) if safeguarded else answer
+    reply = MarketReply(0.0, len(routes.agents) - suppliers, suppliers, extremes[0], "")
+    return reply._replace(capacity=sums[1], smallest=-extremes[1]) if safeguarded else reply
 
 
 class _BidAggregator:
     """The distributed summation of bids, which gives every player a bit-identical total.
 
     Args:
-        part: the agent's configuration.
+        config: the agent's configuration.
         routes: the result of discovery.
         market: the public parameters.
         accuracy: the relative accuracy of the sum.
     """
 
-    def __init__(self, part: AgentConfig, routes: Routes, market: MarketParameters, accuracy: float) -> None:
-        self._part = part
+    def __init__(
+        self, config: AgentConfig, routes: Routes, market: MarketParameters, accuracy: float
+    ) -> None:
+        self._config = config
         self._routes = routes
         self._market = market
         self._accuracy = max(accuracy, MIN_GOSSIP_ERROR)
-        self._exactly = market_rules(part)["sums"] == "tree"
-        self._sells = float(market_input(part)["role"] == SUPPLIER)
+        self._exactly = market_rules(config)["sums"] == "tree"
+        self._sells = float(market_input(config)["role"] == SUPPLIER)
 
     def sum_bids(
-        self, bid: float, restless: float, price: float, measured: Mapping[str, float]
+        self, bid: float, unconverged: float, price: float, measurements: Mapping[str, float]
     ) -> Generator[Say, Heard, tuple[float, float]]:
         """Return the sum of all bids, and a number that is positive if any player has not converged.
 
         Args:
             bid: this player's bid.
-            restless: 1 if this player has not converged, otherwise 0.
+            unconverged: 1 if this player has not converged, otherwise 0.
             price: an estimate of the market price, which sets the scale of the accuracy.
-            measured: measurements to record with the first message.
+            measurements: measurements to record with the first message.
         """
         if self._exactly:
-            gathered = yield from _with_measurements(tree_sum(self._part.agent, (bid, restless)), measured)
+            gathered = yield from _with_measurements(
+                tree_sum(self._config.agent, (bid, unconverged)), measurements
+            )
             return gathered.total[0], gathered.total[1]
         # Gossip computes (sum of bids) / (sum of weights). Giving suppliers weight 1 and consumers weight 0
         # makes this the sum of bids per supplier.
-        near = self._accuracy * self._market.total_bid_at(price) / self._market.suppliers
+        tolerance = self._accuracy * self._market.total_bid_at(price) / self._market.suppliers
         averaged = yield from _with_measurements(
             together(
-                lambda _: ratio(bid, self._part.hears, self._sells),
-                lambda _: windows(self._routes.diameter, near),
+                lambda _: ratio(bid, self._config.hears, self._sells),
+                lambda _: windows(self._routes.diameter, tolerance),
             ),
-            measured,
+            measurements,
         )
-        mine = averaged.estimate or 0.0
-        unit, anybody = yield from maximum((mine, restless), self._routes.diameter)
-        return self._market.suppliers * unit, anybody
+        estimate = averaged.estimate or 0.0
+        unit, any_unconverged = yield from maximum((estimate, unconverged), self._routes.diameter)
+        return self._market.suppliers * unit, any_unconverged
 
 
-def _with_measurements(protocol: Protocol, measured: Mapping[str, float]) -> Generator[Say, Heard, Any]:
-    """Run a sub-protocol, but record ``measured`` instead of the sub-protocol's own measurements.
-    ``measured`` is attached only to the first message.
+def _with_measurements(protocol: Protocol, measurements: Mapping[str, float]) -> Generator[Say, Heard, Any]:
+    """Run a sub-protocol, but record ``measurements`` instead of the sub-protocol's own measurements.
+    ``measurements`` is attached only to the first message.
     """
-    say, noted = next(protocol), measured or None
+    say, pending_record = next(protocol), measurements or None
     while True:
-        say.record, noted = noted, None
+        say.record, pending_record = pending_record, None
         heard = yield say
         try:
             say = protocol.send(heard)

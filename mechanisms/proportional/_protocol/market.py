@@ -81,9 +81,11 @@ class Consumer:
         V'(d)(1 - d/K) = p (1 + (c-1) d/K), the condition of a best response at its own clearing price.
         """
         r = self.market.supply
-        more = self.market.power - 1.0
+        excess_power = self.market.power - 1.0
         slope = self.curve.slope
-        return find_decreasing_root(lambda d: slope(d) * (1.0 - d / r) - price * (1.0 + more * d / r), 0.0, r)
+        return find_decreasing_root(
+            lambda d: slope(d) * (1.0 - d / r) - price * (1.0 + excess_power * d / r), 0.0, r
+        )
 
     def price_taking_amount(self, price: float) -> float:
         """Return a price taker's demand: the amount at which its marginal value equals the price."""
@@ -102,8 +104,8 @@ class Consumer:
         slope = self.curve.slope
 
         def gain(d: float) -> float:
-            wanted = slope(d) * (1.0 - d / r) ** (1.0 + c)
-            return float(wanted - (others / r) ** c * (1.0 + (c - 1.0) * d / r))
+            marginal_value = slope(d) * (1.0 - d / r) ** (1.0 + c)
+            return float(marginal_value - (others / r) ** c * (1.0 + (c - 1.0) * d / r))
 
         d = find_decreasing_root(gain, 0.0, r)
         return others * d / (r - d) if d < r else None
@@ -165,8 +167,8 @@ class Supplier:
         slope = self.curve.slope
 
         def gain(s: float) -> float:
-            rest = r - self.capacity + s
-            return float((others / rest) ** c * (1.0 - c * s / rest) - slope(s))
+            other_capacity = r - self.capacity + s
+            return float((others / other_capacity) ** c * (1.0 - c * s / other_capacity) - slope(s))
 
         s = find_decreasing_root(gain, 0.0, self.capacity)
         return (self.capacity - s) * others / (r - self.capacity + s)
@@ -186,10 +188,10 @@ def regret_of_bid(side: MarketPlayer, bid: float, others: float) -> float:
     """Return the player's gain in money from switching to its best response."""
     others = max(others, 0.0)
     if (best := side.best_bid(others)) is not None:
-        most = payoff_of_bid(side, best, others)
+        best_payoff = payoff_of_bid(side, best, others)
     # A player without competition has no best bid, so use the payoff that it can approach. A consumer that
     # bids alone can get the whole supply almost for free. A sole supplier can collect all the money that the
     # others bid.
     else:
-        most = side.value(side.market.supply) if isinstance(side, Consumer) else others
-    return max(0.0, most - payoff_of_bid(side, bid, others))
+        best_payoff = side.value(side.market.supply) if isinstance(side, Consumer) else others
+    return max(0.0, best_payoff - payoff_of_bid(side, bid, others))

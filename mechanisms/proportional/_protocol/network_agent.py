@@ -106,16 +106,16 @@ def run_network_market_agent(
         claim: maps a deviating player's true curve to the one that it pretends to have.
     """
     routes = yield from survey(part.agent)
-    own = market_input(part)
+    private_input = market_input(part)
     stopping = market_rules(part)["stopping"]
     safeguarded = market_rules(part).get("safeguarded")
     accuracy = stopping["tolerance"]
     if safeguarded:
-        capacity = own.get("capacity", 1.0) if own["role"] == SUPPLIER else MAX_MONEY
+        capacity = private_input.get("capacity", 1.0) if private_input["role"] == SUPPLIER else MAX_MONEY
         accuracy *= (yield from minimum((capacity,), routes.diameter))[0]
     main = (
         _run_edge_agent(part, routes, accuracy)
-        if own["role"] == RESOURCE
+        if private_input["role"] == RESOURCE
         else _run_player(part, routes, claim, accuracy)
     )
     result = yield from together(lambda _: main, lambda _: counters(routes.diameter))
@@ -124,79 +124,91 @@ def run_network_market_agent(
         # converged.
         (gave_up,) = yield from maximum((float(not result.satisfied),), routes.diameter)
         if gave_up:
-            why = "the prices of edges made no progress, or did not stay converged"
+            reason = "the prices of edges made no progress, or did not stay converged"
             if result.play_rounds == stopping.get("max_rounds"):
-                why = (
+                reason = (
                     f"the prices of edges did not converge within stopping.max_rounds = {result.play_rounds}"
                 )
             advice = "try a larger stopping.tolerance, or capacities closer to the flow on parallel routes"
-            return replace(result, satisfied=False, stalled=f"{why}; {advice}")
+            return replace(result, satisfied=False, stalled=f"{reason}; {advice}")
     return result
 
 
-def _create_stall_detector(part: AgentConfig) -> Callable[[float], bool]:
+def _create_stall_detector(config: AgentConfig) -> Callable[[float], bool]:
     """Create a stall detector. The agent calls it with each round's error; True means give up."""
     return (
         PeakErrorStallDetector(_STALL_WINDOW, _STALL_WINDOWS).detect_stall
-        if market_rules(part).get("safeguarded")
+        if market_rules(config).get("safeguarded")
         else lambda _: False
     )
 
 
 def _run_player(
-    part: AgentConfig, routes: Routes, claim: CurveMisreport | None, accuracy: float
+    config: AgentConfig, routes: Routes, misreport: CurveMisreport | None, accuracy: float
 ) -> Generator[Say, Heard, NetworkMarketResult]:
-    own, stopping = market_input(part), market_rules(part)["stopping"]
-    true = build_curve(own["valuation"] if own["role"] == CONSUMER else own["cost"])
-    played = true if claim is None else claim(true)
-    announced = played.slope(0.0) if own["role"] == CONSUMER else own.get("capacity", 0.0)
-    gone = {e: NO_TRADE_REPLY for e in [own.get("edge")] if e is not None and e not in part.in_neighbours}
-    yield Say(
-        to=dict.fromkeys(part.in_neighbours, (own["role"], announced)), kind="bids", accepts=is_empty_body
+    private_input, stopping = market_input(config), market_rules(config)["stopping"]
+    true_curve = build_curve(
+        private_input["valuation"] if private_input["role"] == CONSUMER else private_input["cost"]
     )
-    asked = _Trader()
-    settled = dict[str, float]()
+    reported_curve = true_curve if misreport is None else misreport(true_curve)
+    announced = (
+        reported_curve.slope(0.0) if private_input["role"] == CONSUMER else private_input.get("capacity", 0.0)
+    )
+    missing_replies = {
+        e: NO_TRADE_REPLY
+        for e in [private_input.get("edge")]
+        if e is not None and e not in config.in_neighbours
+    }
+    yield Say(
+        to=dict.fromkeys(config.in_neighbours, (private_input["role"], announced)),
+        kind="bids",
+        accepts=is_empty_body,
+    )
+    request = _Trader()
+    final_bids = dict[str, float]()
     rounds = 0
-    quiet = False
-    stalled, done = _create_stall_detector(part), False
-    measured: dict[str, float] | None = None
+    has_converged = False
+    stalled, done = _create_stall_detector(config), False
+    measurements: dict[str, float] | None = None
     while True:
-        heard = yield Say(None, kind="answers", accepts=is_valid_reply, report=done, record=measured)
-        answers = {e: MarketReply(*heard.messages[e]) for e in part.in_neighbours} | gone
+        heard = yield Say(None, kind="answers", accepts=is_valid_reply, report=done, record=measurements)
+        replies = {e: MarketReply(*heard.messages[e]) for e in config.in_neighbours} | missing_replies
         if not rounds:
-            own = restrict_routes_to_edges(own, [e for e, answer in answers.items() if answer.can_trade])
-            side = _build_trader(own, played, answers)
-            honest = side if claim is None else _build_trader(own, true, answers)
+            private_input = restrict_routes_to_edges(
+                private_input, [e for e, reply in replies.items() if reply.can_trade]
+            )
+            trader = _build_trader(private_input, reported_curve, replies)
+            honest = trader if misreport is None else _build_trader(private_input, true_curve, replies)
         else:
-            settled, totals = asked.bids, {e: answer.total for e, answer in answers.items()}
-            amounts = side.amounts(settled, totals)
-            residual = max((abs(amounts[e] - x) for e, x in asked.wanted.items()), default=0.0)
+            final_bids, totals = request.bids, {e: reply.total for e, reply in replies.items()}
+            amounts = trader.amounts(final_bids, totals)
+            residual = max((abs(amounts[e] - x) for e, x in request.wanted.items()), default=0.0)
             # Allow each edge only half of the tolerance. The errors on two edges can add up when a route's
             # flow and value are computed.
-            quiet = residual <= 0.5 * accuracy
-            done = stalled(residual) or quiet
-            allocation, tax = side.outcome(amounts, settled, totals)
-            measured = {"allocation": allocation, "tax": tax, "residual": residual}
+            has_converged = residual <= 0.5 * accuracy
+            done = stalled(residual) or has_converged
+            allocation, tax = trader.outcome(amounts, final_bids, totals)
+            measurements = {"allocation": allocation, "tax": tax, "residual": residual}
         if heard.decision is not None or rounds == stopping.get("max_rounds"):
             break
-        following = side.amounts_and_bids_at({e: answer.price for e, answer in answers.items()})
-        to = {e: bid for e, bid in following.bids.items() if e not in gone}
+        next_request = trader.amounts_and_bids_at({e: reply.price for e, reply in replies.items()})
+        to = {e: bid for e, bid in next_request.bids.items() if e not in missing_replies}
         heard = yield Say(to=to, kind="bids", accepts=is_empty_body, report=done)
         if heard.decision is not None:
             break
-        asked, rounds = following, rounds + 1
-    others = {e: max(0.0, totals[e] - b) for e, b in settled.items()}
+        request, rounds = next_request, rounds + 1
+    others = {e: max(0.0, totals[e] - b) for e, b in final_bids.items()}
     return NetworkMarketResult(
-        role=own["role"],
+        role=private_input["role"],
         allocation=(allocation,),
         tax=tax,
-        bids=settled,
+        bids=final_bids,
         totals=totals,
-        regret=honest.regret(settled, others),
+        regret=honest.regret(final_bids, others),
         agents=len(routes.agents),
         diameter=routes.diameter,
         play_rounds=rounds,
-        satisfied=quiet,
+        satisfied=has_converged,
     )
 
 
@@ -204,9 +216,9 @@ def restrict_routes_to_edges(own: MarketInput, edges: Collection[str]) -> Market
     """Restrict a consumer's private input to the routes that use only these edges."""
     if own["role"] != CONSUMER:
         return own
-    ways = [way for way in own["routes"] if all(e in edges for e in way)]
-    used = {e for way in ways for e in way}
-    return {**own, "routes": ways, "arcs": {e: ends for e, ends in own["arcs"].items() if e in used}}
+    routes = [route for route in own["routes"] if all(e in edges for e in route)]
+    used = {e for route in routes for e in route}
+    return {**own, "routes": routes, "arcs": {e: ends for e, ends in own["arcs"].items() if e in used}}
 
 
 class NetworkBuyer:
@@ -214,11 +226,11 @@ class NetworkBuyer:
 
     def __init__(self, own: MarketInput, curve: ValueCurve, suppliers: Mapping[str, float]) -> None:
         arcs = {e: (a, b) for e, (a, b) in own["arcs"].items()}
-        ways = tuple(map(tuple, own["routes"]))
-        self.sender = FlowConsumer(curve, own["source"], own["sink"], arcs, ways, suppliers)
+        routes = tuple(map(tuple, own["routes"]))
+        self.sender = FlowConsumer(curve, own["source"], own["sink"], arcs, routes, suppliers)
         self.amounts, self.regret = self.sender.amounts, self.sender.regret
         self.steepest = curve.slope(0.0)  # the largest marginal value
-        self._flows = [0.0] * len(ways)
+        self._flows = [0.0] * len(routes)
 
     def amounts_and_bids_at(self, prices: Mapping[str, float]) -> _Trader:
         """Return the consumer's desired amount and bid on each edge at the posted prices. The optimisation
@@ -284,40 +296,48 @@ class NetworkSeller:
         ``claim`` maps the true cost function to a false one. The supplier bids as if the false one were
         its cost.
         """
-        rest = others[self.edge]
-        bid = replace(self.side, curve=claim(self.side.curve)).best_bid(rest) if rest > 0.0 else None
-        return payoff_of_bid(self.side, bid, rest) if bid is not None else 0.0
+        other_bids = others[self.edge]
+        bid = (
+            replace(self.side, curve=claim(self.side.curve)).best_bid(other_bids)
+            if other_bids > 0.0
+            else None
+        )
+        return payoff_of_bid(self.side, bid, other_bids) if bid is not None else 0.0
 
 
 def _build_trader(
-    own: MarketInput, curve: ValueCurve, answers: Mapping[AgentId, MarketReply]
+    private_input: MarketInput, curve: ValueCurve, replies: Mapping[AgentId, MarketReply]
 ) -> NetworkBuyer | NetworkSeller:
-    suppliers = {e: answer.market().supply for e, answer in answers.items()}
-    if own["role"] == CONSUMER:
-        return NetworkBuyer(own, curve, suppliers)
-    edge = own["edge"]
+    suppliers = {e: reply.market().supply for e, reply in replies.items()}
+    if private_input["role"] == CONSUMER:
+        return NetworkBuyer(private_input, curve, suppliers)
+    edge = private_input["edge"]
     return NetworkSeller(
-        edge, curve, answers[edge].market(), own.get("capacity", 1.0), trades=answers[edge].can_trade
+        edge,
+        curve,
+        replies[edge].market(),
+        private_input.get("capacity", 1.0),
+        trades=replies[edge].can_trade,
     )
 
 
 def _run_edge_agent(
-    part: AgentConfig, routes: Routes, accuracy: float
+    config: AgentConfig, routes: Routes, accuracy: float
 ) -> Generator[Say, Heard, NetworkMarketResult]:
-    stopping = market_rules(part)["stopping"]
+    stopping = market_rules(config)["stopping"]
     heard = yield Say(None, kind="bids", accepts=is_empty_body, accepts_told=is_valid_introduction)
     buyers = {i for i, (role, _) in heard.direct.items() if role == CONSUMER}
     opening = build_opening_reply(heard.direct.values())
-    supply, posting = opening.market().supply, IncrementalPricing(opening.price if buyers else 1.0)
+    supply, pricing = opening.market().supply, IncrementalPricing(opening.price if buyers else 1.0)
     total = 0.0
     rounds = 0
-    quiet = False
-    stalled, done = _create_stall_detector(part), False
-    measured: dict[str, float] | None = None
+    has_converged = False
+    stalled, done = _create_stall_detector(config), False
+    measurements: dict[str, float] | None = None
     while True:
-        answer = opening._replace(total=total, price=posting.price)
+        reply = opening._replace(total=total, price=pricing.price)
         heard = yield Say(
-            answer.to_message(), kind="answers", accepts=is_empty_body, report=done, record=measured
+            reply.to_message(), kind="answers", accepts=is_empty_body, report=done, record=measurements
         )
         if heard.decision is not None or rounds == stopping.get("max_rounds"):
             break
@@ -325,26 +345,26 @@ def _run_edge_agent(
         if heard.decision is not None:
             break
         bids, rounds = math.fsum(heard.direct.values()), rounds + 1
-        wanted = math.fsum(bid for i, bid in heard.direct.items() if i in buyers)
-        excess = bids / posting.price - supply if answer.can_trade and posting.price else 0.0
+        consumer_bids = math.fsum(bid for i, bid in heard.direct.items() if i in buyers)
+        excess = bids / pricing.price - supply if reply.can_trade and pricing.price else 0.0
         # Keep the price fixed while excess demand is small, because every player then trades nearly what it
         # wants on this edge. Resume the search if price changes on other edges make the excess grow.
-        quiet = abs(excess) <= 0.45 * accuracy
-        done = stalled(abs(excess)) or quiet
-        if not quiet:
-            posting.update_price(excess)
+        has_converged = abs(excess) <= 0.45 * accuracy
+        done = stalled(abs(excess)) or has_converged
+        if not has_converged:
+            pricing.update_price(excess)
         # If no consumer bid on this edge, announce 0 as the sum of bids. Players read that as "no trade".
-        total = bids if wanted > 0.0 else 0.0
-        measured = {"price": total / supply if supply else 0.0, "residual": abs(excess)}
+        total = bids if consumer_bids > 0.0 else 0.0
+        measurements = {"price": total / supply if supply else 0.0, "residual": abs(excess)}
     return NetworkMarketResult(
         role=RESOURCE,
         allocation=(0.0,),
         tax=0.0,
         bids={},
-        totals={part.agent: answer.total},
+        totals={config.agent: reply.total},
         regret=0.0,
         agents=len(routes.agents),
         diameter=routes.diameter,
         play_rounds=rounds,
-        satisfied=quiet,
+        satisfied=has_converged,
     )

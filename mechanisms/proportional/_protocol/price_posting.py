@@ -45,28 +45,30 @@ class FalsePositionSearch:
 
     def update_price(self, excess: float) -> None:
         """Choose the next price from the excess demand (demand minus supply) at the posted price."""
-        before = self.price
+        previous_price = self.price
         if excess == 0.0:
             self.step = 0.0
             return
-        self._store_bound(before, excess)
+        self._store_bound(previous_price, excess)
         if self._low is None:
             self.price *= LOWEST_PRICE_FRACTION
         elif self._high is None:
             self.price = (
-                max(self.highest, before / LOWEST_PRICE_FRACTION) if before >= self.highest else self.highest
+                max(self.highest, previous_price / LOWEST_PRICE_FRACTION)
+                if previous_price >= self.highest
+                else self.highest
             )
         else:
-            (low, wanted), (high, offered) = self._low, self._high
-            between = (high * wanted - low * offered) / (wanted - offered)
+            (low, excess_at_low), (high, excess_at_high) = self._low, self._high
+            between = (high * excess_at_low - low * excess_at_high) / (excess_at_low - excess_at_high)
             self.price = min(max(between, low), high)  # keep the price in the bracket despite rounding
-            self.step = abs(self.price / before - 1.0)
+            self.step = abs(self.price / previous_price - 1.0)
 
     def _store_bound(self, price: float, excess: float) -> None:
         """Store ``price`` as the lower bound on the clearing price if excess demand is positive, and
         otherwise as the upper bound.
         """
-        side, whole = 1 if excess > 0.0 else -1, self._low is not None and self._high is not None
+        side, is_bracketed = 1 if excess > 0.0 else -1, self._low is not None and self._high is not None
         if side > 0:
             if self._moved == side and self._high is not None:
                 self._high = (self._high[0], 0.5 * self._high[1])
@@ -75,7 +77,7 @@ class FalsePositionSearch:
             if self._moved == side and self._low is not None:
                 self._low = (self._low[0], 0.5 * self._low[1])
             self._high = (price, excess)
-        self._moved = side if whole else 0
+        self._moved = side if is_bracketed else 0
 
 
 @dataclass(slots=True)
@@ -95,16 +97,21 @@ class IncrementalPricing:
     highest: float
     price: float = field(init=False)
     step: float = field(init=False, default=0.1)
-    _went: int = field(init=False, default=0)
+    _last_direction: int = field(init=False, default=0)
 
     def __post_init__(self) -> None:
         self.price = START_PRICE_FRACTION * self.highest
 
     def update_price(self, excess: float) -> None:
         """Choose the next price from the excess demand (demand minus supply) at the posted price."""
-        way = (excess > 0.0) - (excess < 0.0)
-        if way:
-            self.step = min(0.5, self.step * {1: STEP_GROWTH, 0: 1.0, -1: STEP_SHRINKAGE}[way * self._went])
+        direction = (excess > 0.0) - (excess < 0.0)
+        if direction:
+            self.step = min(
+                0.5,
+                self.step * {1: STEP_GROWTH, 0: 1.0, -1: STEP_SHRINKAGE}[direction * self._last_direction],
+            )
             # Keep the price positive, because bids at a price of 0 would not reveal demand.
-            self.price = max(self.price + way * self.step * self.highest, FREE_PRICE_FRACTION * self.highest)
-        self._went = way
+            self.price = max(
+                self.price + direction * self.step * self.highest, FREE_PRICE_FRACTION * self.highest
+            )
+        self._last_direction = direction

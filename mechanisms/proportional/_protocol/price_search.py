@@ -75,19 +75,19 @@ class ClearingPriceSearch:
         self._ends[excess > 0.0] = (self.price, excess)
         if len(self._ends) < 2 or self._steps < _FALSE_POSITION_STEPS:
             self._fast.update_price(excess)
-            following = self._fast.price
+            next_price = self._fast.price
         else:
-            (low, wanted), (high, offered) = self._ends[True], self._ends[False]
+            (low, excess_at_low), (high, excess_at_high) = self._ends[True], self._ends[False]
             if high - low <= _CLOSED_BRACKET_WIDTH * high:
                 self.price = high
                 self.lower = low
-                self.weight = offered / (offered - wanted)
+                self.weight = excess_at_high / (excess_at_high - excess_at_low)
                 return
-            following = math.sqrt(low) * math.sqrt(high)
-        self.step = abs(following / self.price - 1.0)
+            next_price = math.sqrt(low) * math.sqrt(high)
+        self.step = abs(next_price / self.price - 1.0)
         self.converged = acceptable and self.step <= self._tolerance
         if not self.converged:
-            self.price = following
+            self.price = next_price
 
 
 class PeakErrorStallDetector:

@@ -34,9 +34,9 @@ def bracket_root(
         return (high, f_high), (high, f_high)
     a, f_a, b, f_b = high, f_high, low, f_low  # a is the newest point; the root lies between a and b
     c, f_c = b, f_b
-    part = 0.5
+    fraction = 0.5
     for _ in range(_MAX_ITERATIONS):
-        x = a + part * (b - a)
+        x = a + fraction * (b - a)
         if x in (a, b):
             x = 0.5 * (a + b)
             if x in (a, b):
@@ -49,10 +49,10 @@ def bracket_root(
         else:
             c, f_c, b, f_b = b, f_b, a, f_a
         a, f_a = x, f
-        room = 2.0**-53 * abs(a if abs(f_a) < abs(f_b) else b) / abs(b - a)
-        if room > 0.5:
+        min_fraction = 2.0**-53 * abs(a if abs(f_a) < abs(f_b) else b) / abs(b - a)
+        if min_fraction > 0.5:
             break
-        part = min(max(_next_trial_fraction(a, f_a, b, f_b, c, f_c), room), 1.0 - room)
+        fraction = min(max(_next_trial_fraction(a, f_a, b, f_b, c, f_c), min_fraction), 1.0 - min_fraction)
     return ((a, f_a), (b, f_b)) if f_a > 0.0 else ((b, f_b), (a, f_a))
 
 

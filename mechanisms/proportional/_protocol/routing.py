@@ -47,28 +47,28 @@ def optimal_route_flows(
         for e in route:
             loads[e] += flow
     for _ in range(_MAX_PASSES):
-        moved = 0.0
+        largest_change = 0.0
         for k, route in enumerate(routes):
-            before, rest = flows[k], math.fsum(flows[:k] + flows[k + 1 :])
-            others = [(marginal[e], max(0.0, loads[e] - before)) for e in route]
+            previous_flow, other_flow = flows[k], math.fsum(flows[:k] + flows[k + 1 :])
+            others = [(marginal[e], max(0.0, loads[e] - previous_flow)) for e in route]
 
-            def gain(x: float, rest: float = rest, others: list = others) -> float:  # type: ignore[type-arg]
-                return slope(rest + x) - math.fsum(cost(load + x) for cost, load in others)
+            def gain(x: float, other_flow: float = other_flow, others: list = others) -> float:  # type: ignore[type-arg]
+                return slope(other_flow + x) - math.fsum(cost(load + x) for cost, load in others)
 
-            most = min(room[e] - load for e, (_, load) in zip(route, others, strict=True))
-            flows[k] = find_decreasing_root(gain, 0.0, max(0.0, most))
+            max_flow = min(room[e] - load for e, (_, load) in zip(route, others, strict=True))
+            flows[k] = find_decreasing_root(gain, 0.0, max(0.0, max_flow))
             for e, (_, load) in zip(route, others, strict=True):
                 loads[e] = load + flows[k]
-            moved = max(moved, abs(flows[k] - before))
-        if moved <= _FLOW_TOLERANCE * max(flows) or len(routes) == 1:
+            largest_change = max(largest_change, abs(flows[k] - previous_flow))
+        if largest_change <= _FLOW_TOLERANCE * max(flows) or len(routes) == 1:
             break
     return flows
 
 
 def edge_loads(routes: Sequence[Route], flows: Sequence[float], edges: Sequence[str]) -> dict[str, float]:
     """Return the total flow on each edge."""
-    found = dict.fromkeys(edges, 0.0)
+    loads = dict.fromkeys(edges, 0.0)
     for route, flow in zip(routes, flows, strict=True):
         for e in route:
-            found[e] += flow
-    return found
+            loads[e] += flow
+    return loads

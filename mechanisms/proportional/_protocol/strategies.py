@@ -77,9 +77,9 @@ class DeviatingResponses:
         best = self._claimed.best_bid(others)
         if best is None:
             return None
-        side, total = self._true, best + others
-        amount = side.amount(best, total)
-        asked = self._apply_strategy(amount, side.market.price(total))
+        player, total = self._true, best + others
+        amount = player.amount(best, total)
+        asked = self._apply_strategy(amount, player.market.price(total))
         return best if asked == amount else self.bid_for_amount(asked, others)
 
     def bid_for_amount(self, amount: float, others: float) -> float:
@@ -90,12 +90,12 @@ class DeviatingResponses:
             return others * amount / (r - amount)
         return (self._true.capacity - amount) * others / (r - self._true.capacity + amount)
 
-    def _apply_strategy(self, wanted: float, price: float) -> float:
+    def _apply_strategy(self, desired: float, price: float) -> float:
         self.round += 1
-        seen = StrategyContext(self._me, self.round, np.array([price]), _DemandAdapter(self._true))
-        asked = float(self._strategy.ask(np.array([wanted]), seen)[0])
-        most = self._true.market.supply if isinstance(self._true, Consumer) else self._true.capacity
-        return min(max(asked, 0.0), most)
+        context = StrategyContext(self._me, self.round, np.array([price]), _DemandAdapter(self._true))
+        asked = float(self._strategy.ask(np.array([desired]), context)[0])
+        max_amount = self._true.market.supply if isinstance(self._true, Consumer) else self._true.capacity
+        return min(max(asked, 0.0), max_amount)
 
 
 class _DemandAdapter:
@@ -103,20 +103,20 @@ class _DemandAdapter:
     expect.
     """
 
-    def __init__(self, side: MarketPlayer) -> None:
-        self._side = side
+    def __init__(self, player: MarketPlayer) -> None:
+        self._player = player
 
     def demand(self, price: Vector, ridge: Vector | float = 0.0) -> Vector:
         """Return the amount that a price taker wants at this price."""
-        return np.array([self._side.price_taking_amount(float(price[0]))])
+        return np.array([self._player.price_taking_amount(float(price[0]))])
 
 
 def deviating_market_protocol(part: AgentConfig, resume: object, strategy: Strategy) -> Protocol:
     """Return the protocol of a deviating player in a single-good market, with or without a central agent that
     sums the bids.
     """
-    life = market_protocol if "resource" in part.rules else run_gossip_player
-    return life(part, resume, lambda side: DeviatingResponses(side, strategy, part.agent))
+    protocol = market_protocol if "resource" in part.rules else run_gossip_player
+    return protocol(part, resume, lambda player: DeviatingResponses(player, strategy, part.agent))
 
 
 def misreporting_network_protocol(part: AgentConfig, resume: object, strategy: Strategy) -> Protocol:

@@ -39,17 +39,17 @@ def sample_curve_parameters(
     Raises:
         Invalid: naming the key that is missing, superfluous or out of range.
     """
-    given = {name: value for name in PARAMETER_NAMES if (value := getattr(section, name)) is not None}
+    parameters = {name: value for name in PARAMETER_NAMES if (value := getattr(section, name)) is not None}
     if ":" in section.form:
-        if given:
-            name = next(iter(given))
+        if parameters:
+            name = next(iter(parameters))
             raise Invalid(
                 Problem(
                     f"{key}.{name}", "given", "no such key; put a class's parameters in the table arguments"
                 )
             )
         needed: Mapping[str, Any] = section.arguments or {}
-        given = dict(needed)
+        parameters = dict(needed)
     elif section.form not in allowed:
         expected = f"{', '.join(map(format_for_error, allowed))} or module:Class"
         raise Invalid(Problem(f"{key}.form", f"got {format_for_error(section.form)}", expected))
@@ -57,25 +57,25 @@ def sample_curve_parameters(
         if section.arguments is not None:
             raise Invalid(Problem(f"{key}.arguments", "given", "no such key unless form is module:Class"))
         needed = CURVE_FORMS[section.form].keys
-        if missing := [name for name in needed if name not in given]:
+        if missing := [name for name in needed if name not in parameters]:
             raise Invalid(
                 Problem(
                     f"{key}.{missing[0]}", "missing", f"a number > 0, with {format_for_error(section.form)}"
                 )
             )
-        if more := [name for name in given if name not in needed]:
+        if superfluous := [name for name in parameters if name not in needed]:
             expected = f"no such key, because form = {format_for_error(section.form)}"
-            raise Invalid(Problem(f"{key}.{more[0]}", "given", expected))
+            raise Invalid(Problem(f"{key}.{superfluous[0]}", "given", expected))
     numbers: dict[str, Any] = {}
     for name in needed:
-        value = given[name]
+        value = parameters[name]
         if isinstance(value, Uniform):
             if not drawn:
                 expected = "a number: players listed individually cannot have random parameters"
                 raise Invalid(Problem(f"{key}.{name}", f"got {format_for_error(value.uniform)}", expected))
             value = float(rng.uniform(*value.uniform))
-        if section.form in CURVE_FORMS and (wanted := _describe_violated_range(name, value)):
-            raise Invalid(Problem(f"{key}.{name}", f"got {value!r}", wanted))
+        if section.form in CURVE_FORMS and (valid_range := _describe_violated_range(name, value)):
+            raise Invalid(Problem(f"{key}.{name}", f"got {value!r}", valid_range))
         numbers[name] = list(value) if isinstance(value, tuple) else value
     return cast("CurveParameters", {"form": section.form, **numbers})
 
@@ -106,9 +106,9 @@ def reject_features_after_0_1(own: Mapping[str, MarketInput], defaults: int) -> 
 
     Raise Invalid for supplier capacities, and for valuations or costs that are zero.
     """
-    for i, one in own.items() if defaults == 1 else ():
-        curve = one.get("valuation") or one.get("cost") or {"form": ""}
-        if "capacity" in one or (curve["form"] in CURVE_FORMS and 0.0 in curve.values()):
+    for i, private_input in own.items() if defaults == 1 else ():
+        curve = private_input.get("valuation") or private_input.get("cost") or {"form": ""}
+        if "capacity" in private_input or (curve["form"] in CURVE_FORMS and 0.0 in curve.values()):
             raise Invalid(
                 Problem("defaults", "got 1", f"2, because {i} has a capacity or a curve that is zero")
             )
@@ -145,26 +145,28 @@ def validate_player_curve(agent: str, own: MarketInput, supply: float, key: str)
         Invalid: naming the agent, the amount and the defect.
     """
     buys = own["role"] == CONSUMER
-    spec = own["valuation"] if buys else own["cost"]
-    if spec["form"] in CURVE_FORMS:
-        if (first := build_curve(spec).slope(0.0)) > MAX_MONEY:
-            got = f"agent {agent}: the slope at 0 is {first:.3g}"
-            raise Invalid(Problem(key, got, f"at most {MAX_MONEY:.3g}; use a larger unit of money"))
+    parameters = own["valuation"] if buys else own["cost"]
+    if parameters["form"] in CURVE_FORMS:
+        if (first := build_curve(parameters).slope(0.0)) > MAX_MONEY:
+            description = f"agent {agent}: the slope at 0 is {first:.3g}"
+            raise Invalid(Problem(key, description, f"at most {MAX_MONEY:.3g}; use a larger unit of money"))
         if buys and first * supply > MAX_MONEY:
-            got = f"agent {agent}: at its value for a first unit, all supply is worth {first * supply:.3g}"
-            raise Invalid(Problem(key, got, f"at most {MAX_MONEY:.3g}; use a larger unit of money"))
+            description = (
+                f"agent {agent}: at its value for a first unit, all supply is worth {first * supply:.3g}"
+            )
+            raise Invalid(Problem(key, description, f"at most {MAX_MONEY:.3g}; use a larger unit of money"))
         return
     try:
-        wrong = find_curve_flaw(
-            build_curve(spec), valuation=buys, most=supply if buys else own.get("capacity", 1.0)
+        flaw = find_curve_flaw(
+            build_curve(parameters), valuation=buys, most=supply if buys else own.get("capacity", 1.0)
         )
     except Exception as error:  # a custom curve may raise anything; report it now, before an agent crashes
-        wrong = (
+        flaw = (
             f"{type(error).__name__}: {error}{format_user_error_location(error)}",
             "a curve that can be evaluated everywhere",
         )
-    if wrong is not None:
-        raise Invalid(Problem(key, f"agent {agent}: {spec['form']}: {wrong[0]}", wrong[1]))
+    if flaw is not None:
+        raise Invalid(Problem(key, f"agent {agent}: {parameters['form']}: {flaw[0]}", flaw[1]))
 
 
 def find_curve_flaw(curve: ValueCurve, *, valuation: bool, most: float) -> tuple[str, str] | None:
@@ -173,10 +175,10 @@ def find_curve_flaw(curve: ValueCurve, *, valuation: bool, most: float) -> tuple
 
     Slopes are compared with values: the average slope between two points must lie between their slopes.
     """
-    places = [most * k / (SAMPLE_POINTS - 1) for k in range(SAMPLE_POINTS)]
-    values, slopes = [curve.value(x) for x in places], [curve.slope(x) for x in places]
+    amounts = [most * k / (SAMPLE_POINTS - 1) for k in range(SAMPLE_POINTS)]
+    values, slopes = [curve.value(x) for x in amounts], [curve.slope(x) for x in amounts]
     for name, numbers in (("value", values), ("slope", slopes)):
-        for x, y in zip(places, numbers, strict=True):
+        for x, y in zip(amounts, numbers, strict=True):
             if not isinstance(y, int | float) or not math.isfinite(y):
                 return f"{name}({x:g}) is {y!r}", f"a finite number everywhere on [0, {most:g}]"
     if valuation and values[0] < 0.0:
@@ -184,22 +186,24 @@ def find_curve_flaw(curve: ValueCurve, *, valuation: bool, most: float) -> tuple
     if not valuation and values[0] != 0.0:
         return f"value(0) is {values[0]!r}", "0: supplying nothing must cost nothing"
     slack = SLOPE_ROUNDING * max(map(abs, slopes))
-    bends, word = (-1.0, "concave") if valuation else (1.0, "convex")
+    curvature_sign, shape = (-1.0, "concave") if valuation else (1.0, "convex")
     for k in range(1, SAMPLE_POINTS):
-        a = places[k - 1]
-        b = places[k]
+        a = amounts[k - 1]
+        b = amounts[k]
         rise = values[k] - values[k - 1]
         if not rise > 0.0:
             return f"the value does not increase from {a:g} to {b:g}", "a strictly increasing curve"
-        if bends * (slopes[k] - slopes[k - 1]) < -slack:
+        if curvature_sign * (slopes[k] - slopes[k - 1]) < -slack:
             return (
                 f"the slope goes from {slopes[k - 1]:.6g} at {a:g} to {slopes[k]:.6g} at {b:g}",
-                f"a {word} curve",
+                f"a {shape} curve",
             )
         low, high = sorted((slopes[k - 1], slopes[k]))
-        room = slack * (b - a) + SLOPE_ROUNDING * max(map(abs, values))
-        if not (b - a) * low - room <= rise <= (b - a) * high + room:
-            said = f"{low:.6g} to {high:.6g}"
-            got = f"from {a:g} to {b:g} the value rises by {rise:.6g}, but the slopes are {said}"
-            return got, "slope(x) to be the derivative of value(x)"
+        allowance = slack * (b - a) + SLOPE_ROUNDING * max(map(abs, values))
+        if not (b - a) * low - allowance <= rise <= (b - a) * high + allowance:
+            slope_range = f"{low:.6g} to {high:.6g}"
+            description = (
+                f"from {a:g} to {b:g} the value rises by {rise:.6g}, but the slopes are {slope_range}"
+            )
+            return description, "slope(x) to be the derivative of value(x)"
     return None

@@ -83,12 +83,12 @@ class TwoSidedMarket(Environment):
         """
         market = spec.environment
         players = [i for i in graph if i != market.resource]
-        own = (
+        private_inputs = (
             listed_private_inputs(market, players)
             if market.players
             else _sample_private_inputs(market, players, spec.seed)
         )
-        suppliers = sum(one["role"] == SUPPLIER for one in own.values())
+        suppliers = sum(private_input["role"] == SUPPLIER for private_input in private_inputs.values())
         rules = {"answers": None, **spec.mechanism.model_dump(), "safeguarded": spec.defaults > 1}
         if suppliers < minimum_suppliers(cast("MarketRules", rules)):
             expected = (
@@ -98,38 +98,42 @@ class TwoSidedMarket(Environment):
             raise Invalid(
                 Problem("environment.players", "one supplier" if suppliers else "no supplier", expected)
             )
-        if suppliers == len(own):
+        if suppliers == len(private_inputs):
             raise Invalid(Problem("environment.players", "no consumer", "at least 1"))
-        reject_features_after_0_1(own, spec.defaults)
-        supply = sum(one.get("capacity", 1.0) for one in own.values() if one["role"] == SUPPLIER)
-        for i, one in own.items():
+        reject_features_after_0_1(private_inputs, spec.defaults)
+        supply = sum(
+            private_input.get("capacity", 1.0)
+            for private_input in private_inputs.values()
+            if private_input["role"] == SUPPLIER
+        )
+        for i, private_input in private_inputs.items():
             key = f"environment.players.{i}" if market.players else "environment"
-            validate_player_curve(i, one, supply, key)
+            validate_player_curve(i, private_input, supply, key)
         if market.resource in graph:
-            own[market.resource] = {"role": RESOURCE}
-        return {i: dict(own[i]) for i in graph}
+            private_inputs[market.resource] = {"role": RESOURCE}
+        return {i: dict(private_inputs[i]) for i in graph}
 
     def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, Any]:
         """Return an [environment] section that lists every player explicitly."""
         players = {}
-        for i, one in own.items():
-            if one["role"] != RESOURCE:
-                key = "valuation" if one["role"] == CONSUMER else "cost"
-                players[i] = {key: curve_to_section(one[key])}
-                if "capacity" in one:
-                    players[i]["capacity"] = one["capacity"]
+        for i, private_input in own.items():
+            if private_input["role"] != RESOURCE:
+                key = "valuation" if private_input["role"] == CONSUMER else "cost"
+                players[i] = {key: curve_to_section(private_input[key])}
+                if "capacity" in private_input:
+                    players[i]["capacity"] = private_input["capacity"]
         kind, resource = spec.environment.kind, spec.environment.resource
         return {"environment": {"kind": kind, "resource": resource, "players": players}}
 
     def classes(self, spec: Scenario) -> Mapping[str, str]:
         """Return the import paths of the scenario's custom curves."""
         market = spec.environment
-        every = {
+        curves = {
             f"environment.{name}[{k}]": curve
             for name in ("valuations", "costs")
             for k, curve in enumerate(getattr(market, name))
         }
-        return custom_curve_classes(every | curve_sections_by_key(market.players))
+        return custom_curve_classes(curves | curve_sections_by_key(market.players))
 
     def optimum(self, game: Game) -> Amounts:
         """Return how much each player buys or supplies at the welfare optimum."""
@@ -161,10 +165,10 @@ class TwoSidedMarket(Environment):
         """Return a legend that marks consumers, suppliers and the resource agent."""
         from vicinal.interface.legend import Legend
 
-        roles = {i: own["role"] for i, own in market_inputs(game).items()}
-        called = {RESOURCE: "the resource: adds up all bids"}
+        roles = {i: private_input["role"] for i, private_input in market_inputs(game).items()}
+        role_labels = {RESOURCE: "the resource: adds up all bids"}
         return Legend(
-            roles={i: called.get(role, role) for i, role in roles.items()},
+            roles={i: role_labels.get(role, role) for i, role in roles.items()},
             givers=frozenset(i for i, role in roles.items() if role == SUPPLIER),
         )
 
@@ -176,11 +180,11 @@ def _generate_player_ids(market: MarketSection) -> list[str]:
             raise Invalid(
                 Problem(f"environment.{key}", "missing", "a number, or a table environment.players")
             )
-    found = []
+    player_ids = []
     for letter, count in (("c", market.consumers), ("s", market.suppliers)):
         width = len(str((count or 1) - 1))
-        found += [f"{letter}{k:0{width}d}" for k in range(count or 0)]
-    return found
+        player_ids += [f"{letter}{k:0{width}d}" for k in range(count or 0)]
+    return player_ids
 
 
 def listed_private_inputs(market: MarketSection, players: Sequence[str]) -> dict[str, MarketInput]:
@@ -190,8 +194,10 @@ def listed_private_inputs(market: MarketSection, players: Sequence[str]) -> dict
             expected = "no such key beside environment.players"
             raise Invalid(Problem(f"environment.{key}", "given", expected))
     if unknown := sorted(set(market.players) - set(players)):
-        near = f"one of {format_name_list(tuple(players))}{did_you_mean(unknown[0], players)}"
-        raise Invalid(Problem(f"environment.players.{unknown[0]}", "no such agent in the topology", near))
+        expected_name = f"one of {format_name_list(tuple(players))}{did_you_mean(unknown[0], players)}"
+        raise Invalid(
+            Problem(f"environment.players.{unknown[0]}", "no such agent in the topology", expected_name)
+        )
     if missing := [i for i in players if i not in market.players]:
         raise Invalid(
             Problem(
@@ -199,25 +205,27 @@ def listed_private_inputs(market: MarketSection, players: Sequence[str]) -> dict
             )
         )
     rng = np.random.default_rng(0)  # unused, because listed players have no random parameters
-    found: dict[str, MarketInput] = {}
+    private_inputs: dict[str, MarketInput] = {}
     for i in players:
-        one, key = market.players[i], f"environment.players.{i}"
-        if (one.valuation is None) == (one.cost is None):
-            got = "neither valuation nor cost" if one.cost is None else "both valuation and cost"
-            raise Invalid(Problem(key, got, "one of them: a consumer has a valuation, a supplier a cost"))
-        if one.valuation is not None:
-            curve = sample_curve_parameters(
-                one.valuation, VALUATION_FORMS, f"{key}.valuation", rng, drawn=False
+        player, key = market.players[i], f"environment.players.{i}"
+        if (player.valuation is None) == (player.cost is None):
+            description = "neither valuation nor cost" if player.cost is None else "both valuation and cost"
+            raise Invalid(
+                Problem(key, description, "one of them: a consumer has a valuation, a supplier a cost")
             )
-            found[i] = {"role": CONSUMER, "valuation": curve}
-        elif one.cost is not None:
-            found[i] = {
+        if player.valuation is not None:
+            curve = sample_curve_parameters(
+                player.valuation, VALUATION_FORMS, f"{key}.valuation", rng, drawn=False
+            )
+            private_inputs[i] = {"role": CONSUMER, "valuation": curve}
+        elif player.cost is not None:
+            private_inputs[i] = {
                 "role": SUPPLIER,
-                "cost": sample_curve_parameters(one.cost, COST_FORMS, f"{key}.cost", rng, drawn=False),
+                "cost": sample_curve_parameters(player.cost, COST_FORMS, f"{key}.cost", rng, drawn=False),
             }
-        if entry := capacity_entry(one, key):
-            found[i]["capacity"] = entry["capacity"]
-    return found
+        if entry := capacity_entry(player, key):
+            private_inputs[i]["capacity"] = entry["capacity"]
+    return private_inputs
 
 
 def _sample_private_inputs(
@@ -230,17 +238,19 @@ def _sample_private_inputs(
     """
     names = _generate_player_ids(market)
     if len(names) != len(players):
-        got = f"{market.consumers} consumers and {market.suppliers} suppliers"
+        description = f"{market.consumers} consumers and {market.suppliers} suppliers"
         expected = f"as many as the topology has players, {len(players)}"
-        raise Invalid(Problem("environment", got, expected))
-    rng, found = np.random.default_rng(seed), dict[str, MarketInput]()
+        raise Invalid(Problem("environment", description, expected))
+    rng, private_inputs = np.random.default_rng(seed), dict[str, MarketInput]()
     for k, i in enumerate(sorted(players)):
         buys = k < (market.consumers or 0)
         name, sections = ("valuations", market.valuations) if buys else ("costs", market.costs)
         if not sections:
             raise Invalid(Problem(f"environment.{name}", "missing", "a list of at least one table with form"))
-        which = int(rng.random() * len(sections)) if len(sections) > 1 else 0
-        key, allowed = f"environment.{name}[{which}]", VALUATION_FORMS if buys else COST_FORMS
-        curve = sample_curve_parameters(sections[which], allowed, key, rng)
-        found[i] = {"role": CONSUMER, "valuation": curve} if buys else {"role": SUPPLIER, "cost": curve}
-    return found
+        index = int(rng.random() * len(sections)) if len(sections) > 1 else 0
+        key, allowed = f"environment.{name}[{index}]", VALUATION_FORMS if buys else COST_FORMS
+        curve = sample_curve_parameters(sections[index], allowed, key, rng)
+        private_inputs[i] = (
+            {"role": CONSUMER, "valuation": curve} if buys else {"role": SUPPLIER, "cost": curve}
+        )
+    return private_inputs

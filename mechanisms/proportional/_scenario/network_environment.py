@@ -63,48 +63,68 @@ class TwoSidedNetwork(Environment):
             expected = '"hub": players around the agents of their edges'
             raise Invalid(Problem("topology.links", f"got {format_for_error(spec.topology.links)}", expected))
         graph = build_communication_graph(_build_private_inputs(spec))
-        parts = list(nx.strongly_connected_components(graph))
-        if len(parts) > 1:
-            apart = format_name_list(min((tuple(sorted(part)) for part in parts), key=lambda part: len(part)))
+        components = list(nx.strongly_connected_components(graph))
+        if len(components) > 1:
+            isolated = format_name_list(
+                min(
+                    (tuple(sorted(component)) for component in components),
+                    key=lambda component: len(component),
+                )
+            )
             expected = "edges that are connected by consumers' routes; use one scenario per network"
-            raise Invalid(Problem("environment.players", f"{apart} are disconnected from the rest", expected))
+            raise Invalid(
+                Problem("environment.players", f"{isolated} are disconnected from the rest", expected)
+            )
         return graph, False
 
     def build(self, spec: Scenario, graph: nx.DiGraph, folder: Path) -> dict[str, PrivateInput]:
         """Return each agent's private input: its role, plus a consumer's valuation and routes, or a
         supplier's cost and edge.
         """
-        own = _build_private_inputs(spec)
-        if set(graph) != set(own) or set(graph.edges) != set(build_communication_graph(own).edges):
+        private_inputs = _build_private_inputs(spec)
+        if set(graph) != set(private_inputs) or set(graph.edges) != set(
+            build_communication_graph(private_inputs).edges
+        ):
             raise Invalid(
                 Problem("topology", "does not match the market", 'links = "hub": players around their edges')
             )
-        reject_features_after_0_1(own, spec.defaults)
+        reject_features_after_0_1(private_inputs, spec.defaults)
         supply = dict.fromkeys(spec.environment.edges, 0.0)
-        for one in own.values():
-            if one["role"] == SUPPLIER:
-                supply[one["edge"]] += one.get("capacity", 1.0)
-        for i, one in own.items():
-            if one["role"] != RESOURCE:
-                edges = one["arcs"] if one["role"] == CONSUMER else [one["edge"]]
-                validate_player_curve(i, one, max(supply[e] for e in edges), f"environment.players.{i}")
-            if one["role"] == SUPPLIER and build_curve(one["cost"]).slope(one.get("capacity", 1.0)) == 0.0:
-                got = "is zero, so no positive price may clear its edge"
+        for private_input in private_inputs.values():
+            if private_input["role"] == SUPPLIER:
+                supply[private_input["edge"]] += private_input.get("capacity", 1.0)
+        for i, private_input in private_inputs.items():
+            if private_input["role"] != RESOURCE:
+                edges = (
+                    private_input["arcs"] if private_input["role"] == CONSUMER else [private_input["edge"]]
+                )
+                validate_player_curve(
+                    i, private_input, max(supply[e] for e in edges), f"environment.players.{i}"
+                )
+            if (
+                private_input["role"] == SUPPLIER
+                and build_curve(private_input["cost"]).slope(private_input.get("capacity", 1.0)) == 0.0
+            ):
+                description = "is zero, so no positive price may clear its edge"
                 expected = 'a small cost, such as form = "quadratic" at a thousandth of the other costs'
-                raise Invalid(Problem(f"environment.players.{i}.cost", got, expected))
-        return {i: dict(own[i]) for i in graph}
+                raise Invalid(Problem(f"environment.players.{i}.cost", description, expected))
+        return {i: dict(private_inputs[i]) for i in graph}
 
     def resolve(self, spec: Scenario, own: Mapping[str, PrivateInput]) -> dict[str, Any]:
         """Return an [environment] section that lists every player with its sampled parameters."""
         players: dict[str, Any] = {}
-        for i, one in own.items():
-            if one["role"] == CONSUMER:
-                curve = curve_to_section(one["valuation"])
-                players[i] = {"valuation": curve, "source": one["source"], "sink": one["sink"]}
-            elif one["role"] == SUPPLIER:
-                players[i] = {"cost": curve_to_section(one["cost"]), "edge": one["edge"]}
-                if "capacity" in one:
-                    players[i]["capacity"] = one["capacity"]
+        for i, private_input in own.items():
+            if private_input["role"] == CONSUMER:
+                curve = curve_to_section(private_input["valuation"])
+                players[i] = {
+                    "valuation": curve,
+                    "source": private_input["source"],
+                    "sink": private_input["sink"],
+                }
+            elif private_input["role"] == SUPPLIER:
+                players[i] = {"cost": curve_to_section(private_input["cost"]), "edge": private_input["edge"]}
+                if "capacity" in private_input:
+                    players[i]["capacity"] = private_input["capacity"]
         edges = {e: list(ends) for e, ends in sorted(spec.environment.edges.items())}
         return {"environment": {"kind": spec.environment.kind, "edges": edges, "players": players}}
 
@@ -134,11 +154,11 @@ class TwoSidedNetwork(Environment):
         position in the network.
         """
         curve = own.get("valuation") or own.get("cost") or {}
-        where = {key: own[key] for key in ("source", "sink", "edge", "capacity") if key in own}
+        position = {key: own[key] for key in ("source", "sink", "edge", "capacity") if key in own}
         return "[environment]  private: valuation or cost", {
             "role": own["role"],
             **curve,
-            **where,
+            **position,
         }
 
     def legend(self, game: Game) -> Legend:
@@ -148,21 +168,23 @@ class TwoSidedNetwork(Environment):
         roles: dict[str, str] = {}
         arcs: dict[str, Sequence[str]] = {}
         users: dict[str, dict[str, float]] = {
-            i: {} for i, o in market_inputs(game).items() if o["role"] == RESOURCE
+            i: {} for i, private_input in market_inputs(game).items() if private_input["role"] == RESOURCE
         }
-        for i, own in market_inputs(game).items():
-            if own["role"] == CONSUMER:
-                roles[i] = f"consumer, from {own['source']} to {own['sink']}"
-                arcs.update(own["arcs"])
-                for e in own["arcs"]:
+        for i, private_input in market_inputs(game).items():
+            if private_input["role"] == CONSUMER:
+                roles[i] = f"consumer, from {private_input['source']} to {private_input['sink']}"
+                arcs.update(private_input["arcs"])
+                for e in private_input["arcs"]:
                     users[e][i] = 1.0
-            elif own["role"] == SUPPLIER:
-                roles[i] = f"supplier on {own['edge']}"
+            elif private_input["role"] == SUPPLIER:
+                roles[i] = f"supplier on {private_input['edge']}"
         roles |= {e: f"the edge from {a} to {b}" for e, (a, b) in arcs.items()}
         return Legend(
             links=[Link(e, None, users[e], (a, b)) for e, (a, b) in sorted(arcs.items())],
             roles=roles,
-            givers=frozenset(i for i, own in market_inputs(game).items() if own["role"] == SUPPLIER),
+            givers=frozenset(
+                i for i, private_input in market_inputs(game).items() if private_input["role"] == SUPPLIER
+            ),
         )
 
 
@@ -172,36 +194,42 @@ def build_communication_graph(own: Mapping[str, MarketInput]) -> nx.DiGraph:
     """
     graph: nx.DiGraph = nx.DiGraph()
     graph.add_nodes_from(sorted(own))
-    for i, one in own.items():
-        for e in one["arcs"] if one["role"] == CONSUMER else [one["edge"]] if one["role"] == SUPPLIER else ():
+    for i, private_input in own.items():
+        for e in (
+            private_input["arcs"]
+            if private_input["role"] == CONSUMER
+            else [private_input["edge"]]
+            if private_input["role"] == SUPPLIER
+            else ()
+        ):
             graph.add_edges_from([(i, e), (e, i)])
     return graph
 
 
 def find_simple_routes(arcs: Mapping[str, Sequence[str]], source: str, sink: str) -> list[list[str]]:
     """Return the simple paths from source to sink as lists of edge names, shortest first. The search stops
-    after ``MOST_ROUTES + 1`` paths, so that the caller can tell that there are too many.
+    after ``MAX_ROUTES + 1`` paths, so that the caller can tell that there are too many.
     """
-    places: nx.MultiDiGraph = nx.MultiDiGraph()
-    places.add_edges_from((a, b, e) for e, (a, b) in sorted(arcs.items()))
-    if source not in places or sink not in places:
+    network: nx.MultiDiGraph = nx.MultiDiGraph()
+    network.add_edges_from((a, b, e) for e, (a, b) in sorted(arcs.items()))
+    if source not in network or sink not in network:
         return []
-    found: list[list[str]] = []
-    for way in nx.all_simple_edge_paths(places, source, sink):
-        found.append([e for _, _, e in way])
-        if len(found) > MAX_ROUTES:
+    routes: list[list[str]] = []
+    for path in nx.all_simple_edge_paths(network, source, sink):
+        routes.append([e for _, _, e in path])
+        if len(routes) > MAX_ROUTES:
             break
-    return sorted(found, key=lambda way: (len(way), way))
+    return sorted(routes, key=lambda path: (len(path), path))
 
 
-def _build_private_inputs(spec: Scenario) -> dict[str, MarketInput]:
+def _build_private_inputs(scenario: Scenario) -> dict[str, MarketInput]:
     """Build each agent's private input. Random parameters are sampled in order of player id.
 
     Raises:
         Invalid: naming the player and the missing key, superfluous key or unreachable sink.
     """
-    network, rng = spec.environment, np.random.default_rng(spec.seed)
-    own: dict[str, MarketInput] = {e: {"role": RESOURCE} for e in network.edges}
+    network, rng = scenario.environment, np.random.default_rng(scenario.seed)
+    private_inputs: dict[str, MarketInput] = {e: {"role": RESOURCE} for e in network.edges}
     for i, player in sorted(network.players.items()):
         key = f"environment.players.{i}"
         if i in network.edges:
@@ -209,57 +237,68 @@ def _build_private_inputs(spec: Scenario) -> dict[str, MarketInput]:
         _check_keys(key, player)
         if player.cost is not None:
             _check_known(f"{key}.edge", player.edge, network.edges)
-            own[i] = {
+            private_inputs[i] = {
                 "role": SUPPLIER,
                 "cost": sample_curve_parameters(player.cost, COST_FORMS, f"{key}.cost", rng),
             }
-            own[i]["edge"] = player.edge
+            private_inputs[i]["edge"] = player.edge
         else:
-            own[i] = _consumer_routes(key, player, network.edges)
-            own[i]["valuation"] = sample_curve_parameters(
+            private_inputs[i] = _consumer_routes(key, player, network.edges)
+            private_inputs[i]["valuation"] = sample_curve_parameters(
                 player.valuation, VALUATION_FORMS, f"{key}.valuation", rng
             )
         if entry := capacity_entry(player, key):
-            own[i]["capacity"] = entry["capacity"]
-    used = {e for one in own.values() if one["role"] == CONSUMER for e in one["arcs"]}
+            private_inputs[i]["capacity"] = entry["capacity"]
+    used = {
+        e
+        for private_input in private_inputs.values()
+        if private_input["role"] == CONSUMER
+        for e in private_input["arcs"]
+    }
     if not used:
         raise Invalid(Problem("environment.players", "no consumer", "at least 1"))
-    sold = [one["edge"] for one in own.values() if one["role"] == SUPPLIER]
+    supplied_edges = [
+        private_input["edge"]
+        for private_input in private_inputs.values()
+        if private_input["role"] == SUPPLIER
+    ]
     for e in sorted(network.edges):
         if e not in used:
             raise Invalid(
                 Problem(f"environment.edges.{e}", "is on no consumer's route", "only edges that are used")
             )
-        if sold.count(e) < 2:
-            got = f"{'one' if e in sold else 'no'} supplier, and it is on a consumer's route"
+        if supplied_edges.count(e) < 2:
+            description = (
+                f"{'one' if e in supplied_edges else 'no'} supplier, and it is on a consumer's route"
+            )
             raise Invalid(
                 Problem(
                     f"environment.edges.{e}",
-                    got,
+                    description,
                     "at least 2: a monopolist would raise its bid without limit",
                 )
             )
-    return own
+    return private_inputs
 
 
 def _consumer_routes(
     key: str, player: NetworkPlayerSection, edges: Mapping[str, Sequence[str]]
 ) -> MarketInput:
-    places = sorted({place for ends in edges.values() for place in ends})
+    nodes = sorted({node for ends in edges.values() for node in ends})
     for end in ("source", "sink"):
-        _check_known(f"{key}.{end}", getattr(player, end), places)
+        _check_known(f"{key}.{end}", getattr(player, end), nodes)
     if player.source == player.sink:
         raise Invalid(
             Problem(f"{key}.sink", f"got {format_for_error(player.sink)}, the source", "a different node")
         )
     routes = find_simple_routes(edges, str(player.source), str(player.sink))
     if not routes:
-        got = f"no route leads from {player.source} to {player.sink}"
-        raise Invalid(Problem(f"{key}.sink", got, "a node that is reachable from the source"))
+        description = f"no route leads from {player.source} to {player.sink}"
+        raise Invalid(Problem(f"{key}.sink", description, "a node that is reachable from the source"))
     if len(routes) > MAX_ROUTES:
-        got = f"more than {MAX_ROUTES} routes lead from {player.source} to {player.sink}"
+        description = f"more than {MAX_ROUTES} routes lead from {player.source} to {player.sink}"
         raise Invalid(
-            Problem(f"{key}.sink", got, "fewer routes: a consumer evaluates each one in every round")
+            Problem(f"{key}.sink", description, "fewer routes: a consumer evaluates each one in every round")
         )
     arcs = {e: list(edges[e]) for e in sorted({e for route in routes for e in route})}
     return {
@@ -273,23 +312,25 @@ def _consumer_routes(
 
 def _check_known(key: str, name: str | None, known: Collection[str]) -> None:
     if name not in known:
-        near = did_you_mean(name or "", list(known))
+        suggestion = did_you_mean(name or "", list(known))
         raise Invalid(
-            Problem(key, f"got {format_for_error(name)}", f"one of {format_name_list(tuple(known))}{near}")
+            Problem(
+                key, f"got {format_for_error(name)}", f"one of {format_name_list(tuple(known))}{suggestion}"
+            )
         )
 
 
 def _check_keys(key: str, player: NetworkPlayerSection) -> None:
     if (player.valuation is None) == (player.cost is None):
-        got = "neither valuation nor cost" if player.cost is None else "both valuation and cost"
-        raise Invalid(Problem(key, got, "one of them: a consumer has a valuation, a supplier a cost"))
+        description = "neither valuation nor cost" if player.cost is None else "both valuation and cost"
+        raise Invalid(Problem(key, description, "one of them: a consumer has a valuation, a supplier a cost"))
     of_consumers, of_suppliers = ["source", "sink"], ["edge"]
     sells = player.cost is not None
     needed, other = (of_suppliers, of_consumers) if sells else (of_consumers, of_suppliers)
     for name in needed:
         if getattr(player, name) is None:
-            who = "supplier" if sells else "consumer"
-            raise Invalid(Problem(f"{key}.{name}", "missing", f"a value, because this player is a {who}"))
+            role = "supplier" if sells else "consumer"
+            raise Invalid(Problem(f"{key}.{name}", "missing", f"a value, because this player is a {role}"))
     for name in other:
         if getattr(player, name) is not None:
             raise Invalid(Problem(f"{key}.{name}", "given", "no such key for a player of this role"))

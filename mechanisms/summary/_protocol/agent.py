@@ -139,31 +139,31 @@ class SharedResultFields(TypedDict):
     guaranteed: bool
 
 
-def shared_result_fields(agreed: SummaryParameters, agents: int, diameter: int) -> SharedResultFields:
+def shared_result_fields(parameters: SummaryParameters, agents: int, diameter: int) -> SharedResultFields:
     """Return the fields of ``AllocationResult`` that are the same at every agent."""
     return {
         "agents": agents,
         "diameter": diameter,
-        "parameters": shared_parameters_by_name(agreed),
-        "bound": agreed.bound(diameter),
+        "parameters": shared_parameters_by_name(parameters),
+        "bound": parameters.bound(diameter),
         "norm": NORM_NAME,
-        "guaranteed": agreed.guaranteed,
+        "guaranteed": parameters.guaranteed,
     }
 
 
 def build_allocation_result(
-    played: PlayResult, shared: SharedResultFields, stopped: int | None = None
+    play_result: PlayResult, shared: SharedResultFields, stopped: int | None = None
 ) -> AllocationResult:
     return AllocationResult(
-        allocation=tuple(played.outcome.allocation.tolist()),
-        price=tuple(played.outcome.price.tolist()),
-        tax=played.outcome.tax,
-        play_rounds=played.rounds,
-        residual=played.residual,
-        satisfied=played.satisfied,
+        allocation=tuple(play_result.outcome.allocation.tolist()),
+        price=tuple(play_result.outcome.price.tolist()),
+        tax=play_result.outcome.tax,
+        play_rounds=play_result.rounds,
+        residual=play_result.residual,
+        satisfied=play_result.satisfied,
         stopped=stopped,
-        message=to_nested_tuples(played.message),
-        stalled=played.stalled,
+        message=to_nested_tuples(play_result.message),
+        stalled=play_result.stalled,
         **shared,
     )
 
@@ -200,16 +200,16 @@ def run_summary_agent(
     if MASKED_SUMS in part.rules:
         return (yield from search_price_masked((yield from elect_masked_tree(part)), rules, utility))
     if resume is None:
-        ground = yield from run_setup_phase(part, utility)
+        setup = yield from run_setup_phase(part, utility)
         inner = None
     else:
-        ground, inner = SummarySetup.unpack(resume[:-1]), resume[-1]
-    if seat := ground.search_participant(part, utility):
-        return (yield from search_price(seat, answering))
-    rules, tree = ground.rules_with_default_scale(rules), ground.tree
-    agreed = compute_checked_parameters(tree, utility, rules)
+        setup, inner = SummarySetup.unpack(resume[:-1]), resume[-1]
+    if search_participant := setup.search_participant(part, utility):
+        return (yield from search_price(search_participant, answering))
+    rules, tree = setup.rules_with_default_scale(rules), setup.tree
+    parameters = compute_checked_parameters(tree, utility, rules)
     game = build_local_game(
-        ground, utility, agreed, rules, build_convergence_test(agreed, rules, tree.agents)
+        setup, utility, parameters, rules, build_convergence_test(parameters, rules, tree.agents)
     )
     play = play_with_stopping_rule(
         lambda max_rounds, resume: repeated_play(
@@ -225,8 +225,8 @@ def run_summary_agent(
         lambda resume: tree_counters(tree.parent, tree.children, tree.depth, resume),
         rules,
         (tree.agents, tree.diameter),
-        agreed.bound(tree.diameter),
-        ground.pack(),
+        parameters.bound(tree.diameter),
+        setup.pack(),
         inner,
     )
     # Drive the inner generator with an explicit loop instead of `yield from`. A crash-recovery snapshot is
@@ -237,7 +237,7 @@ def run_summary_agent(
         try:
             say = play.send(heard)
         except StopIteration as stop:
-            return ground.build_result(agreed, stop.value)
+            return setup.build_result(parameters, stop.value)
 
 
 def run_summary_agent_async(
@@ -264,19 +264,19 @@ def run_summary_agent_async(
     utility = utility_of(part)
     stalls = AsynchronousStallDetector(rules)
 
-    def start_play(ground: SummarySetup, state: Any) -> Protocol:
-        agreed = compute_checked_parameters(ground.tree, utility, rules)
+    def start_play(setup: SummarySetup, state: Any) -> Protocol:
+        parameters = compute_checked_parameters(setup.tree, utility, rules)
         accuracy = rules["stopping"]["tolerance"] * allocation_error_scale(
-            ground.rules_with_default_scale(rules), ground.tree.agents
+            setup.rules_with_default_scale(rules), setup.tree.agents
         )
-        rest = ConvergenceTest(accuracy / agreed.sensitivity / (agreed.distance + 0.5))
-        game = build_local_game(ground, utility, agreed, rules, rest)
+        convergence_test = ConvergenceTest(accuracy / parameters.sensitivity / (parameters.distance + 0.5))
+        game = build_local_game(setup, utility, parameters, rules, convergence_test)
         return stalls.run_and_record_stall(
             play_asynchronously(game, len(part.in_neighbours), rules["stopping"].get("max_rounds"), state)
         )
 
-    def start_stopping_rule(ground: SummarySetup, state: tuple[object, ...] | None) -> Protocol:
-        tree = ground.tree
+    def start_stopping_rule(setup: SummarySetup, state: tuple[object, ...] | None) -> Protocol:
+        tree = setup.tree
         counters = partial(tree_counters, tree.parent, tree.children, tree.depth + 2)
         bound = compute_checked_parameters(tree, utility, rules).bound(tree.diameter)
         return stalls.wrap_stopping_rule(counters, bound, tree.diameter, state)
@@ -286,8 +286,8 @@ def run_summary_agent_async(
         rule=start_stopping_rule,
         fold=throughout,
         work=start_play,
-        result=lambda ground, played, stopped, ticks: ground.build_result(
-            compute_checked_parameters(ground.tree, utility, rules), played, stopped
+        result=lambda setup, play_result, stopped, ticks: setup.build_result(
+            compute_checked_parameters(setup.tree, utility, rules), play_result, stopped
         ),
         pack=SummarySetup.pack,
         unpack=SummarySetup.unpack,
@@ -313,21 +313,29 @@ def run_setup_phase(part: AgentConfig, utility: Utility) -> Generator[Say, Heard
         if allows_price_search(rules) and not utility.curvature[0].all():
             # If any utility is linear, all agents use the price search. That search ignores curvatures, so
             # placeholder values suffice.
-            own = build_curvature_bounds(np.ones(utility.goods), np.ones(utility.goods), utility.separable)
+            curvature_bounds = build_curvature_bounds(
+                np.ones(utility.goods), np.ones(utility.goods), utility.separable
+            )
         else:
-            own = curvature_bounds_of_utility(utility, rules)
+            curvature_bounds = curvature_bounds_of_utility(utility, rules)
     except ValueError as error:
         raise ValueError(f"agent {part.agent}: {error}") from None
-    most = count_curvatures_needed(rules.get("cap", DEFAULT_WEIGHT_CAP))
-    tree = yield from convergecast(part.agent, own.sums, (*own.maxima, *extra), own.middles, most)
-    least = 2 if rules["variant"] == "anchored" else 3
-    if tree.agents < least:
+    curvature_count = count_curvatures_needed(rules.get("cap", DEFAULT_WEIGHT_CAP))
+    tree = yield from convergecast(
+        part.agent,
+        curvature_bounds.sums,
+        (*curvature_bounds.maxima, *extra),
+        curvature_bounds.middles,
+        curvature_count,
+    )
+    min_agents = 2 if rules["variant"] == "anchored" else 3
+    if tree.agents < min_agents:
         raise ComponentTooSmall(
-            f"{tree.agents} left in its connected component; the contract needs at least {least} agents"
+            f"{tree.agents} left in its connected component; the contract needs at least {min_agents} agents"
         )
-    place = yield from exchange_layouts(part.agent, tree)
-    split = len(own.maxima)
-    return SummarySetup(replace(tree, maxima=tree.maxima[:split]), place, tree.maxima[split:])
+    position = yield from exchange_layouts(part.agent, tree)
+    split = len(curvature_bounds.maxima)
+    return SummarySetup(replace(tree, maxima=tree.maxima[:split]), position, tree.maxima[split:])
 
 
 def compute_checked_parameters(
@@ -341,13 +349,15 @@ def compute_checked_parameters(
             set.
         ValueError: see ``compute_parameters``.
     """
-    agreed = compute_parameters(tree, curvature_bounds_of_utility(utility, rules), rules, "features" in rules)
-    if not agreed.guaranteed and not rules.get("unguaranteed", False):
+    parameters = compute_parameters(
+        tree, curvature_bounds_of_utility(utility, rules), rules, "features" in rules
+    )
+    if not parameters.guaranteed and not rules.get("unguaranteed", False):
         raise NoConvergenceGuarantee(
-            f"variant {rules['variant']!r}, delta = {_format_numbers(agreed.delta)}: the certificate L is "
-            f"{agreed.limit:.9g}, expected below 1"
+            f"variant {rules['variant']!r}, delta = {_format_numbers(parameters.delta)}: the certificate L "
+            f"is {parameters.limit:.9g}, expected below 1"
         )
-    return agreed
+    return parameters
 
 
 def build_convergence_test(agreed: SummaryParameters, rules: GoodsRules, agents: int) -> ConvergenceTest:
@@ -371,11 +381,11 @@ def build_local_game(
     """Build this agent's allocation and tax rule from the agreed parameters, and return it together with
     the convergence test.
     """
-    contract, share = contract_class_and_share(rules, ground.tree.agents)
-    side = contract(ground.place, utility, agreed, share)
+    contract_class, share = contract_class_and_share(rules, ground.tree.agents)
+    contract = contract_class(ground.place, utility, agreed, share)
     if scales := ground.derived_scales(rules):
-        side.penalty = scales.penalty
-    return LocalGame(side, rest, initial_telemetry(agreed, ground.tree, rest))
+        contract.penalty = scales.penalty
+    return LocalGame(contract, rest, initial_telemetry(agreed, ground.tree, rest))
 
 
 def initial_telemetry(
@@ -386,14 +396,14 @@ def initial_telemetry(
 
 
 def initial_telemetry_for_size(
-    agreed: SummaryParameters, agents: int, diameter: int, rest: ConvergenceTest
+    parameters: SummaryParameters, agents: int, diameter: int, convergence_test: ConvergenceTest
 ) -> dict[str, float]:
     return {
         "N": float(agents),
         "diameter": float(diameter),
-        **shared_parameters_by_name(agreed),
-        "contraction_bound": agreed.bound(diameter),
-        "threshold": rest.threshold,
+        **shared_parameters_by_name(parameters),
+        "contraction_bound": parameters.bound(diameter),
+        "threshold": convergence_test.threshold,
     }
 
 

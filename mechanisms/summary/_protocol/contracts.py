@@ -109,10 +109,10 @@ class SummaryContract(ABC):
         for j in self._neighbours:
             start[j] = rows
             rows += place.layouts[j].rows
-        read = place.reads(start)
-        self._added = len(read.added)
-        self._taken = np.array([*read.added, *read.repeated, read.echo])
-        self._segments = np.array(read.segments)
+        selection = place.reads(start)
+        self._added = len(selection.added)
+        self._taken = np.array([*selection.added, *selection.repeated, selection.echo])
+        self._segments = np.array(selection.segments)
         # The message norm divides each entry by a weight, so precompute the reciprocals. Columns are goods.
         # Rows are, in order: the agent's demand, the total demand of each neighbour's subtree, and a
         # neighbour's copy of the agent's demand.
@@ -129,9 +129,9 @@ class SummaryContract(ABC):
         Only ``demand``, ``allocation``, ``price`` and ``anchor`` may be called, with arrays of that shape.
         ``vicinal.mechanisms.summary._protocol.stacked_messages`` decodes the messages.
         """
-        rules = object.__new__(cls)
-        rules.settle(cast("Utility", utilities), terms, share)
-        return rules
+        contract = object.__new__(cls)
+        contract.settle(cast("Utility", utilities), terms, share)
+        return contract
 
     def settle(self, utility: Utility, terms: SummaryParameters, share: Vector) -> None:
         """Store the utility and the contract's parameters."""
@@ -174,8 +174,8 @@ class SummaryContract(ABC):
     def outcome(self, message: Matrix, view: SummaryView) -> Outcome:
         """Return the allocation, price and tax if this agent sends ``message``."""
         allocation, price = self.allocation(message[0], view), self.price(view)
-        off = message[1:] - view.targets[1:]
-        squares = float((self.penalty * np.square(off)).sum()) + float(self.anchor(message[0], view))
+        gap = message[1:] - view.targets[1:]
+        squares = float((self.penalty * np.square(gap)).sum()) + float(self.anchor(message[0], view))
         # Avoid `@`, because the order of summation varies between linear algebra libraries.
         return Outcome(allocation, price, float((price * (allocation - self.share)).sum()) + squares)
 
@@ -186,10 +186,10 @@ class SummaryContract(ABC):
         only this agent knows the echo's weight. Each entry is thus measured by exactly one agent, and all
         residuals are at most r if and only if |beta(m) - m| <= r.
         """
-        off, last = self._scratch, self._last
-        np.subtract(reply[:last], message[:last], out=off[:last])
-        np.subtract(view.own, message[0], out=off[last])
-        return self._norm(off, self._inverse)
+        gap, last = self._scratch, self._last
+        np.subtract(reply[:last], message[:last], out=gap[:last])
+        np.subtract(view.own, message[0], out=gap[last])
+        return self._norm(gap, self._inverse)
 
     def size(self, message: Matrix) -> float:
         """Return the weighted norm of a message.
@@ -208,9 +208,9 @@ class SummaryContract(ABC):
 
         The learning dynamics report one maximum per message, so the smallest row weight is applied to it.
         """
-        finest, own = float(self._inverse.max()), float(self._inverse[0].max())
+        finest, demand_scale = float(self._inverse.max()), float(self._inverse[0].max())
         lengths = math.sqrt(self.utility.goods) if self._together else 1.0
-        return lengths * max(finest * remembered(OWN), own * remembered(self._echo))
+        return lengths * max(finest * remembered(OWN), demand_scale * remembered(self._echo))
 
     def _norm(self, rows: Matrix, inverse: Matrix) -> float:
         scaled = rows * inverse
@@ -255,8 +255,8 @@ class EchoContract(SummaryContract):
 
     def demand(self, view: SummaryView) -> Vector:
         """Return the demand that gets this agent its preferred amount at its current price."""
-        wanted = self.utility.demand(self.price(view))
-        return (wanted - self.share + self._other * view.others) / self._own
+        desired = self.utility.demand(self.price(view))
+        return (desired - self.share + self._other * view.others) / self._own
 
     def allocation(self, demand: Vector, view: SummaryView) -> Vector:
         """Return the agent's allocation: an equal share of the capacity, plus a weighted difference between
@@ -319,8 +319,8 @@ class AnchoredContract(SummaryContract):
         """Return the tax on the squared gap between the agent's demand and a neighbour's copy of
         that demand.
         """
-        off = view.own - demand
-        return np.asarray(0.5 * ((self.rest / self.delta) * (off * off)).sum(axis=-1))
+        gap = view.own - demand
+        return np.asarray(0.5 * ((self.rest / self.delta) * (gap * gap)).sum(axis=-1))
 
 
 class AnchoredPublicContract(SummaryContract):
@@ -363,5 +363,5 @@ class AnchoredPublicContract(SummaryContract):
         """Return the tax on the squared gap between the agent's demand and a neighbour's copy of
         that demand.
         """
-        off = view.own - demand
-        return np.asarray(0.5 * (self._span * (off * off)).sum(axis=-1))
+        gap = view.own - demand
+        return np.asarray(0.5 * (self._span * (gap * gap)).sum(axis=-1))

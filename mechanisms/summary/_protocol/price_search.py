@@ -33,14 +33,18 @@ class _UpperLimitContract(FreeDisposalMixin, AnchoredContract):
 
 
 def prepare_price_search(
-    part: AgentConfig, utility: Utility, tree: ConvergecastResult, place: TreePosition, scales: ProblemScales
+    config: AgentConfig,
+    utility: Utility,
+    tree: ConvergecastResult,
+    position: TreePosition,
+    scales: ProblemScales,
 ) -> SearchParticipant:
     """Prepare one agent for the price search on a spanning tree. The outcome follows the "anchored" variant
     of the summary mechanism, with the same weight for every agent.
     """
-    rules, n = goods_rules(part.rules), tree.agents
+    rules, n = goods_rules(config.rules), tree.agents
     public, weight = "features" in rules, np.full(utility.goods, 1.0 / n)
-    terms = SummaryParameters(
+    parameters = SummaryParameters(
         weight=weight,
         rest=1.0 - weight,
         delta=n * scales.penalty if public else n / scales.penalty,
@@ -53,13 +57,13 @@ def prepare_price_search(
         sensitivity=math.inf,
         largest=1.0 / n,
     )
-    kind = (
+    contract_class = (
         AnchoredPublicContract
         if public
         else _UpperLimitContract
         if rules.get("at_most")
         else AnchoredContract
     )
-    contract = kind(place, utility, terms, equal_share(rules, n))
+    contract = contract_class(position, utility, parameters, equal_share(rules, n))
     contract.penalty = scales.penalty
     return SearchParticipant(rules, scales, contract, n, tree.diameter, partial(sum_by_tree, tree))

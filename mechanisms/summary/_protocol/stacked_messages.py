@@ -31,38 +31,43 @@ class StackedMessageIndex:
     def __init__(
         self, members: Sequence[AgentId], places: Sequence[TreePosition], agreed: Sequence[SummaryParameters]
     ) -> None:
-        self._places = places
+        self._positions = places
         start: dict[AgentId, int] = {}
         row = 0
-        for i, place in zip(members, places, strict=True):
-            start[i], row = row, row + place.own.rows
+        for i, position in zip(members, places, strict=True):
+            start[i], row = row, row + position.own.rows
         # The tree neighbours outside the group, in the order in which their messages are stacked.
         self._outside: list[AgentId] = []
-        for place in places:
-            for j in place.own.neighbours:
+        for position in places:
+            for j in position.own.neighbours:
                 if j not in start:
-                    start[j], row = row, row + place.layouts[j].rows
+                    start[j], row = row, row + position.layouts[j].rows
                     self._outside.append(j)
 
         added: list[int] = []
         segments: list[int] = []
         repeated: list[int] = []
         echoes: list[int] = []
-        for place in places:
-            read = place.reads(start)
-            segments.extend(len(added) + first for first in read.segments)
-            added.extend(read.added)
-            repeated.extend(read.repeated)
-            echoes.append(read.echo)
+        for position in places:
+            selection = position.reads(start)
+            segments.extend(len(added) + first for first in selection.segments)
+            added.extend(selection.added)
+            repeated.extend(selection.repeated)
+            echoes.append(selection.echo)
         self._added, self._segments = np.array(added), np.array(segments)
         self._repeated, self._echoes = np.array(repeated), np.array(echoes)
-        degree = np.array([len(place.own.neighbours) for place in places])
-        carried = np.array([len(place.own.carried) for place in places])
+        degree = np.array([len(position.own.neighbours) for position in places])
+        carried = np.array([len(position.own.carried) for position in places])
         self._together = not agreed[0].by_good
         weights = np.concatenate(
             [
-                np.stack([one.norm[0], *(one.norm[1][j] for j in place.own.neighbours)])
-                for one, place in zip(agreed, places, strict=True)
+                np.stack(
+                    [
+                        agent_parameters.norm[0],
+                        *(agent_parameters.norm[1][j] for j in position.own.neighbours),
+                    ]
+                )
+                for agent_parameters, position in zip(agreed, places, strict=True)
             ]
         )
         self._assign_rows(degree, carried, weights)
@@ -109,7 +114,7 @@ class StackedMessageIndex:
 
     def accepts(self, k: int) -> Accepts:
         """Return the validator for messages to the group's k-th agent; see ``SummaryContract.accepts``."""
-        layouts, goods = self._places[k].layouts, self._inverse.shape[1]
+        layouts, goods = self._positions[k].layouts, self._inverse.shape[1]
 
         def accepts(body: object, src: AgentId) -> bool:
             shape = (layouts[src].rows, goods) if src in layouts else None
@@ -142,8 +147,8 @@ class StackedMessageIndex:
             return np.asarray(np.add.reduceat(targets, self._sums, axis=0)[::2])
         total = np.zeros((len(self.own), targets.shape[1]))
         first = self.own[self._order] + 1
-        for place, members in enumerate(self._longer):
-            total[self._order[:members]] += targets[first[:members] + place]
+        for offset, members in enumerate(self._longer):
+            total[self._order[:members]] += targets[first[:members] + offset]
         return total
 
     def relay_penalties(self, said: Matrix, targets: Matrix, penalty: Vector | float = 1.0) -> Vector:
@@ -151,11 +156,11 @@ class StackedMessageIndex:
         copies of demands that it should have sent.
         """
         goods = said.shape[1]
-        off = np.append(penalty * np.square(said - targets), np.zeros((1, goods)), axis=0)
-        off[self.own] = 0.0
-        places = self._flat * goods
-        places[::2] -= 1
-        return np.asarray(np.add.reduceat(off.ravel(), places)[::2])
+        penalties = np.append(penalty * np.square(said - targets), np.zeros((1, goods)), axis=0)
+        penalties[self.own] = 0.0
+        offsets = self._flat * goods
+        offsets[::2] -= 1
+        return np.asarray(np.add.reduceat(penalties.ravel(), offsets)[::2])
 
     def residual(self, reply: Matrix, said: Matrix, view: SummaryView) -> Vector:
         """Return each agent's distance from its best response; see ``SummaryContract.residual``."""
@@ -176,15 +181,16 @@ class StackedMessageIndex:
 
 
 class WholeTreeMessageIndex(StackedMessageIndex):
-    """A ``StackedMessageIndex`` index for a vectorised group that holds the whole network. It is built
+    """A ``StackedMessageIndex`` for a vectorised group that holds the whole network. It is built
     directly from the spanning tree's arrays, and requires separable utilities.
 
     Args:
         tree: the spanning tree.
-        own, behind: the norm's weights for each agent's demand, and for the sum behind each tree edge.
+        demand_weights, subtree_weights: the norm's weights for each agent's demand, and for the sum behind
+            each tree edge.
     """
 
-    def __init__(self, tree: VectorisedSpanningTree, own: Matrix, behind: Matrix) -> None:
+    def __init__(self, tree: VectorisedSpanningTree, demand_weights: Matrix, subtree_weights: Matrix) -> None:
         self._outside, self._together = [], False
         degree, neighbour = tree.sizes, tree.neighbour
         first_edge = np.cumsum(degree) - degree
@@ -192,15 +198,19 @@ class WholeTreeMessageIndex(StackedMessageIndex):
         # a copy of the root's demand.
         copies = tree.downward.copy()
         copies[first_edge[neighbour[0]]] = True
-        self._assign_rows(degree, tree.filter_items(copies).sizes, np.insert(behind, first_edge, own, axis=0))
+        self._assign_rows(
+            degree,
+            tree.filter_items(copies).sizes,
+            np.insert(subtree_weights, first_edge, demand_weights, axis=0),
+        )
         self._repeated = self.own[neighbour[copies]]
         self._echoes = self._carried[np.argsort(neighbour[copies])]
         # The total demand beyond a tree edge is the neighbour's own demand plus the totals that the neighbour
         # reports for its other edges.
-        terms, back = degree[neighbour], self._behind[np.argsort(neighbour, kind="stable")]
-        self._segments = np.cumsum(terms) - terms
-        self._added = _concatenate_ranges(self.own[neighbour], terms)
-        self._added += self._added >= np.repeat(back, terms)
+        term_counts, back = degree[neighbour], self._behind[np.argsort(neighbour, kind="stable")]
+        self._segments = np.cumsum(term_counts) - term_counts
+        self._added = _concatenate_ranges(self.own[neighbour], term_counts)
+        self._added += self._added >= np.repeat(back, term_counts)
 
     def accepts(self, k: int) -> Accepts:
         """Return a validator for messages from agents in other processes. It rejects every message,
@@ -220,8 +230,8 @@ class SummaryContractBatch:
     ``vicinal.mechanisms.game.vectorised.ContractBatch``.
     """
 
-    def __init__(self, rows: StackedMessageIndex, rules: SummaryContract) -> None:
-        self._rows, self._rules = rows, rules
+    def __init__(self, rows: StackedMessageIndex, contract: SummaryContract) -> None:
+        self._rows, self._contract = rows, contract
         self.of = rows.of
         self.accepts = rows.accepts
         self.view = rows.view
@@ -234,14 +244,16 @@ class SummaryContractBatch:
     def best_response(self, view: SummaryView) -> Matrix:
         """Return the best response of every agent in the group; see ``SummaryContract.best_response``."""
         reply = view.targets.copy()
-        reply[self._rows.own] = self._rules.demand(view)
+        reply[self._rows.own] = self._contract.demand(view)
         return reply
 
-    def outcomes(self, said: Matrix, view: SummaryView) -> tuple[Matrix, Matrix, Vector]:
+    def outcomes(self, messages: Matrix, view: SummaryView) -> tuple[Matrix, Matrix, Vector]:
         """Return the allocation, price and tax of each agent in the group; see
         ``SummaryContract.outcome``.
         """
-        rules, demand = self._rules, said[self._rows.own]
-        allocation, price = rules.allocation(demand, view), rules.price(view)
-        squares = self._rows.relay_penalties(said, view.targets, rules.penalty) + rules.anchor(demand, view)
-        return allocation, price, (price * (allocation - rules.share)).sum(axis=-1) + squares
+        contract, demand = self._contract, messages[self._rows.own]
+        allocation, price = contract.allocation(demand, view), contract.price(view)
+        squares = self._rows.relay_penalties(messages, view.targets, contract.penalty) + contract.anchor(
+            demand, view
+        )
+        return allocation, price, (price * (allocation - contract.share)).sum(axis=-1) + squares

@@ -90,25 +90,30 @@ class TreePosition:
         added: list[int] = []
         segments = []
         for j in self.own.neighbours:
-            first, theirs = start[j], self.layouts[j].neighbours
-            mine = first + 1 + theirs.index(self.me)
+            first, their_neighbours = start[j], self.layouts[j].neighbours
+            own_row = first + 1 + their_neighbours.index(self.me)
             segments.append(len(added))
-            added.extend(range(first, mine))
-            added.extend(range(mine + 1, first + 1 + len(theirs)))
+            added.extend(range(first, own_row))
+            added.extend(range(own_row + 1, first + 1 + len(their_neighbours)))
         echo = start[self.echo] + self.layouts[self.echo].q(self.me)
         return RowSelection(added, segments, [start[j] for j in self.own.carried], echo)
 
     def pack(self) -> PackedPosition:
         """Convert the tree position to plain values for a crash-recovery snapshot."""
-        theirs = tuple((j, one.neighbours, one.carried) for j, one in self.layouts.items())
-        return (self.me, self.echo, self.own.neighbours, self.own.carried, theirs)
+        neighbour_layouts = tuple(
+            (j, layout.neighbours, layout.carried) for j, layout in self.layouts.items()
+        )
+        return (self.me, self.echo, self.own.neighbours, self.own.carried, neighbour_layouts)
 
     @classmethod
     def unpack(cls, values: PackedPosition) -> TreePosition:
         """Restore an instance from the output of ``pack``."""
-        me, echo, neighbours, carried, theirs = values
+        me, echo, neighbours, carried, neighbour_layouts = values
         return cls(
-            me, echo, MessageLayout(neighbours, carried), {j: MessageLayout(n, i) for j, n, i in theirs}
+            me,
+            echo,
+            MessageLayout(neighbours, carried),
+            {j: MessageLayout(n, i) for j, n, i in neighbour_layouts},
         )
 
 
@@ -140,7 +145,7 @@ def exchange_layouts(me: AgentId, tree: ConvergecastResult) -> Generator[Say, He
         me: this agent's id.
         tree: the result of the convergecast.
     """
-    own, echo = message_layout(me, tree), echoing_neighbour(tree)
+    layout, echo = message_layout(me, tree), echoing_neighbour(tree)
 
     def accepts(body: object, src: AgentId) -> bool:
         if type(body) is not tuple or len(body) != 2 or not all(map(_are_ascending_ids, body)):
@@ -149,12 +154,12 @@ def exchange_layouts(me: AgentId, tree: ConvergecastResult) -> Generator[Say, He
         return (
             len(neighbours) > 0
             and set(carried) <= set(neighbours)
-            and (me in neighbours) == (src in own.neighbours)
+            and (me in neighbours) == (src in layout.neighbours)
             and (me in carried) == (src == echo)
         )
 
-    heard = yield Say((own.neighbours, own.carried), kind="roles", accepts=accepts)
-    return TreePosition(me, echo, own, {j: MessageLayout(*body) for j, body in heard.messages.items()})
+    heard = yield Say((layout.neighbours, layout.carried), kind="roles", accepts=accepts)
+    return TreePosition(me, echo, layout, {j: MessageLayout(*body) for j, body in heard.messages.items()})
 
 
 def _are_ascending_ids(ids: Any) -> bool:

@@ -63,46 +63,48 @@ def block(parts: Mapping[AgentId, AgentConfig]) -> Block:
         Diverged, ValueError, NoConvergenceGuarantee: see ``run_summary_agent``.
     """
     members = tuple(sorted(parts))
-    if (whole := start_whole_network({i: parts[i] for i in members})) is not None:
-        return (yield from whole)
+    if (whole_network := start_whole_network({i: parts[i] for i in members})) is not None:
+        return (yield from whole_network)
     rules = goods_rules(parts[members[0]].rules)
     utilities = {i: utility_of(parts[i]) for i in members}
-    ground = yield from step_protocols_in_turn(
+    setups = yield from step_protocols_in_turn(
         {i: run_setup_phase(parts[i], utilities[i]) for i in members}, {i: parts[i].hears for i in members}
     )
     searches = {
-        i: search_price(seat)
+        i: search_price(search_participant)
         for i in members
-        if (seat := ground[i].search_participant(parts[i], utilities[i]))
+        if (search_participant := setups[i].search_participant(parts[i], utilities[i]))
     }
     if searches:
         return (yield from step_protocols_in_turn(searches, {i: parts[i].hears for i in members}))
-    first = ground[members[0]]
+    first = setups[members[0]]
     rules, tree = first.rules_with_default_scale(rules), first.tree
     try:
-        agreed = {i: compute_checked_parameters(ground[i].tree, utilities[i], rules) for i in members}
+        parameters = {i: compute_checked_parameters(setups[i].tree, utilities[i], rules) for i in members}
     except Exception as error:
         # Every agent in the group would raise the same error, so name the first one.
         error.add_note(f"agent {members[0]}, round {tree.rounds} (roles)")
         raise
-    terms = list(agreed.values())
-    rest = build_convergence_test(terms[0], rules, tree.agents)
-    limit = sufficient_rounds(rules, terms[0].bound(tree.diameter), tree.diameter)
-    setting = VectorisedPlaySetup(
+    all_parameters = list(parameters.values())
+    convergence_test = build_convergence_test(all_parameters[0], rules, tree.agents)
+    limit = sufficient_rounds(rules, all_parameters[0].bound(tree.diameter), tree.diameter)
+    play_setup = VectorisedPlaySetup(
         members,
         "play+tree-counters",
-        rest,
-        initial_telemetry(terms[0], tree, rest),
+        convergence_test,
+        initial_telemetry(all_parameters[0], tree, convergence_test),
         measured=frozenset(i for i in members if parts[i].record_every),
         max_rounds=limit or rules["stopping"].get("max_rounds"),
     )
-    kind, share = contract_class_and_share(rules, tree.agents)
-    rows = StackedMessageIndex(members, [ground[i].place for i in members], terms)
-    contracts = kind.of_many(UtilityBatch(utilities), stack_parameters(terms), share)
+    contract_class, share = contract_class_and_share(rules, tree.agents)
+    rows = StackedMessageIndex(members, [setups[i].place for i in members], all_parameters)
+    contracts = contract_class.of_many(UtilityBatch(utilities), stack_parameters(all_parameters), share)
     if scales := first.derived_scales(rules):
         contracts.penalty = scales.penalty
-    crowd = SummaryContractBatch(rows, contracts)
-    played = yield from play_vectorised(
-        setting, crowd, VectorisedTreeCounters({i: ground[i].tree for i in members})
+    batch = SummaryContractBatch(rows, contracts)
+    play_results = yield from play_vectorised(
+        play_setup, batch, VectorisedTreeCounters({i: setups[i].tree for i in members})
     )
-    return {i: ground[i].build_result(agreed[i], mark_if_stalled(played[i], limit)) for i in members}
+    return {
+        i: setups[i].build_result(parameters[i], mark_if_stalled(play_results[i], limit)) for i in members
+    }

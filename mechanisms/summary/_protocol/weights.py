@@ -236,35 +236,40 @@ def compute_parameters(
     columns = own.low.size
     goods = max(1, columns - 1)
     by_good = tree.maxima[0] == 0.0
-    wanted = range(goods) if by_good else [columns - 1]
+    used_columns = range(goods) if by_good else [columns - 1]
     chosen = []
     amplifications = []
     distances = []
-    for k in wanted:
-        column = _statistics_of_good(tree, own, k)
-        one = VARIANTS[variant](column, contract, by_good or goods == 1)
-        chosen.append(one)
-        reach = _bounded_error_factors if contract.get("bounded") else _error_bound_factors
-        amplification, distance = reach(column, one, tree.diameter, public)
+    for k in used_columns:
+        statistics = _statistics_of_good(tree, own, k)
+        good_parameters = VARIANTS[variant](statistics, contract, by_good or goods == 1)
+        chosen.append(good_parameters)
+        error_factors = _bounded_error_factors if contract.get("bounded") else _error_bound_factors
+        amplification, distance = error_factors(statistics, good_parameters, tree.diameter, public)
         amplifications.append(amplification)
         distances.append(distance)
-    largest = max(one.largest for one in chosen)
+    largest = max(good_parameters.largest for good_parameters in chosen)
 
     def over_goods(values: list[float]) -> Vector:
         return np.array(values if by_good else values * goods)
 
     stretch = chosen[0].stretch
     return SummaryParameters(
-        weight=over_goods([one.weight for one in chosen]),
-        rest=over_goods([one.rest for one in chosen]),
-        delta=over_goods([one.delta for one in chosen]),
+        weight=over_goods([good_parameters.weight for good_parameters in chosen]),
+        rest=over_goods([good_parameters.rest for good_parameters in chosen]),
+        delta=over_goods([good_parameters.delta for good_parameters in chosen]),
         stretch=stretch,
         norm=(
-            over_goods([one.weight / stretch for one in chosen]),
-            {j: over_goods([one.behind[j] / stretch for one in chosen]) for j in tree.behind},
+            over_goods([good_parameters.weight / stretch for good_parameters in chosen]),
+            {
+                j: over_goods([good_parameters.behind[j] / stretch for good_parameters in chosen])
+                for j in tree.behind
+            },
         ),
         by_good=by_good,
-        limit=max([float(bool(contract.get("bounded"))), *(one.limit for one in chosen)]),
+        limit=max(
+            [float(bool(contract.get("bounded"))), *(good_parameters.limit for good_parameters in chosen)]
+        ),
         amplification=max(amplifications),
         distance=max(distances),
         sensitivity=1.0 if public else 2.0 * largest,
@@ -277,7 +282,10 @@ def stack_parameters(agreed: Sequence[SummaryParameters]) -> SummaryParameters:
     """Combine the parameters of several agents for vectorised play. The weights get the shape (agents,
     goods), and the field ``norm`` is left empty.
     """
-    weight, rest = np.stack([one.weight for one in agreed]), np.stack([one.rest for one in agreed])
+    weight, rest = (
+        np.stack([agent_parameters.weight for agent_parameters in agreed]),
+        np.stack([agent_parameters.rest for agent_parameters in agreed]),
+    )
     return replace(agreed[0], weight=weight, rest=rest, norm=(np.empty(0), {}))
 
 
@@ -290,11 +298,14 @@ def compute_parameters_centrally(
     Raises:
         ValueError: see ``compute_parameters``.
     """
-    low, high = np.array([one.low for one in everybody]), np.array([one.high for one in everybody])
+    low, high = (
+        np.array([bounds.low for bounds in everybody]),
+        np.array([bounds.high for bounds in everybody]),
+    )
     # Pass an arbitrary diameter, since it affects neither the price scale nor the contraction bound
     # ``limit``.
     return compute_shared_parameters(
-        low, high, all(one.separable for one in everybody), contract, public, diameter=2
+        low, high, all(bounds.separable for bounds in everybody), contract, public, diameter=2
     )
 
 
@@ -309,20 +320,23 @@ def stacked_curvature_bounds(joined: Utility, agents: int, rules: GoodsRules) ->
     Raises:
         ValueError: see ``curvature_bounds_of_utility``.
     """
-    own = curvature_bounds_of_utility(joined, rules)
-    low, high = own.low[: joined.goods].reshape(agents, -1), own.high[: joined.goods].reshape(agents, -1)
+    bounds = curvature_bounds_of_utility(joined, rules)
+    low, high = (
+        bounds.low[: joined.goods].reshape(agents, -1),
+        bounds.high[: joined.goods].reshape(agents, -1),
+    )
     if joined.goods == agents:
         return low, high
     return np.column_stack([low, low.min(axis=1)]), np.column_stack([high, high.max(axis=1)])
 
 
 def compute_shared_parameters(
-    low: Matrix, high: Matrix, separable: bool, contract: GoodsRules, public: bool, diameter: int
+    low: Matrix, high: Matrix, separable: bool, rules: GoodsRules, public: bool, diameter: int
 ) -> SummaryParameters:
     """Compute the parameters that all agents share, from curvature bounds with one row per agent."""
     maxima = np.hstack([high, -low, (high - low) / (high + low)]).max(axis=0)
     largest = np.sort(0.5 * (low + high), axis=0)[::-1][
-        : count_curvatures_needed(contract.get("cap", DEFAULT_WEIGHT_CAP))
+        : count_curvatures_needed(rules.get("cap", DEFAULT_WEIGHT_CAP))
     ]
     tree = ConvergecastResult(
         total=tuple(map(math.fsum, np.hstack([low, high]).T.tolist())),
@@ -341,19 +355,19 @@ def compute_shared_parameters(
         height=0,
         behind={},
     )
-    return compute_parameters(tree, CurvatureBounds(low[0], high[0], separable), contract, public)
+    return compute_parameters(tree, CurvatureBounds(low[0], high[0], separable), rules, public)
 
 
-def _statistics_of_good(tree: ConvergecastResult, own: CurvatureBounds, k: int) -> GoodStatistics:
-    columns = own.low.size
+def _statistics_of_good(tree: ConvergecastResult, bounds: CurvatureBounds, k: int) -> GoodStatistics:
+    columns = bounds.low.size
     low, high = tree.total[k], tree.total[columns + k]
     behind = {
-        j: (0.5 * (part.total[k] + part.total[columns + k]), part.agents, part.largest[k])
-        for j, part in tree.behind.items()
+        j: (0.5 * (branch.total[k] + branch.total[columns + k]), branch.agents, branch.largest[k])
+        for j, branch in tree.behind.items()
     }
     return GoodStatistics(
         agents=tree.agents,
-        mid=own.middles[k],
+        mid=bounds.middles[k],
         low_sum=low,
         mid_sum=0.5 * (low + high),
         high_max=tree.maxima[1 + k],
@@ -366,7 +380,7 @@ def _statistics_of_good(tree: ConvergecastResult, own: CurvatureBounds, k: int) 
 
 
 def _error_bound_factors(
-    column: GoodStatistics, chosen: VariantParameters, diameter: int, public: bool
+    statistics: GoodStatistics, chosen: VariantParameters, diameter: int, public: bool
 ) -> tuple[float, float]:
     """Return two factors that convert a residual (a message's distance from the best response) into error
     bounds: one for the allocation and one for the messages.
@@ -376,15 +390,15 @@ def _error_bound_factors(
     delta, spread = chosen.delta * chosen.stretch, chosen.spread
     # This factor times the residual bounds the error in an agent's estimate of total demand. The module
     # docstring derives it as (|U| + |E_i|) / r.
-    demands = (spread * diameter + 1.0) / (column.low_sum / delta) + diameter - 1
+    demands = (spread * diameter + 1.0) / (statistics.low_sum / delta) + diameter - 1
     distance = spread * demands + 1.0 + spread + diameter
     if public:
         return demands, distance
-    return column.high_max / delta * demands + chosen.largest * (1.0 + spread), distance
+    return statistics.high_max / delta * demands + chosen.largest * (1.0 + spread), distance
 
 
 def _bounded_error_factors(
-    column: GoodStatistics, chosen: VariantParameters, diameter: int, public: bool
+    statistics: GoodStatistics, chosen: VariantParameters, diameter: int, public: bool
 ) -> tuple[float, float]:
     """Return the factors that convert a residual into bounds on the allocation error and the message error,
     for shares with floors or ceilings.
@@ -393,6 +407,9 @@ def _bounded_error_factors(
     """
     delta, spread = chosen.delta * chosen.stretch, max(1.0, chosen.spread)
     amplification = (
-        spread * diameter + 1.0 + column.high_max / delta * (diameter - 1) + chosen.largest * (1.0 + spread)
+        spread * diameter
+        + 1.0
+        + statistics.high_max / delta * (diameter - 1)
+        + chosen.largest * (1.0 + spread)
     )
     return amplification, math.inf

@@ -43,26 +43,29 @@ if TYPE_CHECKING:
     from vicinal.node.protocol.numbers import Matrix, Vector
 
 
-def start_whole_network(parts: Mapping[AgentId, AgentConfig]) -> Block | None:
+def start_whole_network(configs: Mapping[AgentId, AgentConfig]) -> Block | None:
     """Return one vectorised protocol that runs all agents, or None if each agent must run the set-up phase
-    separately. ``parts`` must be in ascending order of agent id.
+    separately. ``configs`` must be in ascending order of agent id.
 
     Invalid input also gives None, because the per-agent set-up names the agent in its error.
     """
-    rules, own = goods_rules(next(iter(parts.values())).rules), [part.private for part in parts.values()]
+    rules, private_inputs = (
+        goods_rules(next(iter(configs.values())).rules),
+        [config.private for config in configs.values()],
+    )
     if rules["variant"] != "anchored" or rules["stopping"]["rule"] != "counters":
         return None
-    if not all(part.hears and part.hears == part.heard_by for part in parts.values()):
+    if not all(config.hears and config.hears == config.heard_by for config in configs.values()):
         return None
-    joined = join_quadratics(own)
-    if joined is None or joined.goods != len(parts) * count_goods(rules):
+    joined = join_quadratics(private_inputs)
+    if joined is None or joined.goods != len(configs) * count_goods(rules):
         return None
-    edges = IncomingEdges({i: part.hears for i, part in parts.items()})
-    scales = compute_scales_centrally(rules, own) if "solver" in rules else None
+    edges = IncomingEdges({i: config.hears for i, config in configs.items()})
+    scales = compute_scales_centrally(rules, private_inputs) if "solver" in rules else None
     if edges.outside or (scales and scales.search):
         return None
     try:
-        low, high = stacked_curvature_bounds(joined, len(parts), rules)
+        low, high = stacked_curvature_bounds(joined, len(configs), rules)
     except ValueError:
         return None
     if (
@@ -71,47 +74,47 @@ def start_whole_network(parts: Mapping[AgentId, AgentConfig]) -> Block | None:
     ):
         return None
     return _run_whole_network(
-        parts, edges, UtilityBatch._from_joined_quadratics(joined, len(parts)), (low, high), scales
+        configs, edges, UtilityBatch._from_joined_quadratics(joined, len(configs)), (low, high), scales
     )
 
 
 def _run_whole_network(
-    parts: Mapping[AgentId, AgentConfig],
+    configs: Mapping[AgentId, AgentConfig],
     edges: IncomingEdges,
     utilities: UtilityBatch,
     curvatures: tuple[Matrix, Matrix],
     scales: ProblemScales | None,
 ) -> Block:
-    rules = goods_rules(next(iter(parts.values())).rules)
-    agents = len(parts)
+    rules = goods_rules(next(iter(configs.values())).rules)
+    agents = len(configs)
     low, high = curvatures
     rules = scales.fill_stopping_scale(rules) if scales else rules
     tree = yield from elect_spanning_tree(edges)
     # The per-agent protocol exchanges message layouts in this round. Here the layouts are derived from the
     # tree, so the round's messages are empty.
-    yield BlockMessages("roles", dict.fromkeys(parts, Say((), kind="roles")), _measure=dict)
+    yield BlockMessages("roles", dict.fromkeys(configs, Say((), kind="roles")), _measure=dict)
 
     by_good = [_anchored_weights(tree, low[:, k], high[:, k]) for k in range(count_goods(rules))]
     weight, others, behind = map(np.column_stack, zip(*by_good, strict=True))
-    agreed = compute_shared_parameters(low, high, True, rules, "features" in rules, tree.diameter)
-    kind, share = contract_class_and_share(rules, agents)
-    contracts = kind.of_many(utilities, replace(agreed, weight=weight, rest=others), share)
+    parameters = compute_shared_parameters(low, high, True, rules, "features" in rules, tree.diameter)
+    contract_class, share = contract_class_and_share(rules, agents)
+    contracts = contract_class.of_many(utilities, replace(parameters, weight=weight, rest=others), share)
     if scales:
         contracts.penalty = scales.penalty
-    rest = build_convergence_test(agreed, rules, agents)
-    limit = sufficient_rounds(rules, agreed.bound(tree.diameter), tree.diameter)
-    setting = VectorisedPlaySetup(
-        tuple(parts),
+    convergence_test = build_convergence_test(parameters, rules, agents)
+    limit = sufficient_rounds(rules, parameters.bound(tree.diameter), tree.diameter)
+    play_setup = VectorisedPlaySetup(
+        tuple(configs),
         "play+tree-counters",
-        rest,
-        initial_telemetry_for_size(agreed, agents, tree.diameter, rest),
-        measured=frozenset(i for i, part in parts.items() if part.record_every),
+        convergence_test,
+        initial_telemetry_for_size(parameters, agents, tree.diameter, convergence_test),
+        measured=frozenset(i for i, config in configs.items() if config.record_every),
         max_rounds=limit or rules["stopping"].get("max_rounds"),
     )
-    crowd = SummaryContractBatch(WholeTreeMessageIndex(tree, weight, behind), contracts)
-    played = yield from play_vectorised(setting, crowd, VectorisedTreeCounters._from_tree(tree))
-    shared = shared_result_fields(agreed, agents, tree.diameter)
-    return {i: build_allocation_result(mark_if_stalled(played.pop(i), limit), shared) for i in parts}
+    batch = SummaryContractBatch(WholeTreeMessageIndex(tree, weight, behind), contracts)
+    play_results = yield from play_vectorised(play_setup, batch, VectorisedTreeCounters._from_tree(tree))
+    shared = shared_result_fields(parameters, agents, tree.diameter)
+    return {i: build_allocation_result(mark_if_stalled(play_results.pop(i), limit), shared) for i in configs}
 
 
 def _anchored_weights(

@@ -83,21 +83,23 @@ def build_dynamic_game_case(sampler: CaseSampler) -> Case:
     drawn, both = sampler.draw_integer_per_agent(0, 1), (0, 1)
     types = {i: int(drawn[i]) for i in (sampler.agents[0], sampler.agents[-1])}
 
-    def describe_player(place: int, agent: str, money: float) -> dict[str, Any]:
-        def reward(kind: int, *actions: int) -> float:
-            return money * (gain[agent] * (actions[place] == kind) + spillover[agent] * actions[1 - place])
+    def describe_player(index: int, agent: str, money: float) -> dict[str, Any]:
+        def reward(type_index: int, *actions: int) -> float:
+            return money * (
+                gain[agent] * (actions[index] == type_index) + spillover[agent] * actions[1 - index]
+            )
 
-        tables = [[[reward(kind, a, b) for b in both] for a in both] for kind in both]
+        tables = [[[reward(type_index, a, b) for b in both] for a in both] for type_index in both]
         return {
             "types": ["t0", "t1"],
             "type": f"t{types[agent]}",
             "actions": ["left", "right"],
             "prior": [float(k == types[agent]) if sampler.shape == "corner" else 0.5 for k in both],
-            "rewards": [[tables[(s, t)[place]] for t in both] for s in both],
+            "rewards": [[tables[(s, t)[index]] for t in both] for s in both],
         }
 
     def scenario(amount: float, money: float) -> dict[str, Any]:
-        players = {agent: describe_player(place, agent, money) for place, agent in enumerate(types)}
+        players = {agent: describe_player(index, agent, money) for index, agent in enumerate(types)}
         return sampler.build_scenario({"kind": "typed-game", "stages": 2, "players": players})
 
     return Case(sampler.name, scenario, {i: [k, k] for i, k in types.items()}, MONEY_UNITS, key="actions_of")

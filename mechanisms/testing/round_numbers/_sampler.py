@@ -49,9 +49,9 @@ class CaseSampler:
         }
 
 
-def bisect_decreasing(falling: Callable[[float], float], low: float, high: float) -> float:
+def bisect_decreasing(function: Callable[[float], float], low: float, high: float) -> float:
     """Return the first point at which a nonincreasing function is at most 0, or else ``high``."""
     for _ in range(52):
         middle = (low + high) / 2
-        low, high = (middle, high) if falling(middle) > 0 else (low, middle)
+        low, high = (middle, high) if function(middle) > 0 else (low, middle)
     return high

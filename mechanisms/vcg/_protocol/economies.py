@@ -57,8 +57,8 @@ def _accept_parts(validators: Sequence[Accepts | None], *, optional: bool) -> Ac
             type(body) is tuple
             and len(body) == len(validators)
             and all(
-                valid is None or (optional and part is None) or valid(part, src)
-                for valid, part in zip(validators, body, strict=True)
+                validator is None or (optional and element is None) or validator(element, src)
+                for validator, element in zip(validators, body, strict=True)
             )
         )
 
@@ -66,16 +66,16 @@ def _accept_parts(validators: Sequence[Accepts | None], *, optional: bool) -> Ac
 
 
 def discover_agents_and_tree(me: AgentId) -> Generator[Say, Heard, tuple[list[AgentId], ConvergecastResult]]:
-    """Return the ids of all agents in ascending order, and this agent's place in a spanning tree."""
+    """Return the ids of all agents in ascending order, and this agent's position in a spanning tree."""
     routes, tree = yield from run_side_by_side([survey(me), convergecast(me)])
     return list(routes.agents), tree
 
 
 def share_with_all(
-    tree: ConvergecastResult, agents: Sequence[AgentId], me: AgentId, own: Array
+    tree: ConvergecastResult, agents: Sequence[AgentId], me: AgentId, vector: Array
 ) -> Generator[Say, Heard, dict[AgentId, Array]]:
-    """Return every agent's vector ``own``."""
-    rows = np.outer([i == me for i in agents], own)
+    """Return every agent's vector ``vector``."""
+    rows = np.outer([i == me for i in agents], vector)
     return dict(zip(agents, rows + (yield from combine_others(tree, rows)), strict=True))
 
 

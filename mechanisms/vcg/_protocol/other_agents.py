@@ -19,15 +19,15 @@ if TYPE_CHECKING:
 
 
 def combine_others(
-    tree: ConvergecastResult, own: Array, combine: np.ufunc = np.add
+    tree: ConvergecastResult, contribution: Array, combine: np.ufunc = np.add
 ) -> Generator[Say, Heard, Array]:
     """Combine the arrays of all other agents, in as many rounds as the tree's diameter.
 
     Each neighbour in the tree sends the total of its side, so none of these totals has passed through this
-    agent. The total minus the agent's own part would not do: a huge own part would round the others' away.
+    agent. The total minus the agent's own array would not do: a huge one would round the others' away.
 
     Args:
-        own: this agent's finite numbers, with the same shape at each of two or more agents.
+        contribution: this agent's finite numbers, with the same shape at each of two or more agents.
     Raises:
         AgentError: if a neighbour sends no total.
     """
@@ -35,17 +35,17 @@ def combine_others(
     unserved = list(tree.behind)
 
     def accepts_total(body: object, src: AgentId) -> bool:
-        return src in tree.behind and type(body) is np.ndarray and body.shape == own.shape
+        return src in tree.behind and type(body) is np.ndarray and body.shape == contribution.shape
 
     remaining = tree.diameter
     while remaining:
         missing = [j for j in tree.behind if j not in received]
         totals = {}
         if len(missing) == 1 and missing[0] in unserved:
-            totals[missing[0]] = reduce(combine, (received[j] for j in sorted(received)), own)
+            totals[missing[0]] = reduce(combine, (received[j] for j in sorted(received)), contribution)
         elif not missing and unserved:
-            every = _combine_all_but_each(own, received, combine)
-            totals = {j: every[j] for j in unserved}
+            totals_by_neighbour = _combine_all_but_each(contribution, received, combine)
+            totals = {j: totals_by_neighbour[j] for j in unserved}
         unserved = [j for j in unserved if j not in totals]
         heard = yield Say(
             to=totals,
@@ -62,12 +62,12 @@ def combine_others(
 
 
 def _combine_all_but_each(
-    own: Array, received: dict[AgentId, Array], combine: np.ufunc
+    contribution: Array, received: dict[AgentId, Array], combine: np.ufunc
 ) -> dict[AgentId, Array]:
-    """Return, for each neighbour, the combination of ``own`` with the arrays of the other neighbours. The
-    work is linear in the number of neighbours.
+    """Return, for each neighbour, the combination of ``contribution`` with the arrays of the other
+    neighbours. The work is linear in the number of neighbours.
     """
-    totals, before = {}, own
+    totals, before = {}, contribution
     for j in sorted(received):
         totals[j], before = before, combine(before, received[j])
     after = None

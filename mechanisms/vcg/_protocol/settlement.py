@@ -57,15 +57,17 @@ def settle_taxes(
     tree: ConvergecastResult, me: AgentId, tax: float | NoTax, rule: str
 ) -> Generator[Say, Heard, VcgPayment]:
     """Sum the taxes of all agents. With the ``rule`` "vcg-balanced", share that sum equally among them."""
-    own = 0.0 if isinstance(tax, NoTax) else tax
-    wave = TreeAggregation([np.array([own])], [float(isinstance(tax, NoTax))])
-    (total,), (failed,) = yield from aggregate_over_tree(tree, wave)
+    contribution = 0.0 if isinstance(tax, NoTax) else tax
+    aggregation = TreeAggregation([np.array([contribution])], [float(isinstance(tax, NoTax))])
+    (total,), (failed,) = yield from aggregate_over_tree(tree, aggregation)
     if isinstance(tax, NoTax):
         return VcgPayment(failure=f"no VCG payments for agent {me}: {tax.reason}")
     if failed:
         return VcgPayment(failure=FAILED_ELSEWHERE)
     imbalance = float(total[0]) + 0.0
-    return VcgPayment(own - (imbalance / tree.agents if rule == "vcg-balanced" else 0.0) + 0.0, imbalance)
+    return VcgPayment(
+        contribution - (imbalance / tree.agents if rule == "vcg-balanced" else 0.0) + 0.0, imbalance
+    )
 
 
 def replace_tax(market: Any, payment: VcgPayment) -> Any:

@@ -124,11 +124,13 @@ def minimise_others_claims(
     def sum_new_claims(*extra: float) -> Generator[Say, Heard, list[float]]:
         nonlocal finite
         with np.errstate(all="ignore"):
-            own = np.concatenate([extra, *(claim_change(k, g.new_points) for k, g in enumerate(grids))])
-        finite = finite and bool((np.abs(own) < _LARGEST_CLAIM).all())
-        sums = yield from combine_others(tree, own if finite else np.zeros_like(own))
-        for grid, part in zip(grids, _split(sums[len(extra) :], [g.new_points for g in grids]), strict=True):
-            grid.add_sums(part)
+            claims = np.concatenate([extra, *(claim_change(k, g.new_points) for k, g in enumerate(grids))])
+        finite = finite and bool((np.abs(claims) < _LARGEST_CLAIM).all())
+        sums = yield from combine_others(tree, claims if finite else np.zeros_like(claims))
+        for grid, grid_sums in zip(
+            grids, _split(sums[len(extra) :], [g.new_points for g in grids]), strict=True
+        ):
+            grid.add_sums(grid_sums)
         return list(map(float, sums[: len(extra)]))
 
     central_sum, stakes = yield from sum_new_claims(central_claim, stake)
@@ -137,10 +139,10 @@ def minimise_others_claims(
     for _ in range(_PASSES):
         with np.errstate(all="ignore"):
             bounds = [grid.bound_improvement(_NOISE * stakes) for grid in grids]
-            own = np.fmin(np.maximum(np.concatenate(bounds) / allowed, 0.0), 1e100)
-        if len(own) > _FLOATS_PER_MESSAGE:
+            own_uncertainty = np.fmin(np.maximum(np.concatenate(bounds) / allowed, 0.0), 1e100)
+        if len(own_uncertainty) > _FLOATS_PER_MESSAGE:
             break
-        worst = np.maximum(own, (yield from combine_others(tree, own, np.maximum)))
+        worst = np.maximum(own_uncertainty, (yield from combine_others(tree, own_uncertainty, np.maximum)))
         for grid, uncertainty in zip(grids, _split(worst, bounds), strict=True):
             grid.split(uncertainty)
         if not any(grid.new_points.size for grid in grids):

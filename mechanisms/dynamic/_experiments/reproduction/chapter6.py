@@ -65,14 +65,14 @@ class Chapter6:
     def report(self, where: Path, warn: Callable[[str], None]) -> tuple[list[Claim], list[Path]]:
         """Compare the saved equilibria with the claims in the thesis, and plot the figures."""
         games = load_solved_games(where / GAMES_FILE)
-        found = {game.delta: game for game in games if game.unexpected != KEEP}
+        games_by_delta = {game.delta: game for game in games if game.unexpected != KEEP}
         claims = [
-            *_compare_figures(found),
-            *_compare_published_numbers(found),
+            *_compare_figures(games_by_delta),
+            *_compare_published_numbers(games_by_delta),
             *_compare_existence_claims(games),
         ]
         try:
-            return claims, figures.plot_contribution_figures(found, where)
+            return claims, figures.plot_contribution_figures(games_by_delta, where)
         except PlotUnavailable as error:
             warn(str(error))
             return claims, []
@@ -89,47 +89,49 @@ def free_riding_threshold(game: SolvedGame) -> float:
     return float(np.flatnonzero(row == 0.0).max(initial=0)) / (GRID_POINTS - 1)
 
 
-def _compare_figures(found: dict[float, SolvedGame]) -> Iterator[Claim]:
-    worst = max(game.residual for game in found.values())
+def _compare_figures(games_by_delta: dict[float, SolvedGame]) -> Iterator[Claim]:
+    worst = max(game.residual for game in games_by_delta.values())
     ours = f"residual ≤ {worst:.0e}"
     yield Claim("Fig. 20-24", "a solution at every belief", "yes", ours, _claim_status(worst <= 1e-6))
-    once = found[0.0]
-    none = not np.array(once.high).any()
-    ours = "never" if none else "at times"
-    yield Claim("Fig. 20", "high cost, delta = 0: contributes", "never", ours, _claim_status(none))
+    one_stage_game = games_by_delta[0.0]
+    never_contributes = not np.array(one_stage_game.high).any()
+    ours = "never" if never_contributes else "at times"
+    yield Claim(
+        "Fig. 20", "high cost, delta = 0: contributes", "never", ours, _claim_status(never_contributes)
+    )
     closed = _one_stage_contribution()
-    off = float(np.abs(np.array(once.low) - closed).max())
+    error = float(np.abs(np.array(one_stage_game.low) - closed).max())
     yield Claim(
         "Fig. 20",
         "low cost, delta = 0",
         "closed form",
-        f"off by {off:.0e}",
-        _claim_status(off <= 1e-6),
+        f"off by {error:.0e}",
+        _claim_status(error <= 1e-6),
         own_reference=True,
     )
-    up_to = [free_riding_threshold(found[delta]) for delta in (0.0, 0.5, 0.95)]
+    thresholds = [free_riding_threshold(games_by_delta[delta]) for delta in (0.0, 0.5, 0.95)]
     yield Claim(
         "Fig. 21, 23",
         "pi_1 = 0.9, low cost: waits up to a pi_2",
         "that grows with delta",
-        " < ".join(f"{x:g}" for x in up_to),
-        _claim_status(up_to[0] < up_to[1] < up_to[2]),
+        " < ".join(f"{x:g}" for x in thresholds),
+        _claim_status(thresholds[0] < thresholds[1] < thresholds[2]),
     )
     for figure, delta in ((22, 0.5), (24, 0.95)):
-        most = float(np.max(found[delta].high))
+        max_probability = float(np.max(games_by_delta[delta].high))
         yield Claim(
             f"Fig. {figure}",
             f"high cost, delta = {delta:g}: contributes",
             "at low pi_1, high pi_2",
-            "never" if not most else f"up to {most:.2g}",
-            _claim_status(most > 0.0),
-            OTHER_EQUILIBRIUM_NOTE if not most else "",
+            "never" if not max_probability else f"up to {max_probability:.2g}",
+            _claim_status(max_probability > 0.0),
+            OTHER_EQUILIBRIUM_NOTE if not max_probability else "",
             known=True,
         )
 
 
-def _compare_published_numbers(found: dict[float, SolvedGame]) -> Iterator[Claim]:
-    patient = found[0.95]
+def _compare_published_numbers(games_by_delta: dict[float, SolvedGame]) -> Iterator[Claim]:
+    patient = games_by_delta[0.95]
     for name, values, low, high in (
         ("low", patient.value_low, 0.865, 0.894),
         ("high", patient.value_high, 0.3, 0.395),
@@ -169,12 +171,12 @@ def _compare_published_numbers(found: dict[float, SolvedGame]) -> Iterator[Claim
 def _compare_existence_claims(games: list[SolvedGame]) -> Iterator[Claim]:
     for game in games:
         if game.unexpected == KEEP:
-            where = ", ".join(f"{belief[0]:g}" for belief in game.at)
+            beliefs = ", ".join(f"{belief[0]:g}" for belief in game.at)
             yield Claim(
                 "(6.7)",
                 f"its update has a solution, delta = {game.delta:g}",
                 "at every belief",
-                f"residual {game.residual:.2g} at ({where})",
+                f"residual {game.residual:.2g} at ({beliefs})",
                 _claim_status(game.residual <= 1e-6),
                 POOLING_NOTE,
                 known=True,
@@ -185,12 +187,12 @@ def _one_stage_contribution() -> np.ndarray[tuple[int, ...], np.dtype[np.float64
     """Return a low-cost player's probability of contributing in the one-stage game, at every pair of beliefs
     on the grid. Where there are several equilibria, use the first in the solver's search order.
     """
-    at = np.arange(GRID_POINTS) / (GRID_POINTS - 1)
-    mine, theirs = np.meshgrid(at, at, indexing="ij")
-    mixed = 0.8 / np.where(mine < 0.2, 1.0 - mine, 1.0)
-    waits = (theirs < 0.2) & (mine > theirs)
-    return np.where(waits, 0.0, np.where((mine == theirs) & (mine < 0.2), mixed, 1.0))
+    grid = np.arange(GRID_POINTS) / (GRID_POINTS - 1)
+    own_belief, other_belief = np.meshgrid(grid, grid, indexing="ij")
+    mixed = 0.8 / np.where(own_belief < 0.2, 1.0 - own_belief, 1.0)
+    waits = (other_belief < 0.2) & (own_belief > other_belief)
+    return np.where(waits, 0.0, np.where((own_belief == other_belief) & (own_belief < 0.2), mixed, 1.0))
 
 
-def _claim_status(true: bool) -> Verdict:
-    return "same" if true else "differs"
+def _claim_status(holds: bool) -> Verdict:
+    return "same" if holds else "differs"

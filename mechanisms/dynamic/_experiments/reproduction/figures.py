@@ -26,8 +26,8 @@ def plot_contribution_figures(games: Mapping[float, SolvedGame], where: Path) ->
         OSError: if the file cannot be written.
     """
     path = where / "figures-20-21-23.png"
-    with figure_saved_on_exit(path, (10.2, 4.0)) as sheet:
-        panels = sheet.subplots(1, len(DISCOUNT_BY_FIGURE), sharey=True)
+    with figure_saved_on_exit(path, (10.2, 4.0)) as figure:
+        panels = figure.subplots(1, len(DISCOUNT_BY_FIGURE), sharey=True)
         for axes, (number, delta) in zip(panels, DISCOUNT_BY_FIGURE.items(), strict=True):
             low = np.array(games[delta].low)
             points = len(low)
@@ -45,7 +45,7 @@ def plot_contribution_figures(games: Mapping[float, SolvedGame], where: Path) ->
             axes.set_xlabel("π₁: belief that the agent's cost is high")
             axes.spines[:].set_visible(False)
         panels[0].set_ylabel("π₂: belief that the other's cost is high")
-        sheet.colorbar(
+        figure.colorbar(
             image, ax=list(panels), shrink=0.8, label="probability that the low-cost type contributes"
         )
     return [path]

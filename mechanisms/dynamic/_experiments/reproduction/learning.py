@@ -31,37 +31,37 @@ def probability_type_is_learnt(
         types: the true types.
     """
     game = replace(book.game, prior=prior)
-    order: list[PublicBeliefs] = [prior]
-    place = {_rounded_beliefs(prior): 0}
-    moves: list[list[tuple[int, float]]] = []
-    while len(moves) < len(order):
-        if len(order) > MAX_REACHABLE_BELIEFS:
+    reachable: list[PublicBeliefs] = [prior]
+    index_of = {_rounded_beliefs(prior): 0}
+    transitions: list[list[tuple[int, float]]] = []
+    while len(transitions) < len(reachable):
+        if len(reachable) > MAX_REACHABLE_BELIEFS:
             raise ValueError(f"more than {MAX_REACHABLE_BELIEFS} beliefs are reachable from {prior}")
-        pi = order[len(moves)]
+        pi = reachable[len(transitions)]
         flat, _ = book.action_probabilities(0, pi)
         gamma = tuple(g[:, :, 0] for g in split_player_arrays(game, flat[None]))
-        here = []
+        successors = []
         for profile in game.action_profiles():
             chance = float(np.prod([g[x, a] for g, x, a in zip(gamma, types, profile, strict=True)]))
             if chance <= 0.0:
                 continue
-            now = tuple(map(np.array, pi))
-            after = public.update_beliefs(game, now, gamma, profile, book.terms.unexpected)
-            then = tuple(tuple(map(float, belief)) for belief in after)
-            if _rounded_beliefs(then) not in place:
-                place[_rounded_beliefs(then)] = len(order)
-                order.append(then)
-            here.append((place[_rounded_beliefs(then)], chance))
-        moves.append(here)
-    chances = np.zeros(len(order))
+            beliefs = tuple(map(np.array, pi))
+            after = public.update_beliefs(game, beliefs, gamma, profile, book.terms.unexpected)
+            next_beliefs = tuple(tuple(map(float, belief)) for belief in after)
+            if _rounded_beliefs(next_beliefs) not in index_of:
+                index_of[_rounded_beliefs(next_beliefs)] = len(reachable)
+                reachable.append(next_beliefs)
+            successors.append((index_of[_rounded_beliefs(next_beliefs)], chance))
+        transitions.append(successors)
+    chances = np.zeros(len(reachable))
     chances[0] = 1.0
     for _ in range(rounds):
-        following = np.zeros(len(order))
+        following = np.zeros(len(reachable))
         for k in np.flatnonzero(chances):
-            for there, chance in moves[k]:
-                following[there] += chances[k] * chance
+            for successor, chance in transitions[k]:
+                following[successor] += chances[k] * chance
         chances = following
-    known = np.array([[1.0 - pi[j][x] <= within for pi in order] for j, x in enumerate(types)])
+    known = np.array([[1.0 - pi[j][x] <= within for pi in reachable] for j, x in enumerate(types)])
     result: Array = known @ chances
     return result
 

@@ -47,8 +47,8 @@ class SolvedGame:
         sweeps, seconds: the cost of the recursion.
         residual, bellman: the largest regret and Bellman error.
         at: the beliefs with the largest regret.
-        high, low: (POINTS, POINTS) the probability that the first player contributes with a high or low cost,
-            indexed by the beliefs that its own and the other player's cost is high.
+        high, low: (GRID_POINTS, GRID_POINTS) the probability that the first player contributes with a high or
+            low cost, indexed by the beliefs that its own and the other player's cost is high.
         value_high, value_low: the first player's values, indexed in the same way.
         learned: the probability that a type is learnt within ``ROUNDS``, minimised over players, types and
             priors; None if it was not computed.
@@ -89,46 +89,51 @@ def solve_and_play_game(delta: float, unexpected: str) -> SolvedGame:
         "refine": 0,
         "unguaranteed": unexpected == KEEP,
     }
-    parts = {
-        i: AgentConfig(i, "chapter6", near, near, {"type": 1, "secret": derive_secret(0, i)}, rules)
-        for i, near in LINKS.items()
+    configs = {
+        i: AgentConfig(
+            i, "chapter6", neighbours, neighbours, {"type": 1, "secret": derive_secret(0, i)}, rules
+        )
+        for i, neighbours in LINKS.items()
     }
     began = time.process_time()
-    book = cached_solver(rules, PLAYERS).solve_policy()
+    policy = cached_solver(rules, PLAYERS).solve_policy()
     seconds = time.process_time() - began
-    ended = lockstep.run({i: play(part) for i, part in parts.items()}, LINKS)
-    if {result.table for result in ended.results.values()} != {book.mark}:
+    run = lockstep.run({i: play(config) for i, config in configs.items()}, LINKS)
+    if {result.table for result in run.results.values()} != {policy.mark}:
         raise RecordError(f"delta = {delta:g}: the agents' policy tables differ from the solver's")
-    found = book.measure_equilibrium_error()
-    theta = book.tables[0].theta.reshape(GRID_POINTS, GRID_POINTS, 8)
-    values = book.tables[0].values.reshape(GRID_POINTS, GRID_POINTS, 4)
-    known: dict[str, Any] = {}
+    verification = policy.measure_equilibrium_error()
+    theta = policy.tables[0].theta.reshape(GRID_POINTS, GRID_POINTS, 8)
+    values = policy.tables[0].values.reshape(GRID_POINTS, GRID_POINTS, 4)
+    learning_statistics: dict[str, Any] = {}
     if delta and unexpected != KEEP:
-        sure = []
-        for mine in STARTING_PRIORS:
-            for theirs in STARTING_PRIORS:
-                prior = ((mine, 1.0 - mine), (theirs, 1.0 - theirs))
-                every = [(x, y) for x in (0, 1) for y in (0, 1)]
-                sure.append(
+        learnt_probabilities = []
+        for first_prior in STARTING_PRIORS:
+            for second_prior in STARTING_PRIORS:
+                prior = ((first_prior, 1.0 - first_prior), (second_prior, 1.0 - second_prior))
+                type_profiles = [(x, y) for x in (0, 1) for y in (0, 1)]
+                learnt_probabilities.append(
                     min(
-                        float(probability_type_is_learnt(book, prior, t, ROUNDS, LEARNT_TOLERANCE).min())
-                        for t in every
+                        float(probability_type_is_learnt(policy, prior, t, ROUNDS, LEARNT_TOLERANCE).min())
+                        for t in type_profiles
                     )
                 )
-        known = {"learned": min(sure), "starts": float(np.mean(np.array(sure) >= 0.95))}
+        learning_statistics = {
+            "learned": min(learnt_probabilities),
+            "starts": float(np.mean(np.array(learnt_probabilities) >= 0.95)),
+        }
     return SolvedGame(
         delta=delta,
         unexpected=unexpected,
-        sweeps=ended.results["a"].sweeps,
+        sweeps=run.results["a"].sweeps,
         seconds=seconds,
-        residual=found.residual,
-        bellman=found.bellman,
-        at=[list(belief) for belief in found.at],
+        residual=verification.residual,
+        bellman=verification.bellman,
+        at=[list(belief) for belief in verification.at],
         high=theta[..., 1].tolist(),
         low=theta[..., 3].tolist(),
         value_high=values[..., 0].tolist(),
         value_low=values[..., 1].tolist(),
-        **known,
+        **learning_statistics,
     )
 
 

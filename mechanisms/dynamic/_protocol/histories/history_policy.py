@@ -56,26 +56,28 @@ class HistoryPolicy(EquilibriumPolicy):
         self, stage: int, many: Sequence[PublicBeliefs], histories: Sequence[History] = ()
     ) -> list[tuple[Array, float]]:
         """Return the action probabilities and their largest regret after each history."""
-        return [self.action_probabilities(stage, *at) for at in zip(many, histories, strict=True)]
+        return [
+            self.action_probabilities(stage, *arguments) for arguments in zip(many, histories, strict=True)
+        ]
 
 
 def build_policy(
-    game: TypedGame, terms: SolverSettings, more: ExtraGridPoints, tables: tuple[PolicyTable, ...]
+    game: TypedGame, settings: SolverSettings, extra_points: ExtraGridPoints, tables: tuple[PolicyTable, ...]
 ) -> EquilibriumPolicy:
-    """Rebuild a policy from a message or a snapshot. An empty ``more`` means that it has no grid."""
-    return (EquilibriumPolicy if more else HistoryPolicy)(game, terms, more, tables)
+    """Rebuild a policy from a message or a snapshot. An empty ``extra_points`` means that it has no grid."""
+    return (EquilibriumPolicy if extra_points else HistoryPolicy)(game, settings, extra_points, tables)
 
 
 @functools.lru_cache(maxsize=32)
-def _verify(book: HistoryPolicy) -> tuple[PolicyVerification, list[Array]]:
+def _verify(policy: HistoryPolicy) -> tuple[PolicyVerification, list[Array]]:
     """Recompute all payoffs from the strategies. Return the errors, and each stage's regrets by history."""
-    game, tables = book.game, book.tables[::-1]
-    smoothed = SmoothedGame(game, book.terms.stages, 1.0)
+    game, tables = policy.game, policy.tables[::-1]
+    smoothed = SmoothedGame(game, policy.terms.stages, 1.0)
     flat = smoothed.normalise(np.concatenate([table.theta.T.ravel() for table in tables]))
     with np.errstate(all="ignore"):  # without smoothing the step may be singular, but it is not used
-        found = smoothed.linearise(flat, np.zeros_like(flat))
-    stage = int(np.argmax([regrets.max() for regrets in found.regrets]))
-    beliefs = np.split(found.beliefs[stage][:, found.regrets[stage].argmax()], np.cumsum(game.types)[:-1])
-    bellman = max(float(np.abs(v.T - t.values).max()) for v, t in zip(found.values, tables, strict=True))
-    at = tuple(tuple(belief.tolist()) for belief in beliefs)
-    return PolicyVerification(found.regret, at, bellman), found.regrets
+        step = smoothed.linearise(flat, np.zeros_like(flat))
+    stage = int(np.argmax([regrets.max() for regrets in step.regrets]))
+    beliefs = np.split(step.beliefs[stage][:, step.regrets[stage].argmax()], np.cumsum(game.types)[:-1])
+    bellman = max(float(np.abs(v.T - t.values).max()) for v, t in zip(step.values, tables, strict=True))
+    worst_beliefs = tuple(tuple(belief.tolist()) for belief in beliefs)
+    return PolicyVerification(step.regret, worst_beliefs, bellman), step.regrets

@@ -80,8 +80,8 @@ class SmoothedGame:
 
     def split_stages(self, flat: Array) -> list[Array]:
         """Split a vector over all stages into one array (probabilities, histories) per stage."""
-        parts = _split(flat[None], [rows * columns for rows, columns in self.shapes])
-        return [part.reshape(shape) for part, shape in zip(parts, self.shapes, strict=True)]
+        pieces = _split(flat[None], [rows * columns for rows, columns in self.shapes])
+        return [piece.reshape(shape) for piece, shape in zip(pieces, self.shapes, strict=True)]
 
     def normalise(self, flat: Array) -> Array:
         """Scale each type's action probabilities so that they sum to 1."""
@@ -103,7 +103,7 @@ class SmoothedGame:
         # Differentiate by the probabilities' relative changes, the beliefs, the smoothing's relative change,
         # and the length of Newton's step.
         seeds = np.eye(1 + unknowns + types + 2)[:, :, None]
-        ahead: Array | None = None
+        continuation: Array | None = None
         responses = []
         transitions = []
         values = []
@@ -113,17 +113,19 @@ class SmoothedGame:
             rule = strategy * (seeds[:, :1] + seeds[:, 1 : 1 + unknowns])
             joint = self._joint(belief * seeds[:, :1] + seeds[:, 1 + unknowns : -2], rule)
             following = later = None
-            if ahead is not None:
+            if continuation is not None:
                 following = self._next_beliefs(joint)
-                ahead = ahead.reshape(-1, *following.shape[1:])
-                later = sum_in_order(following[:, b, None] * ahead[1 + b] for b in range(types))
-                later[0] = ahead[0]
-                later[-2:] += ahead[-2:]
-            worth = self._action_values(joint, later)
-            errors, value, worst = self._conditions(rule, worth, weights * (seeds[:, :1] + seeds[:, -2:-1]))
+                continuation = continuation.reshape(-1, *following.shape[1:])
+                later = sum_in_order(following[:, b, None] * continuation[1 + b] for b in range(types))
+                later[0] = continuation[0]
+                later[-2:] += continuation[-2:]
+            action_values = self._action_values(joint, later)
+            errors, value, worst = self._conditions(
+                rule, action_values, weights * (seeds[:, :1] + seeds[:, -2:-1])
+            )
             errors[-1] += errors[0]
             response, sign = _eliminate(errors[1:])
-            ahead = np.concatenate([value[:1], _substitute(value[1:], response)])
+            continuation = np.concatenate([value[:1], _substitute(value[1:], response)])
             responses.append(response)
             transitions.append(
                 None if following is None else _substitute(following[1:], response[:, :, None])
@@ -140,52 +142,62 @@ class SmoothedGame:
         return NewtonStep(correction, slope, orientation, regrets[::-1], values[::-1], beliefs)
 
     def _split_players(self, rule: Array) -> list[Array]:
-        parts = zip(_split(rule, self._sizes), self.game.types, self.game.actions, strict=True)
-        return [part.reshape(len(rule), k, a, -1) for part, k, a in parts]
+        pieces = zip(_split(rule, self._sizes), self.game.types, self.game.actions, strict=True)
+        return [piece.reshape(len(rule), k, a, -1) for piece, k, a in pieces]
 
     def _joint(self, belief: Array, rule: Array) -> list[Array]:
         """Return each player's jet (types, profiles, histories) of P(type, its action in the profile)."""
-        parts = zip(_split(belief, self.game.types), self._split_players(rule), self._chosen, strict=True)
-        return [_multiply(own[:, :, None], gamma)[:, :, chosen] for own, gamma, chosen in parts]
+        pieces = zip(_split(belief, self.game.types), self._split_players(rule), self._chosen, strict=True)
+        return [
+            _multiply(player_joint[:, :, None], gamma)[:, :, chosen] for player_joint, gamma, chosen in pieces
+        ]
 
     def _next_beliefs(self, joint: Sequence[Array]) -> Array:
         """Return the jet (types of all players, profiles, histories) of the next stage's beliefs."""
-        found = []
-        for own, kernel in zip(joint, self._kernels, strict=True):
-            total = _sum(own, 1)[:, None]
-            posterior = own / total[0]
+        beliefs = []
+        for player_joint, kernel in zip(joint, self._kernels, strict=True):
+            total = _sum(player_joint, 1)[:, None]
+            posterior = player_joint / total[0]
             posterior[1:] -= posterior[0] * (total[1:] / total[0])
-            found.append(posterior if kernel is None else _sum(posterior[:, :, None] * kernel, 1))
-        return np.concatenate(found, axis=1)
+            beliefs.append(posterior if kernel is None else _sum(posterior[:, :, None] * kernel, 1))
+        return np.concatenate(beliefs, axis=1)
 
     def _action_values(self, joint: Sequence[Array], later: Array | None) -> list[Array]:
         """Return each player's jet (types, actions, histories) of expected payoffs. ``later`` holds the
         payoffs after each profile.
         """
-        game, found = self.game, []
+        game, values = self.game, []
         for i, kernel in enumerate(self._kernels):
-            others = [own for j, own in enumerate(joint) if j != i]
+            others = [player_joint for j, player_joint in enumerate(joint) if j != i]
             rewards = np.moveaxis(self._rewards[i], i, -2)[..., None]
             chances = {
-                kinds: functools.reduce(_multiply, (own[:, x] for own, x in zip(others, kinds, strict=True)))
-                for kinds in itertools.product(*(range(own.shape[1]) for own in others))
+                types: functools.reduce(
+                    _multiply, (player_joint[:, x] for player_joint, x in zip(others, types, strict=True))
+                )
+                for types in itertools.product(*(range(player_joint.shape[1]) for player_joint in others))
             }
-            worth = sum_in_order(chance[:, None] * rewards[kinds] for kinds, chance in chances.items())
+            profile_values = sum_in_order(
+                chance[:, None] * rewards[types] for types, chance in chances.items()
+            )
             if later is not None:
-                mine = _split(later, game.types)[i]
-                mine = mine if kernel is None else _sum(mine[:, None] * kernel, 2)
-                worth = worth + _multiply(game.delta * sum_in_order(chances.values())[:, None], mine)
-            by_action = [_sum(worth[:, :, self._chosen[i] == a], 2) for a in range(game.actions[i])]
-            found.append(np.stack(by_action, axis=2))
-        return found
+                continuation = _split(later, game.types)[i]
+                continuation = continuation if kernel is None else _sum(continuation[:, None] * kernel, 2)
+                profile_values = profile_values + _multiply(
+                    game.delta * sum_in_order(chances.values())[:, None], continuation
+                )
+            by_action = [_sum(profile_values[:, :, self._chosen[i] == a], 2) for a in range(game.actions[i])]
+            values.append(np.stack(by_action, axis=2))
+        return values
 
-    def _conditions(self, rule: Array, worth: Sequence[Array], barrier: Array) -> tuple[Array, Array, Array]:
+    def _conditions(
+        self, rule: Array, action_values: Sequence[Array], barrier: Array
+    ) -> tuple[Array, Array, Array]:
         """Return the jets of the conditions' errors and of the payoffs, and each history's largest regret."""
         errors = []
         values = []
         regrets = []
         for gamma, q, weights in zip(
-            self._split_players(rule), worth, self._split_players(barrier), strict=True
+            self._split_players(rule), action_values, self._split_players(barrier), strict=True
         ):
             # Differentiate as if the probabilities were normalised, and let ``excess`` keep their sum at 1.
             excess = _sum(gamma, 2)
@@ -212,9 +224,9 @@ def _sum(jet: Array, axis: int) -> Array:
     return sum_in_order(jet[(slice(None),) * axis + (k,)] for k in range(jet.shape[axis])).copy()
 
 
-def _multiply(one: Array, other: Array) -> Array:
-    product: Array = one[0] * other
-    product[1:] += one[1:] * other[0]
+def _multiply(left: Array, right: Array) -> Array:
+    product: Array = left[0] * right
+    product[1:] += left[1:] * right[0]
     return product
 
 
@@ -231,13 +243,13 @@ def _eliminate(derivatives: Array) -> tuple[Array, float]:
     elimination. Return the response for ``_substitute``, and the sign of the product of all determinants.
     """
     size = derivatives.shape[1]
-    every = np.arange(derivatives.shape[2])
+    history_indices = np.arange(derivatives.shape[2])
     flips = 0
     system = derivatives / np.abs(derivatives[:size]).max(axis=0)
     for k in range(size):
         pivot = k + np.abs(system[k, k:]).argmax(axis=0)
-        row = system[k:, pivot, every]
-        system[k:, pivot, every] = system[k:, k].copy()
+        row = system[k:, pivot, history_indices]
+        system[k:, pivot, history_indices] = system[k:, k].copy()
         flips += int(np.count_nonzero((pivot != k) != (row[0] < 0.0)))
         row = row / row[0]
         system[k:] -= row[:, None] * system[k]

@@ -66,8 +66,10 @@ def trace_equilibrium(
             if flat.min() <= IMPOSSIBLE_PROBABILITY:  # agents would no longer apply Bayes' rule
                 break
             if regret * stages <= 0.5 * tolerance:  # a deviation gains at most the sum of the stages' regrets
-                parts = zip(point.newton.values, smoothed.split_stages(flat), strict=True)
-                tables = tuple(PolicyTable((unit * v).T.copy(), theta.T.copy()) for v, theta in parts)[::-1]
+                by_stage = zip(point.newton.values, smoothed.split_stages(flat), strict=True)
+                tables = tuple(PolicyTable((unit * v).T.copy(), theta.T.copy()) for v, theta in by_stage)[
+                    ::-1
+                ]
             yield regret, tables
 
 
@@ -90,11 +92,11 @@ def _follow_path(smoothed: SmoothedGame, weights: Array) -> Iterator[_PathPoint]
         if point is None or step < SHORTEST_STEP:
             return
         change = point.direction * (step / np.abs(point.direction).max())
-        found = _correct(smoothed, weights, _move(smoothed, point.position, change), 0.5 * step)
-        if found is None or _dot(found.direction, point.direction) < MIN_COSINE:
+        next_point = _correct(smoothed, weights, _move(smoothed, point.position, change), 0.5 * step)
+        if next_point is None or _dot(next_point.direction, point.direction) < MIN_COSINE:
             step *= 0.4
             continue
-        point, step = found, min(LONGEST_STEP, step * (1.6 if found.corrections <= 3 else 1.0))
+        point, step = next_point, min(LONGEST_STEP, step * (1.6 if next_point.corrections <= 3 else 1.0))
         yield point
 
 
@@ -129,5 +131,5 @@ def _move(smoothed: SmoothedGame, position: Array, change: Array) -> Array:
     return np.append(smoothed.normalise(moved[:-1]), moved[-1])
 
 
-def _dot(one: Array, other: Array) -> float:
-    return math.fsum((one * other).tolist())
+def _dot(left: Array, right: Array) -> float:
+    return math.fsum((left * right).tolist())

@@ -45,10 +45,10 @@ def generate_market_cases(*, quick: bool) -> Iterator[MarketCase]:
         for slope in SLOPES:
             yield MarketCase("monopsony", f"R = {r}", slope, instances.monopsony_market(r, slope))
     for slope in LINEAR_COST_SLOPES:
-        own = instances.market_private_inputs(
+        private_inputs = instances.market_private_inputs(
             [{"form": "linear", "slope": 1.0}], [{"form": "linear", "slope": slope}] * LARGE_MARKET_SIZE[1]
         )
-        yield MarketCase("linear", "", slope, own)
+        yield MarketCase("linear", "", slope, private_inputs)
     yield MarketCase("price takers", "", 0.0, instances.sample_market(4, 10, 5), answers="price-taking")
     for d in EXPONENTS:
         price, supply, _ = instances.worst_power_cost_market(d)
@@ -89,7 +89,7 @@ def _round_count_cases(*, quick: bool) -> Iterator[MarketCase]:
         "log, Q=100, R=2": lambda: instances.sample_market(6, 100, 2),
     }
     for name, dynamics in REFERENCE_ROUNDS.items():
-        for how, target in dynamics.items():
-            long = how != "posting" and ("Q=40" in name or "Q=100" in name)
-            if target is not None and not (quick and long):
-                yield MarketCase("rounds", name, 0.0, markets[name](), dynamics=how, target=target)
+        for dynamics_name, target in dynamics.items():
+            is_slow = dynamics_name != "posting" and ("Q=40" in name or "Q=100" in name)
+            if target is not None and not (quick and is_slow):
+                yield MarketCase("rounds", name, 0.0, markets[name](), dynamics=dynamics_name, target=target)

@@ -50,7 +50,7 @@ def plot_all_figures(runs: Sequence[MarketRun], where: Path) -> list[Path]:
         PlotUnavailable: if matplotlib is not installed.
         OSError: if a file cannot be written.
     """
-    drawn = []
+    paths = []
     for name, families, draw in (
         ("figure-competition.png", ("worst",), plot_worst_ratios),
         ("figure-monopsony.png", ("monopsony",), plot_monopsony_ratios),
@@ -59,8 +59,8 @@ def plot_all_figures(runs: Sequence[MarketRun], where: Path) -> list[Path]:
         if {run.family for run in runs}.issuperset(families):
             with figure_saved_on_exit(where / name, _FIGURE_INCHES, _STYLE) as figure:
                 draw(figure, runs)
-            drawn.append(where / name)
-    return drawn
+            paths.append(where / name)
+    return paths
 
 
 def _ratio_curves(runs: Sequence[MarketRun], family: str) -> dict[str, dict[float, float]]:
@@ -68,10 +68,10 @@ def _ratio_curves(runs: Sequence[MarketRun], family: str) -> dict[str, dict[floa
     return {name: welfare_ratios_of_experiment(runs, family, name) for name in names}
 
 
-def _plot_runs(axes: Any, points: Mapping[float, float], k: int, name: str, **more: Any) -> None:
+def _plot_runs(axes: Any, points: Mapping[float, float], k: int, name: str, **style_overrides: Any) -> None:
     """Plot runs as markers, joined by a line that is only a visual guide."""
     x, y = zip(*sorted(points.items()), strict=True)
-    style = {"color": PALETTE[k], "linestyle": DASHES[k], "marker": MARKERS[k], **more}
+    style = {"color": PALETTE[k], "linestyle": DASHES[k], "marker": MARKERS[k], **style_overrides}
     axes.plot(x, y, linewidth=1.1, markersize=4, label=name, **style)
 
 

@@ -48,10 +48,10 @@ class MarketCase:
 
 def market_private_inputs(valuations: list[Own], costs: list[Own]) -> dict[str, Own]:
     """Return the private inputs of a market with these valuations and costs."""
-    own: dict[str, Own] = {RESOURCE_AGENT_ID: {"role": "resource"}}
-    own |= {f"c{k:04d}": {"role": "consumer", "valuation": v} for k, v in enumerate(valuations)}
-    own |= {f"s{k:04d}": {"role": "supplier", "cost": c} for k, c in enumerate(costs)}
-    return own
+    private_inputs: dict[str, Own] = {RESOURCE_AGENT_ID: {"role": "resource"}}
+    private_inputs |= {f"c{k:04d}": {"role": "consumer", "valuation": v} for k, v in enumerate(valuations)}
+    private_inputs |= {f"s{k:04d}": {"role": "supplier", "cost": c} for k, c in enumerate(costs)}
+    return private_inputs
 
 
 def market_with_equilibrium(
@@ -68,9 +68,9 @@ def market_with_equilibrium(
     cost = {"form": "power", "factor": slope / (exponent * supply ** (exponent - 1.0)), "exponent": exponent}
     valuations: list[Own] = [{"form": "linear", "slope": 1.0}]
     if consumers > 1:
-        rest = (supply - first) / (consumers - 1)
-        worth = price * (1.0 + (c - 1.0) * rest) / (1.0 - rest)
-        valuations += [{"form": "linear", "slope": worth}] * (consumers - 1)
+        other_amount = (supply - first) / (consumers - 1)
+        other_slope = price * (1.0 + (c - 1.0) * other_amount) / (1.0 - other_amount)
+        valuations += [{"form": "linear", "slope": other_slope}] * (consumers - 1)
     return market_private_inputs(valuations, [cost] * r)
 
 
@@ -127,18 +127,18 @@ def _minimise_welfare_ratio(
 
     The search refines a grid over 0 < p < 1 and lowest(p) <= s <= 1.
     """
-    (p_low, p_high), (part_low, part_high) = (1e-3, 1.0 - 1e-3), (1e-6, 1.0)
+    (p_low, p_high), (fraction_low, fraction_high) = (1e-3, 1.0 - 1e-3), (1e-6, 1.0)
     best = (math.inf, 0.5, 1.0)
     for _ in range(12):
         for p in np.linspace(p_low, p_high, 41).tolist():
-            for part in np.linspace(part_low, part_high, 41).tolist():
-                best = min(best, (ratio(p, lowest(p) + part * (1.0 - lowest(p))), p, part))
-        _, p, part = best
-        width, depth = (p_high - p_low) / 8.0, (part_high - part_low) / 8.0
+            for fraction in np.linspace(fraction_low, fraction_high, 41).tolist():
+                best = min(best, (ratio(p, lowest(p) + fraction * (1.0 - lowest(p))), p, fraction))
+        _, p, fraction = best
+        width, depth = (p_high - p_low) / 8.0, (fraction_high - fraction_low) / 8.0
         p_low, p_high = max(1e-3, p - width), min(1.0 - 1e-3, p + width)
-        part_low, part_high = max(1e-6, part - depth), min(1.0, part + depth)
-    least, p, part = best
-    return p, lowest(p) + part * (1.0 - lowest(p)), least
+        fraction_low, fraction_high = max(1e-6, fraction - depth), min(1.0, fraction + depth)
+    least, p, fraction = best
+    return p, lowest(p) + fraction * (1.0 - lowest(p)), least
 
 
 def sample_market(seed: int, consumers: int, suppliers: int) -> dict[str, Own]:

@@ -38,15 +38,15 @@ class MarketReproduction:
             raise UserError(
                 f"--seeds {wish.seeds} is not supported: the markets are fixed by the paper's proof"
             )
-        played: list[MarketRun] = []
+        runs: list[MarketRun] = []
         for case in generate_market_cases(quick=wish.quick):
-            played.append(run_market_case(case))
-            directory.write_json(wish.out / RUNS_FILE, [asdict(one) for one in played])
+            runs.append(run_market_case(case))
+            directory.write_json(wish.out / RUNS_FILE, [asdict(run) for run in runs])
             if not wish.quiet:
-                one = played[-1]
-                size = f"{one.consumers} consumers, {one.suppliers} suppliers"
-                where = one.market or f"{one.at:g}"
-                wish.told(f"{one.family}, {where}, {one.dynamics}: {size}, ratio {one.ratio:.6f}")
+                run = runs[-1]
+                size = f"{run.consumers} consumers, {run.suppliers} suppliers"
+                label = run.market or f"{run.at:g}"
+                wish.told(f"{run.family}, {label}, {run.dynamics}: {size}, ratio {run.ratio:.6f}")
 
     def report(self, where: Path, warn: Callable[[str], None]) -> tuple[list[Claim], list[Path]]:
         """Evaluate the claims and plot the figures from the recorded runs."""

@@ -70,28 +70,30 @@ def run_market_case(case: MarketCase, tolerance: float = 1e-9) -> MarketRun:
         "safeguarded": True,
         "stopping": {"tolerance": tolerance},
     }
-    around: nx.DiGraph = nx.DiGraph()
+    graph: nx.DiGraph = nx.DiGraph()
     for i in case.own:
         if i != RESOURCE_AGENT_ID:
-            around.add_edges_from([(i, RESOURCE_AGENT_ID), (RESOURCE_AGENT_ID, i)])
-    game = Game(rules, case.own, around)
+            graph.add_edges_from([(i, RESOURCE_AGENT_ID), (RESOURCE_AGENT_ID, i)])
+    game = Game(rules, case.own, graph)
     players = MarketPlayers.from_game(game)
-    best = players.optimum()
-    nash = best if case.answers == "price-taking" else players.nash_equilibrium()
+    optimum = players.optimum()
+    nash = optimum if case.answers == "price-taking" else players.nash_equilibrium()
     errors, first = list[float](), next(iter(players.sides))
 
     def observe(round_: int, says: Mapping[str, Say]) -> None:
-        seen = says[RESOURCE_AGENT_ID].record or {}
-        if "posted" in seen:
-            errors.append(abs(seen["posted"] / nash.price - 1.0))
+        record = says[RESOURCE_AGENT_ID].record or {}
+        if "posted" in record:
+            errors.append(abs(record["posted"] / nash.price - 1.0))
         elif case.dynamics != "posting" and (rows := {i: says[i].record for i in players.sides})[first]:
             errors.append(
                 _distance_from_equilibrium(players, nash, {i: row or {} for i, row in rows.items()})
             )
 
-    parts = game.parts("reproduce")
-    hears = {i: part.in_neighbours for i, part in parts.items()}
-    results = lockstep.run({i: market_protocol(part) for i, part in parts.items()}, hears, observe).results
+    configs = game.parts("reproduce")
+    in_neighbours = {i: config.in_neighbours for i, config in configs.items()}
+    results = lockstep.run(
+        {i: market_protocol(config) for i, config in configs.items()}, in_neighbours, observe
+    ).results
     amounts = {i: results[i].allocation[0] for i in players.sides}
     price = results[RESOURCE_AGENT_ID].price
     count = len(players.sides)
@@ -105,7 +107,7 @@ def run_market_case(case: MarketCase, tolerance: float = 1e-9) -> MarketRun:
         suppliers=players.market.suppliers,
         price=price,
         equilibrium=nash.price,
-        ratio=players.welfare(amounts) / best.welfare,
+        ratio=players.welfare(amounts) / optimum.welfare,
         regret=max(results[i].regret for i in amounts) / price,
         errors=errors,
         reached=_rounds_to_equilibrium(case.dynamics, errors, count),
@@ -116,12 +118,12 @@ def _distance_from_equilibrium(
     players: MarketPlayers, nash: MarketClearing, rows: Mapping[str, Mapping[str, float]]
 ) -> float:
     """Return the largest distance of one round's price, demands and supplies from the Nash equilibrium."""
-    off = {i: abs(row["allocation"] - nash.amounts[i]) for i, row in rows.items()}
-    buyers = {i for i, side in players.sides.items() if isinstance(side, Consumer)}
+    errors = {i: abs(row["allocation"] - nash.amounts[i]) for i, row in rows.items()}
+    buyers = {i for i, player in players.sides.items() if isinstance(player, Consumer)}
     return max(
         abs(next(iter(rows.values()))["price"] / nash.price - 1.0),
-        max(off[i] for i in buyers) / max(nash.amounts[i] for i in buyers),
-        max(x for i, x in off.items() if i not in buyers),
+        max(errors[i] for i in buyers) / max(nash.amounts[i] for i in buyers),
+        max(x for i, x in errors.items() if i not in buyers),
     )
 
 
@@ -130,8 +132,8 @@ def _rounds_to_equilibrium(dynamics: str, errors: list[float], players: int) -> 
 
     With posted prices the first round is counted. With best responses the round of opening bids is not.
     """
-    most = POSTED_PRICE_THRESHOLD if dynamics == "posting" else BEST_RESPONSE_THRESHOLD
-    first = next((k for k, error in enumerate(errors) if error < most), None)
+    threshold = POSTED_PRICE_THRESHOLD if dynamics == "posting" else BEST_RESPONSE_THRESHOLD
+    first = next((k for k, error in enumerate(errors) if error < threshold), None)
     if first is None:
         return None
     if dynamics == "posting":

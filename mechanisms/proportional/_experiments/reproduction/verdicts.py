@@ -60,31 +60,36 @@ def extrapolate_ratio(ratios: dict[float, float]) -> float:
     This extrapolates from the two largest markets in ``ratios``, assuming that the error with Q consumers is
     proportional to 1/(Q-1).
     """
-    (q, first), (more, second) = sorted(ratios.items())[-2:]
-    return ((more - 1) * second - (q - 1) * first) / (more - q)
+    (q, first), (larger_q, second) = sorted(ratios.items())[-2:]
+    return ((larger_q - 1) * second - (q - 1) * first) / (larger_q - q)
 
 
 def _competition_claims(runs: Sequence[MarketRun]) -> Iterator[Claim]:
-    found = {r: welfare_ratios_of_experiment(runs, "worst", f"R = {r}") for r in (2, 10, 100)}
-    found = {r: ratios for r, ratios in found.items() if len(ratios) > 1}
-    for r, where, printed, value, near in (
+    ratios_by_suppliers = {r: welfare_ratios_of_experiment(runs, "worst", f"R = {r}") for r in (2, 10, 100)}
+    ratios_by_suppliers = {r: ratios for r, ratios in ratios_by_suppliers.items() if len(ratios) > 1}
+    for r, source, printed, value, tolerance in (
         (2, "Corollary 1", "0.588727", 0.588727, TWO_SUPPLIER_TOLERANCE),
         (100, "Corollary 2", "0.64, R → ∞", 0.64, MANY_SUPPLIER_TOLERANCE),
     ):
-        if r in found:
-            least, q = extrapolate_ratio(found[r]), max(found[r])
-            ours = f"{least:.6f}, R = {r} ({found[r][q]:.6f} at Q = {q:g})"
-            same = abs(least - value) <= near
-            yield Claim(where, "worst ratio", printed, ours, _verdict(same))
-    if len(found) > 1:
-        limits = [extrapolate_ratio(ratios) for ratios in found.values()]
+        if r in ratios_by_suppliers:
+            least, q = extrapolate_ratio(ratios_by_suppliers[r]), max(ratios_by_suppliers[r])
+            ours = f"{least:.6f}, R = {r} ({ratios_by_suppliers[r][q]:.6f} at Q = {q:g})"
+            same = abs(least - value) <= tolerance
+            yield Claim(source, "worst ratio", printed, ours, _verdict(same))
+    if len(ratios_by_suppliers) > 1:
+        limits = [extrapolate_ratio(ratios) for ratios in ratios_by_suppliers.values()]
         ours = " < ".join(f"{x:.4f}" for x in limits)
-        word = _verdict(limits == sorted(limits))
-        yield Claim("Section 3", "more suppliers waste less", "rises with R", ours, word)
+        verdict = _verdict(limits == sorted(limits))
+        yield Claim("Section 3", "more suppliers waste less", "rises with R", ours, verdict)
         falling = all(
-            list(ratios.values()) == sorted(ratios.values(), reverse=True) for ratios in found.values()
+            list(ratios.values()) == sorted(ratios.values(), reverse=True)
+            for ratios in ratios_by_suppliers.values()
         )
-        ours = " > ".join(f"{x:.4f}" for x in found[2].values()) if 2 in found else "falls"
+        ours = (
+            " > ".join(f"{x:.4f}" for x in ratios_by_suppliers[2].values())
+            if 2 in ratios_by_suppliers
+            else "falls"
+        )
         yield Claim("", "more consumers waste more", "falls with Q", ours, _verdict(falling))
 
 
@@ -120,9 +125,9 @@ def _cost_claims(runs: Sequence[MarketRun]) -> Iterator[Claim]:
     if len(monomial := welfare_ratios_of_experiment(runs, "monomial")) > 1:
         scaled = [d * d * ratio for d, ratio in sorted(monomial.items())]
         ours = ", ".join(f"{ratio:.3f}" for ratio in monomial.values())
-        word = _verdict(scaled == sorted(scaled))
-        what = f"costs s^(1+1/d), d = {min(monomial):g} to {max(monomial):g}"
-        yield Claim("Corollary 4", what, "Ω(1/d²)", ours, word, "d² times the ratio rises with d")
+        verdict = _verdict(scaled == sorted(scaled))
+        statement = f"costs s^(1+1/d), d = {min(monomial):g} to {max(monomial):g}"
+        yield Claim("Corollary 4", statement, "Ω(1/d²)", ours, verdict, "d² times the ratio rises with d")
     if linear := welfare_ratios_of_experiment(runs, "linear"):
         ours = ", ".join(f"{ratio:.3f}" for ratio in linear.values())
         near = all(abs(ratio - (1.0 - slope)) < 0.01 for slope, ratio in linear.items())
@@ -133,23 +138,23 @@ def _cost_claims(runs: Sequence[MarketRun]) -> Iterator[Claim]:
 def _remaining_claims(runs: Sequence[MarketRun]) -> Iterator[Claim]:
     for run in runs:
         if run.family == "price takers":
-            word = _verdict(abs(run.ratio - 1.0) < 1e-9)
-            yield Claim("Theorem 1", "price takers reach the optimum", "1", f"{run.ratio:.9f}", word)
+            verdict = _verdict(abs(run.ratio - 1.0) < 1e-9)
+            yield Claim("Theorem 1", "price takers reach the optimum", "1", f"{run.ratio:.9f}", verdict)
     prices: dict[str, list[float]] = {}
     for run in runs:
         if run.family == "rounds":
             prices.setdefault(run.market, []).append(run.price)
-    if several := [own for own in prices.values() if len(own) > 1]:
-        spread = max(max(own) / min(own) - 1.0 for own in several)
-        ours = f"{len(several)} markets, prices within {spread:.0e}"
-        word = _verdict(spread < 1e-8)
-        yield Claim("Theorem 2", "one equilibrium, whatever the dynamics", "unique", ours, word)
+    if repeated_prices := [market_prices for market_prices in prices.values() if len(market_prices) > 1]:
+        spread = max(max(market_prices) / min(market_prices) - 1.0 for market_prices in repeated_prices)
+        ours = f"{len(repeated_prices)} markets, prices within {spread:.0e}"
+        verdict = _verdict(spread < 1e-8)
+        yield Claim("Theorem 2", "one equilibrium, whatever the dynamics", "unique", ours, verdict)
     if len(smooth := welfare_ratios_of_experiment(runs, "smooth")) > 1:
         ours = ", ".join(f"{ratio:.3f}" for ratio in smooth.values())
         best = max(smooth, key=lambda c: smooth[c]) == 1.0
-        what = f"proportional is best, c = {min(smooth):g} to {max(smooth):g}"
+        statement = f"proportional is best, c = {min(smooth):g} to {max(smooth):g}"
         yield Claim(
-            "Other prices", what, "c = 1", ours, _verdict(best), SMOOTH_FAMILY_NOTE, own_reference=True
+            "Other prices", statement, "c = 1", ours, _verdict(best), SMOOTH_FAMILY_NOTE, own_reference=True
         )
     yield Claim("Theorem 6", "proportional is best in its class", "yes", "", "open", THEOREM_6_NOTE)
 
@@ -157,16 +162,19 @@ def _remaining_claims(runs: Sequence[MarketRun]) -> Iterator[Claim]:
 def _round_count_claims(runs: Sequence[MarketRun]) -> Iterator[Claim]:
     """Check that the runs need at most 10 % more rounds than a centralised simulation of the same markets."""
     for dynamics in ("posting", "sequential", "damped"):
-        own = {run.market: run for run in runs if run.family == "rounds" and run.dynamics == dynamics}
-        if not own:
+        runs_by_market = {
+            run.market: run for run in runs if run.family == "rounds" and run.dynamics == dynamics
+        }
+        if not runs_by_market:
             continue
-        targets = {name: REFERENCE_ROUNDS[name][dynamics] or 0 for name in own}
+        targets = {name: REFERENCE_ROUNDS[name][dynamics] or 0 for name in runs_by_market}
         near = all(
-            run.reached is not None and run.reached <= 1.1 * targets[name] for name, run in own.items()
+            run.reached is not None and run.reached <= 1.1 * targets[name]
+            for name, run in runs_by_market.items()
         )
         expected, ours = (
             ", ".join(map(str, targets.values())),
-            ", ".join(str(run.reached) for run in own.values()),
+            ", ".join(str(run.reached) for run in runs_by_market.values()),
         )
         note = f"simulated without agents; markets: {'; '.join(REFERENCE_ROUNDS)}"
         yield Claim("Rounds", dynamics, expected, ours, _verdict(near), note, own_reference=True)
