@@ -38,7 +38,8 @@ DISCONNECT_HINT = (
     "and key) and received none"
 )
 _CERTIFICATE = "-----BEGIN CERTIFICATE-----", "-----END CERTIFICATE-----"
-_SEQUENCE, _UTC_TIME = 0x30, 0x17  # DER tags
+_SEQUENCE = 0x30  # the DER tag of a sequence
+_UTC_TIME = 0x17  # the DER tag of a time with a two-digit year
 
 
 def context(address: Address) -> ssl.SSLContext:

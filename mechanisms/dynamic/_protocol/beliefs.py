@@ -13,7 +13,9 @@ if TYPE_CHECKING:
 
 # An action with at most this probability is treated as impossible, so Bayes' rule is not applied to it.
 IMPOSSIBLE_PROBABILITY = 1e-14
-KEEP, INTUITIVE = "keep", "intuitive2"
+# The rules that update beliefs after an impossible action; see ``posterior_by_action``.
+KEEP = "keep"
+INTUITIVE = "intuitive2"
 SOLVED_UPDATE = "solved"
 # The tiny probability given to actions that are never played, so that Bayes' rule still defines a belief
 # after them (see ``trembles``). An action with at most this probability counts as unplayed.

@@ -42,10 +42,11 @@ if TYPE_CHECKING:
 # fraction of the largest reward.
 CONVERGENCE_TOLERANCE = 1e-8
 # The solver speeds up an infinite-horizon game by extrapolating the payoffs to their limit. It does so after
-# at least PATIENCE iterations, once the relative change per iteration is at most SLOW. Extrapolation works
-# because, once the set of played actions is stable, each change is about the previous one times the discount
-# factor.
-SWEEPS_BEFORE_EXTRAPOLATING, EXTRAPOLATION_THRESHOLD = 20, 0.1
+# at least this many sweeps. Extrapolation works because, once the set of played actions is stable, each
+# change is about the previous one times the discount factor.
+SWEEPS_BEFORE_EXTRAPOLATING = 20
+# The solver extrapolates only if the relative change per sweep is at most this.
+EXTRAPOLATION_THRESHOLD = 0.1
 # An action whose probability is within this distance of 0 or 1 counts as never or always played.
 PURE_ACTION_TOLERANCE = 1e-6
 # The number of steps of the search over histories that count as one sweep, and so take one message round.

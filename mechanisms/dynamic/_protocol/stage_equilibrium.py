@@ -36,13 +36,15 @@ MIN_MIXING_PROBABILITY = 1e-9
 SCAN_PROBABILITIES = np.concatenate(
     [[MIN_MIXING_PROBABILITY], np.arange(1, 32) / 32.0, [1.0 - MIN_MIXING_PROBABILITY]]
 )
-# Settings for Newton's method, which solves for mixed strategies with several unknown probabilities. STEPS is
-# the iteration limit. STARTS lists the possible numbers of starting points per unknown. The solver uses the
-# largest of these for which the total number of runs is at most EFFORT.
-MAX_NEWTON_STEPS, STARTS_PER_UNKNOWN = 24, (4, 3, 2, 1)
-# Newton's method gives up if its error does not halve within PATIENCE steps. It has converged once the error
-# is below CLOSE.
-NEWTON_STALL_STEPS, NEWTON_TOLERANCE = 4, 1e-13
+# The iteration limit of Newton's method, which finds mixed strategies with several unknown probabilities.
+MAX_NEWTON_STEPS = 24
+# The possible numbers of starting points per unknown. The solver uses the largest for which the total number
+# of runs is at most MAX_NEWTON_RUNS.
+STARTS_PER_UNKNOWN = (4, 3, 2, 1)
+# Newton's method gives up if its error does not halve within this many steps.
+NEWTON_STALL_STEPS = 4
+# Newton's method has converged once its error is below this.
+NEWTON_TOLERANCE = 1e-13
 # The finite-difference step for derivatives.
 DIFFERENCE_STEP = 1e-7
 # The maximum number of runs of Newton's method in one equilibrium search, over all beliefs. The limit keeps
@@ -51,8 +53,10 @@ MAX_NEWTON_RUNS = 12_000
 # The maximum number of action probabilities in one batch of candidate strategies, to limit memory use.
 MAX_BATCH_ENTRIES = 400_000
 # A failed equilibrium search is retried with other assumptions about what players infer from an unexpected
-# action. The retries run in batches of at most _COMBINATIONS assumptions and _RETRIED public beliefs.
-_MAX_BATCH_ASSUMPTIONS, _MAX_BATCH_BELIEFS = 200, 12
+# action. A batch of retries has at most this many assumptions.
+_MAX_BATCH_ASSUMPTIONS = 200
+# The maximum number of public beliefs in a batch of retries.
+_MAX_BATCH_BELIEFS = 12
 # The retries are not attempted if the number of unsolved beliefs times the number of support patterns is
 # larger than this, because they would take minutes.
 MAX_RETRIED_PATTERNS = 20_000

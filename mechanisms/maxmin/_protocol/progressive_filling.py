@@ -25,7 +25,10 @@ UNLIMITED_SHARE = sys.float_info.max
 # The relative tolerance for ties between links. As the agents' shares rise, links that become full at nearly
 # the same share are treated as filling together.
 TIE_TOLERANCE = 1e-13
-_SUPPLIES, _LINKS = many(row(TEXT, POSITIVE)), many(TEXT)
+# The message format in which an agent states the capacities of the links that it manages.
+_SUPPLIES = many(row(TEXT, POSITIVE))
+# The message format in which an agent lists those of its links that are full.
+_LINKS = many(TEXT)
 # The message format in which an agent states its needs. Each entry is (link, fraction of the link used per
 # unit of dominant share, final dominant share or None). An agent's dominant share is the largest fraction of
 # any link that the agent uses.

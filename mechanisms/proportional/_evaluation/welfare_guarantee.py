@@ -16,9 +16,10 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.proportional._evaluation.equilibrium import MarketPlayers
     from vicinal.mechanisms.proportional._protocol.curves import ValueCurve
 
-# Settings for testing that a user-defined marginal cost is convex: the number of sample points, and the
-# allowed relative rounding error.
-SAMPLE_POINTS, SLOPE_ROUNDING = 65, 1e-9
+# The number of sample points for testing that a user-defined marginal cost is convex.
+SAMPLE_POINTS = 65
+# The relative rounding error that this test allows.
+SLOPE_ROUNDING = 1e-9
 
 
 def worst_welfare_ratio(suppliers: int) -> float:

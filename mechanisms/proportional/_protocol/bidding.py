@@ -16,7 +16,8 @@ if TYPE_CHECKING:
     from vicinal.mechanisms.proportional._protocol.schema import MarketInput, MarketRules
     from vicinal.node.protocol.agent_config import AgentId
 
-CONSUMER, SUPPLIER = "consumer", "supplier"
+CONSUMER = "consumer"
+SUPPLIER = "supplier"
 # The initial price of best-response dynamics, as a fraction of the consumers' largest marginal value.
 START_PRICE_FRACTION = 0.3
 # The relative rounding error of a price. With a linear valuation, it causes an error of (total capacity) *

@@ -99,7 +99,8 @@ CURVE_FORMS: Mapping[str, type[Any]] = {
     "quadratic": QuadraticCost,
     "power": PowerCost,
 }
-VALUATION_FORMS, COST_FORMS = ("linear", "log"), ("quadratic", "power", "linear")
+VALUATION_FORMS = ("linear", "log")
+COST_FORMS = ("quadratic", "power", "linear")
 
 
 def build_curve(own: CurveParameters) -> ValueCurve:

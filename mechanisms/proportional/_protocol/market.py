@@ -16,10 +16,11 @@ from vicinal.mechanisms.proportional._protocol.roots import find_decreasing_root
 if TYPE_CHECKING:
     from vicinal.mechanisms.proportional._protocol.curves import ValueCurve
 
-# Limits that prevent overflow. LARGEST bounds an honest bid or marginal value. _MOST bounds the sum of bids
-# divided by the total capacity. The price is this ratio raised to an exponent of at most 10, so _MOST is
-# small enough for _MOST**10 to fit into a double.
-MAX_MONEY, _MAX_PRICE_BASE = 2.0**80, 2.0**96
+# The limit on an honest bid or marginal value, which prevents overflow.
+MAX_MONEY = 2.0**80
+# The limit on the sum of bids divided by the total capacity. The price is this ratio raised to an exponent of
+# at most 10, and the tenth power of this limit fits into a double.
+_MAX_PRICE_BASE = 2.0**96
 
 
 @dataclass(frozen=True, slots=True)

@@ -49,9 +49,10 @@ if TYPE_CHECKING:
 
 # A reply that means "no trade". A supplier falls back on it if the agent that prices its edge has left.
 NO_TRADE_REPLY = MarketReply(0.0, 0, 1, 0.0, "")
-# Stall detection groups rounds into periods of _WINDOW rounds. An agent gives up after _PATIENCE periods in
-# which its error has not fallen.
-_STALL_WINDOW, _STALL_WINDOWS = 10, 30
+# Stall detection groups rounds into windows of this many rounds.
+_STALL_WINDOW = 10
+# An agent gives up after this many windows in which its error has not fallen.
+_STALL_WINDOWS = 30
 CurveMisreport = Callable[
     [ValueCurve], ValueCurve
 ]  # maps a true valuation or cost function to a misreported one

@@ -14,9 +14,10 @@ if TYPE_CHECKING:
 Route = tuple[str, ...]  # names of edges
 MarginalCosts = Mapping[str, Callable[[float], float]]
 
-# Coordinate ascent stops after _MOST passes over the routes, or once no flow changes by more than _STILL
-# times the largest flow.
-_MAX_PASSES, _FLOW_TOLERANCE = 50, 1e-13
+# Coordinate ascent stops after this many passes over the routes.
+_MAX_PASSES = 50
+# It stops earlier once no flow changes by more than this fraction of the largest flow.
+_FLOW_TOLERANCE = 1e-13
 
 
 def optimal_route_flows(

@@ -38,8 +38,10 @@ _PASSES = 40
 _FLOATS_PER_MESSAGE = SIZE_LIMIT // 8 - 1024
 # Claims of a larger magnitude count as not finite, so that no sum overflows.
 _LARGEST_CLAIM = 1e290
-# The rounding error of a sum, and the finest accuracy of a tax, relative to the other agents' total stake.
-_NOISE, _RESOLUTION = 1e-15, 1e-12
+# The rounding error of a sum, relative to the other agents' total stake.
+_NOISE = 1e-15
+# The finest accuracy of a tax, relative to the same stake.
+_RESOLUTION = 1e-12
 NOT_FINITE = NoTax("its utility must be finite up to a million typical amounts and prices from the outcome")
 
 

@@ -29,10 +29,12 @@ if TYPE_CHECKING:
 GAMES = ((0.0, INTUITIVE), (0.5, INTUITIVE), (0.95, INTUITIVE), (0.5, KEEP))
 GRID_POINTS = 11
 STAGES = 20
-# The thesis claims that players learn each other's types. The claim is tested from each prior in STARTS. A
-# type counts as learnt if, after ROUNDS stages, the error of the belief about it is at most WITHIN.
+# The thesis claims that players learn each other's types. The claim is tested from each of these priors.
 STARTING_PRIORS = tuple(k / 10 for k in range(1, 10))
-ROUNDS, LEARNT_TOLERANCE = 100, 0.05
+# The number of stages after which that claim is tested.
+ROUNDS = 100
+# A type counts as learnt if the error of the belief about it is at most this.
+LEARNT_TOLERANCE = 0.05
 # The network is a path: the players a and c communicate through b, which only relays messages.
 LINKS = {"a": ("b",), "b": ("a", "c"), "c": ("b",)}
 PLAYERS = ("a", "c")

@@ -25,12 +25,17 @@ if TYPE_CHECKING:
 
 # The maximum number of histories of a game. Larger games have paths that are too long to follow.
 MAX_HISTORIES = 400
-# The number of paths to try, each with other weights, and the number of steps after which one is given up.
-MAX_PATHS, MAX_STEPS = 3, 350
+# The number of paths to try, each with other weights.
+MAX_PATHS = 3
+# The number of steps after which a path is given up.
+MAX_STEPS = 350
 # The limits on a step, which is the largest relative change of a probability or of the smoothing.
-SHORTEST_STEP, LONGEST_STEP = 1e-7, 2.0
-# The corrector has converged once its relative change is at most CORRECTOR_TOLERANCE.
-MAX_CORRECTIONS, CORRECTOR_TOLERANCE = 6, 1e-4
+SHORTEST_STEP = 1e-7
+LONGEST_STEP = 2.0
+# The iteration limit of the corrector.
+MAX_CORRECTIONS = 6
+# The corrector has converged once its relative change is at most this.
+CORRECTOR_TOLERANCE = 1e-4
 # A step is rejected if the cosine between the directions at its ends is smaller: it may have left the path.
 MIN_COSINE = 0.7
 

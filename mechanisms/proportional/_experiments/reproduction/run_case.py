@@ -22,9 +22,10 @@ if TYPE_CHECKING:
     from vicinal.node.protocol import Say
 
 PROTOCOL_PATH = "vicinal.mechanisms.proportional._protocol.agent:market_protocol"
-# A run counts as having reached equilibrium once its error is below one of these thresholds. NEAR applies
-# when players best-respond to each other, and POSTED when they respond to posted prices.
-BEST_RESPONSE_THRESHOLD, POSTED_PRICE_THRESHOLD = 1e-6, 1e-7
+# If players best-respond to each other, a run has reached equilibrium once its error is below this.
+BEST_RESPONSE_THRESHOLD = 1e-6
+# The same threshold for players that respond to posted prices.
+POSTED_PRICE_THRESHOLD = 1e-7
 
 
 @dataclass(frozen=True, slots=True)

@@ -15,10 +15,10 @@ if TYPE_CHECKING:
 
     from vicinal.mechanisms.proportional._experiments.reproduction.run_case import MarketRun
 
-# Tolerances for comparing worst-case welfare ratios with the published ones. SIX_DIGITS applies to the ratio
-# for two suppliers, 0.588727. ALMOST applies to the limit for many suppliers, 0.64, which the runs
-# approximate with 100 suppliers.
-TWO_SUPPLIER_TOLERANCE, MANY_SUPPLIER_TOLERANCE = 1e-6, 1e-4
+# The tolerance for the published worst-case welfare ratio with two suppliers, 0.588727.
+TWO_SUPPLIER_TOLERANCE = 1e-6
+# The tolerance for the published limit for many suppliers, 0.64, which the runs approximate with 100.
+MANY_SUPPLIER_TOLERANCE = 1e-4
 MONOPSONY_NOTE = (
     "the paper's number is the slope of the costs where the ratio is least, and not that ratio: with V(d) = "
     "d and C(s) = 0.7321 s²/2 it is (2 + √3)/(3√3) = 0.718234 for many suppliers; "
